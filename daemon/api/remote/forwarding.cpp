@@ -63,16 +63,11 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
       docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
   members.erase("ID");
   members["Status"].emplace("Err", "");  // in this answer, a template fails on a missing member
-  NodeRequest inspect;
-  inspect.target = std::move(path);
-  const Result<std::unique_ptr<NodeReply>> asked =
-      co_await ask_node(context, request, task->node, inspect);
+  const Result<std::string> body =
+      co_await fetch_from_node(context, request, task->node, "GET", path, kInspectBytesMax);
   // Only after a 404 does the client go on to ask for the task, which matters most on a dead node.
-  if (!asked) co_return fail(ErrorKind::not_found, asked.error().message);
-  NodeReply& reply = **asked;
-  SKEP_CO_TRY(co_await reply.check());
-  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply.read_all(kInspectBytesMax));
-  co_return Response::json(body.substr(0, body.rfind('}')) + "," + members.dump().substr(1));
+  if (!body) co_return fail(ErrorKind::not_found, body.error().message);
+  co_return Response::json(body->substr(0, body->rfind('}')) + "," + members.dump().substr(1));
 }
 
 asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& context,

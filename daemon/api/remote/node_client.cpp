@@ -20,13 +20,16 @@
 
 #include "core/model/printable.hpp"
 #include "daemon/api/http/framing.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 
 namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kNodeAnswerLimit{15};  // a node gives up on its drivers after 10 s
-constexpr size_t kReplyLinesMax = 16 * 1024;          // bytes of a header, or of a chunk's line
-constexpr size_t kReplyHeldMax = 256 * 1024;          // bytes of a small body, or of a frame
+constexpr std::chrono::seconds kAllNodesLimit{20};
+constexpr size_t kNodesAskedAtOnce = 128;
+constexpr size_t kReplyLinesMax = 16 * 1024;  // bytes of a header, or of a chunk's line
+constexpr size_t kReplyHeldMax = 256 * 1024;  // bytes of a small body, or of a frame
 
 // "node web-1"
 std::string node_noun(const Context& context, model::NodeId node) {
@@ -60,12 +63,12 @@ class TunnelReply final : public NodeReply {
                                std::string_view fields, std::string_view body,
                                Exchange* source = nullptr);
 
-  int status() const override { return static_cast<int>(parser_.get().result_int()); }
-  std::string header(std::string_view name) const override {
+  int status() const { return static_cast<int>(parser_.get().result_int()); }
+  std::string header(std::string_view name) const {
     return std::string(parser_.get()[boost::beast::string_view(name.data(), name.size())]);
   }
   asio::awaitable<Result<std::optional<std::string>>> read() override;
-  asio::awaitable<Result<std::string>> read_all(size_t bytes_max) override {
+  asio::awaitable<Result<std::string>> read_all(size_t bytes_max) {
     return in_time(read_rest(bytes_max), node_);
   }
   asio::awaitable<Status> check() override;
@@ -249,6 +252,11 @@ asio::awaitable<void> relay_body(TunnelReply& reply, Exchange& exchange) {
   }
 }
 
+asio::awaitable<void> step_through(const std::function<asio::awaitable<void>(size_t)>& step,
+                                   size_t& next, size_t count) {
+  while (next < count) co_await step(next++);
+}
+
 }  // namespace
 
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
@@ -260,6 +268,27 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
       reply->send(context, asker, node, request.method, request.target, "", request.body);
   SKEP_CO_TRY(co_await in_time(std::move(sending), noun));
   co_return std::unique_ptr<NodeReply>(std::move(reply));
+}
+
+asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
+                                                     model::NodeId node, std::string method,
+                                                     std::string target, size_t bytes_max) {
+  const std::string noun = node_noun(context, node);
+  TunnelReply reply(noun, transport::Tunnel::kWindowBytes);
+  SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), noun));
+  SKEP_CO_TRY(co_await reply.check());
+  co_return co_await reply.read_all(bytes_max);
+}
+
+asio::awaitable<void> for_many_nodes(Context& context, size_t count,
+                                     std::function<asio::awaitable<void>(size_t)> step) {
+  async::CoroutineGroup group(context.loop.get_executor());
+  size_t next = 0;
+  for (size_t i = 0; i < std::min(kNodesAskedAtOnce, count); ++i)
+    group.start(step_through(step, next, count));
+  co_await group.done_by(base::mono_time() + kAllNodesLimit);
+  group.cancel();
+  co_await group.done();
 }
 
 asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,

@@ -9,10 +9,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <string_view>
 
 #include "daemon/api/context.hpp"
 
@@ -30,15 +30,10 @@ class NodeReply {
  public:
   virtual ~NodeReply() = default;
 
-  virtual int status() const = 0;
-  // The value of a header field, or "". The name's case doesn't matter.
-  virtual std::string header(std::string_view name) const = 0;
   // The body's next piece, of 1 byte to 64 KiB, or nullopt at its end. Pieces don't follow the
   // node's writes. Waits as long as the node lives. One call at a time. Errors: unavailable, naming
   // the node, if the body breaks off or the node is declared down.
   virtual asio::awaitable<Result<std::optional<std::string>>> read() = 0;
-  // The rest of the body, within 15 s. Errors: those of read(); too_large beyond `bytes_max`.
-  virtual asio::awaitable<Result<std::string>> read_all(size_t bytes_max) = 0;
   // Succeeds for a status below 400. Otherwise reads the body and returns the node's name and
   // message, with the kind that fits the status.
   virtual asio::awaitable<Status> check() = 0;
@@ -54,6 +49,17 @@ class NodeReply {
 asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, const Request& asker,
                                                              model::NodeId node,
                                                              NodeRequest request);
+
+// The whole body of the answer to a request without a body, within another 15 s. Errors: those of
+// ask_node() and of NodeReply; too_large beyond `bytes_max`.
+asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
+                                                     model::NodeId node, std::string method,
+                                                     std::string target, size_t bytes_max);
+
+// Runs `step` for each index below `count`, many at a time. After 20 s it cancels those that run and
+// skips the rest. No step runs once this has returned. Requires: it isn't cancelled.
+asio::awaitable<void> for_many_nodes(Context& context, size_t count,
+                                     std::function<asio::awaitable<void>(size_t)> step);
 
 // Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
 // on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node live.

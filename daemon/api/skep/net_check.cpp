@@ -8,7 +8,6 @@
 #include "core/model/printable.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
-#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 
 namespace skep::netcheck {
@@ -23,8 +22,6 @@ namespace {
 
 using netcheck::Finding;
 
-constexpr size_t kNodesAskedAtOnce = 128;
-constexpr std::chrono::seconds kAllNodesLimit{20};
 constexpr size_t kReportBytesMax = 256 * 1024;  // of one node; usually less than 1 KiB
 constexpr size_t kReportsBytesMax = 64 << 20;   // of all nodes
 
@@ -77,13 +74,7 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
 
 asio::awaitable<Result<std::string>> post_to_node(ClusterCheck& check, model::NodeId node,
                                                   const char* target) {
-  NodeRequest request;
-  request.method = "POST";
-  request.target = target;
-  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
-                     co_await ask_node(check.context, check.asker, node, request));
-  SKEP_CO_TRY(co_await reply->check());
-  co_return co_await reply->read_all(kReportBytesMax);
+  return fetch_from_node(check.context, check.asker, node, "POST", target, kReportBytesMax);
 }
 
 // The node's name has a column of its own.
@@ -109,27 +100,6 @@ asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
   const Result<std::string> done =
       co_await post_to_node(check, node.report.node, "/skep/v1/session/renew");
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
-}
-
-using NodeStep = asio::awaitable<void> (*)(ClusterCheck&, NodeCheck&);
-
-asio::awaitable<void> step_through(ClusterCheck& check, NodeStep step, size_t& next) {
-  while (next < check.nodes.size()) {
-    NodeCheck& node = check.nodes[next++];
-    co_await step(check, node);
-  }
-}
-
-// Runs `step` for all nodes, many at a time, until the time is up.
-asio::awaitable<void> for_all_nodes(ClusterCheck& check, NodeStep step) {
-  async::CoroutineGroup group(check.context.loop.get_executor());
-  size_t next = 0;
-  for (size_t i = 0; i < std::min(kNodesAskedAtOnce, check.nodes.size()); ++i) {
-    group.start(step_through(check, step, next));
-  }
-  co_await group.done_by(base::mono_time() + kAllNodesLimit);
-  group.cancel();
-  co_await group.done();
 }
 
 // Every node follows the directory and the ingress topic.
@@ -195,10 +165,12 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
     for (NodeCheck& node : check.nodes) compare_views(store, digests, node);
   };
   SKEP_CO_TRY(co_await read_fresh_store(context, before));
-  co_await for_all_nodes(check, &audit_node);
+  const auto audit_one = [&check](size_t at) { return audit_node(check, check.nodes[at]); };
+  co_await for_many_nodes(context, check.nodes.size(), audit_one);
   SKEP_CO_TRY(co_await read_fresh_store(context, after));
   check.asker.principal.role = Role::admin;  // the repair is this manager's decision
-  co_await for_all_nodes(check, &repair_view);
+  const auto repair_one = [&check](size_t at) { return repair_view(check, check.nodes[at]); };
+  co_await for_many_nodes(context, check.nodes.size(), repair_one);
   netcheck::Reports reports;
   for (NodeCheck& node : check.nodes) reports.push_back(std::move(node.report));
   co_return reports;

@@ -16,7 +16,6 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
-#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 
@@ -24,7 +23,6 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::milliseconds kServiceStatsInterval{500};
-constexpr size_t kNodesMeasuredAtOnce = 128;      // each takes half a second
 constexpr size_t kNodeStatsBytesMax = 256 << 10;  // a thousand services
 
 using ServiceSums = std::map<std::string, ContainerUsage::Counters>;  // by name
@@ -74,65 +72,59 @@ asio::awaitable<Result<Response>> measure_services(Context& context, const Reque
 }
 
 struct ClusterStats {
-  std::set<model::NodeId> to_ask;
   ServiceSums services;
-  std::vector<std::string> missing;
+  std::map<model::NodeId, std::string> missing;  // each with the reason
 };
 
-Status add_node_stats(const std::string& body, ServiceSums& sums) {
+// Returns false if `body` is malformed.
+bool add_node_stats(const std::string& body, ServiceSums& sums) {
   const nlohmann::json services = nlohmann::json::parse(body, nullptr, false);
-  if (!services.is_object()) return fail(ErrorKind::internal, "its statistics are malformed");
+  if (!services.is_object()) return false;
   for (const auto& service : services.items()) {
     for (const auto& field : service.value().items()) {
       if (!field.value().is_number_unsigned()) continue;
       sums[service.key()][field.key()] += field.value().get<uint64_t>();
     }
   }
-  return {};
+  return true;
 }
 
-asio::awaitable<Status> ask_node_stats(Context& context, const Request& request, model::NodeId node,
-                                       ServiceSums& sums) {
-  NodeRequest wish;
-  wish.target = "/skep/v1/stats/node";
-  SKEP_CO_TRY_ASSIGN(const std::unique_ptr<NodeReply> reply,
-                     co_await ask_node(context, request, node, std::move(wish)));
-  SKEP_CO_TRY(co_await reply->check());
-  SKEP_CO_TRY_ASSIGN(const std::string body, co_await reply->read_all(kNodeStatsBytesMax));
-  const Status outcome = add_node_stats(body, sums);
-  if (!outcome) co_return fail(outcome.error().within("node " + node.str()));
-  co_return Status();
-}
-
-asio::awaitable<void> gather_stats(Context& context, const Request& request, ClusterStats& stats) {
-  while (!stats.to_ask.empty()) {
-    const model::NodeId node = stats.to_ask.extract(stats.to_ask.begin()).value();
-    const Status asked = co_await ask_node_stats(context, request, node, stats.services);
-    if (!asked) stats.missing.push_back(asked.error().message);
+asio::awaitable<void> ask_node_stats(Context& context, const Request& request, model::NodeId node,
+                                     ClusterStats& stats) {
+  const Result<std::string> body = co_await fetch_from_node(
+      context, request, node, "GET", "/skep/v1/stats/node", kNodeStatsBytesMax);
+  if (!body) {
+    stats.missing[node] = body.error().message;
+  } else if (add_node_stats(*body, stats.services)) {
+    stats.missing.erase(node);
+  } else {
+    stats.missing[node] = "node " + node.str() + ": its statistics are malformed";
   }
 }
 
 asio::awaitable<Result<Response>> sum_services(Context& context, const Request& request,
                                                Exchange&) {
-  ClusterStats stats;
+  std::set<model::NodeId> chosen;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   const auto choose_nodes = [&] {
     store->each_task([&](const store::Row<model::Task>& task) {
       const bool has_begun = task->status.container && task->status.container->pid != 0;
-      if (has_begun && task->wanted() && !task->ended()) stats.to_ask.insert(task->node);
+      if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
     });
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
-  async::CoroutineGroup askers(context.loop.get_executor());
-  for (size_t i = 0; i < kNodesMeasuredAtOnce && !stats.to_ask.empty(); ++i) {
-    askers.start(gather_stats(context, request, stats));
-  }
-  co_await askers.done();
+  const std::vector<model::NodeId> nodes(chosen.begin(), chosen.end());
+  ClusterStats stats;
+  for (const model::NodeId node : nodes)
+    stats.missing[node] = "node " + node.str() + ": no answer in time";
+  const auto ask = [&](size_t at) { return ask_node_stats(context, request, nodes[at], stats); };
+  co_await for_many_nodes(context, nodes.size(), ask);
   nlohmann::json json;
   json["Services"] = stats.services;
-  json["Missing"] = stats.missing;
+  json["Missing"] = nlohmann::json::array();
+  for (const auto& missing : stats.missing) json["Missing"].push_back(missing.second);
   co_return Response::json(json_text(json));
 }
 
