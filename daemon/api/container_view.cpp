@@ -102,7 +102,10 @@ std::string network_mode(const Container& container) {
 
 std::string command_line(const Container& container) {
   std::string line;
-  for (const std::string& word : container.argv) line += (line.empty() ? "" : " ") + word;
+  for (const std::string& word : container.argv) {
+    const bool has_space = word.find(' ') != std::string::npos;
+    line += line.empty() ? word : has_space ? " '" + word + "'" : " " + word;
+  }
   return line;
 }
 
@@ -208,8 +211,13 @@ Json state_json(const Container& c) {
 }
 
 Json config_json(const Container& c) {
+  const std::string hostname = c.spec.hostname.empty() ? c.id.substr(0, 12) : c.spec.hostname;
+  // The runtime adds this one. A copy of the container must get its own.
+  std::vector<std::string> env = c.env;
+  const std::string added = "HOSTNAME=" + hostname;
+  if (std::ranges::count(c.spec.env, added) == 0) std::erase(env, added);
   Json json = {
-      {"Hostname", c.spec.hostname.empty() ? c.id.substr(0, 12) : c.spec.hostname},
+      {"Hostname", hostname},
       {"Domainname", ""},
       {"User", c.user},
       {"AttachStdin", false},
@@ -218,7 +226,7 @@ Json config_json(const Container& c) {
       {"Tty", c.spec.tty},
       {"OpenStdin", c.spec.stdin_open},
       {"StdinOnce", false},
-      {"Env", Json(c.env)},
+      {"Env", Json(env)},
       {"Cmd", list_or_null(c.spec.args.empty() && c.spec.command.empty() ? c.argv : c.spec.args)},
       {"Image", c.image},
       {"Volumes", nullptr},

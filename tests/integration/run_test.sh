@@ -37,6 +37,8 @@ expect_match skepd inside wide 'mount -t tmpfs none /tmp && ps'
 quiet run -d --name failing --restart on-failure:2 $image sh -c 'echo run; exit 3'
 comes_to failing '{{.State.Status}} {{.RestartCount}} {{.State.ExitCode}}' 'exited 2 3'
 expect $'run\nrun\nrun' docker logs failing
+expect "\"sh -c 'echo run; exit 3'\"" docker ps -a --no-trunc -f name=failing --format '{{.Command}}'
+shows failing '{{.Config.User}}|{{range .Config.Env}}{{index (split . "=") 0}} {{end}}|' '|PATH VERSION |'
 quiet create --name missing $image no-such-program
 expect_match 'executable file not found' docker start missing
 shows missing '{{.State.Status}} {{.State.ExitCode}}' 'created 127'

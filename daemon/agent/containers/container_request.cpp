@@ -100,6 +100,12 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.spec = config.spec.container;
   const auto check = health::effective_check(container.spec.health_check, image.health_check);
   if (check) container.spec.health_check = check;
+  // Tools recreate a container from what `inspect` shows, so the two parts stay apart.
+  if (container.spec.command.empty()) {
+    container.spec.command = image.entrypoint;
+    if (container.spec.args.empty()) container.spec.args = image.command;
+  }
+  container.user = container.spec.user.empty() ? image.user : container.spec.user;
   container.limits = config.spec.limits;
   container.log_driver = model::log_driver_of(config.spec);
   container.stop_signal = config.spec.container.stop_signal;
@@ -112,7 +118,6 @@ void apply_process(const drivers::ContainerState& state, Container* container) {
   container->argv = state.argv;
   container->env = state.env;
   container->working_dir = state.working_dir;
-  container->user = state.user;
 }
 
 void apply_state(const drivers::ContainerState& state, Container* container) {

@@ -17,6 +17,11 @@ nlohmann::json object_member(const nlohmann::json& config, const char* name) {
   return found != config.end() && found->is_object() ? *found : nlohmann::json::object();
 }
 
+std::string config_string(const nlohmann::json& config, const char* name) {
+  const auto found = config.find(name);
+  return found != config.end() && found->is_string() ? found->get<std::string>() : "";
+}
+
 std::vector<std::string> list_member(const nlohmann::json& config, const char* name) {
   if (!config.contains(name)) return {};
   const nlohmann::json& list = config.at(name);
@@ -58,14 +63,14 @@ ImageConfig parse_image_config(const std::string& json) {
   for (const auto& label : labels.items()) {
     if (label.value().is_string()) image.labels[label.key()] = label.value();
   }
-  if (const auto signal = config.find("StopSignal");
-      signal != config.end() && signal->is_string()) {
-    image.stop_signal = *signal;
-  }
+  image.stop_signal = config_string(config, "StopSignal");
   const nlohmann::json check = object_member(config, "Healthcheck");
   if (!check.empty()) image.health_check = health_check_of(check);
   image.shell = list_member(config, "Shell");
   image.env = list_member(config, "Env");
+  image.entrypoint = list_member(config, "Entrypoint");
+  image.command = list_member(config, "Cmd");
+  image.user = config_string(config, "User");
   return image;
 }
 

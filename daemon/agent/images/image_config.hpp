@@ -1,6 +1,6 @@
-// The part of an image's configuration that the agent acts on.
+// The part of an image's configuration that the agent acts on, or shows in `inspect`.
 //
-// The runtime reads the rest itself: user, environment, entrypoint, command, working directory and
+// The runtime applies the rest itself: user, environment, entrypoint, command, working directory and
 // stop signal. docs/registries.md lists every field. The image's author wrote this text, so a
 // member of the wrong type counts as absent. Pure.
 // SPDX-License-Identifier: Apache-2.0
@@ -23,6 +23,9 @@ struct ImageConfig {
   std::optional<model::HealthCheck> health_check;  // as written; it need not be valid
   std::vector<std::string> shell;                  // of its SHELL line; empty: none
   std::vector<std::string> env{};
+  std::vector<std::string> entrypoint{};
+  std::vector<std::string> command{};  // of its CMD line
+  std::string user{};
 };
 
 // `json` is Image::config_json. Anything else gives an empty configuration.

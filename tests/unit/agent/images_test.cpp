@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "core/model/base64.hpp"
+#include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "tests/unit/agent/world.hpp"
 #include "tests/unit/skip.hpp"
@@ -33,6 +34,23 @@ TEST_CASE("an image's unknown stop signal is refused only if the service names n
         "the image's STOPSIGNAL 'SIGTREM' is not a signal; give the service a stop signal");
   CHECK(validate_image_config(image, {.stop_signal = "SIGINT"}));
   CHECK(validate_image_config(parse_image_config(R"({"StopSignal":"quit"})"), {}));
+}
+
+TEST_CASE("a container shows its image's entrypoint, command and user, unless it has its own") {
+  using List = std::vector<std::string>;
+  const ImageConfig image = parse_image_config(R"({"Entrypoint":["e"],"Cmd":["c"],"User":"u"})");
+  ContainerConfig config;
+  const auto shows = [&](const List& entrypoint, const List& command, const std::string& user) {
+    const Container row = container_record(config, image);
+    return row.spec.command == entrypoint && row.spec.args == command && row.user == user;
+  };
+  CHECK(shows({"e"}, {"c"}, "u"));
+  config.spec.container.args = {"own"};
+  CHECK(shows({"e"}, {"own"}, "u"));
+  config.spec.container = {};
+  config.spec.container.command = {"own"};
+  config.spec.container.user = "7";
+  CHECK(shows({"own"}, {}, "7"));
 }
 
 TEST_CASE("a digest or an id that the node has is never asked of the registry") {
