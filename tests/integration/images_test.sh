@@ -164,6 +164,7 @@ END
   expect 'Loaded image: oci:1' docker load <"$scratch/oci.tar"
   expect_match '^Loaded image ID: sha256:' docker load -i "$scratch/unnamed.tar"
   docker tag old:1 old:2
+  expect old:2 docker images --format '{{.Repository}}:{{.Tag}}' 'o*:2'
   docker save -o "$scratch/saved.tar" old oci:1
   expect_match 'No such image' docker save -o "$scratch/none.tar" old:1 never:1
   expect_match '^deleted: sha256:' docker image prune -f

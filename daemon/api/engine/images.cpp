@@ -28,19 +28,20 @@ std::string image_text(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
+// Leaves the image only the names that the filter `reference` allows, because clients print a row for
+// each, and scripts remove those rows. Returns false if the filter allows none.
 // "httpd" matches all tags of httpd. "http*" and "httpd:2.[45]" are shell patterns.
-bool has_reference(const agent::Image& image, const std::string& wanted) {
-  const auto fits = [&](const std::string& text) {
-    return fnmatch(wanted.c_str(), text.c_str(), FNM_PATHNAME) == 0;
+bool keep_wanted_names(const Filters& filters, agent::Image& image) {
+  const auto is_unwanted = [&filters](const std::string& name) {
+    const std::string repository = name.substr(0, std::min(name.find('@'), name.rfind(':')));
+    return !filters.allows("reference", [&](const std::string& wanted) {
+      return fnmatch(wanted.c_str(), name.c_str(), FNM_PATHNAME) == 0 ||
+             fnmatch(wanted.c_str(), repository.c_str(), FNM_PATHNAME) == 0;
+    });
   };
-  const auto fits_tag = [&](const std::string& tag) {
-    return fits(tag) || fits(tag.substr(0, tag.rfind(':')));
-  };
-  const auto fits_digest = [&](const std::string& name) {
-    return fits(name) || fits(name.substr(0, name.find('@')));
-  };
-  return std::ranges::any_of(image.tags, fits_tag) ||
-         std::ranges::any_of(image.digests, fits_digest);
+  std::erase_if(image.tags, is_unwanted);
+  std::erase_if(image.digests, is_unwanted);
+  return !filters.has("reference") || !image.tags.empty() || !image.digests.empty();
 }
 
 // The creation time of the image named by before= or since=, or nullopt if the filter isn't used.
@@ -69,14 +70,14 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
   const auto fits = [&](const agent::Image& image) {
     return (!before || image.created_at < *before) && (!since || image.created_at > *since) &&
            filters.allows_label("label", image_labels(image)) &&
-           filters.allows(
-               "reference",
-               [&](const std::string& wanted) { return has_reference(image, wanted); }) &&
            (!dangling || *dangling == (image.tags.empty() && image.digests.empty()));
   };
   const auto select = [&] {
-    std::erase_if(images, std::not_fn(fits));
-    return list_of(std::move(images),
+    std::vector<agent::Image> chosen;
+    for (agent::Image& image : images) {
+      if (fits(image) && keep_wanted_names(filters, image)) chosen.push_back(std::move(image));
+    }
+    return list_of(std::move(chosen),
                    [](const agent::Image& image) { return image_text(image_summary(image)); });
   };
   LargeRead read = co_await LargeRead::begin(context);
