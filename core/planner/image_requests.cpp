@@ -30,6 +30,16 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
   return used;
 }
 
+// Whether the list has this build under the name in `reference`.
+bool has_under_its_name(const std::vector<model::HeldImage>& images, const std::string& reference) {
+  const size_t at = reference.find('@');
+  if (at == std::string::npos) return false;
+  const std::string name = model::full_image_name(reference.substr(0, at));
+  return std::ranges::any_of(images, [&](const model::HeldImage& image) {
+    return image.name == name && reference.ends_with(image.digest);
+  });
+}
+
 }  // namespace
 
 const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
@@ -99,9 +109,12 @@ Status remove_held_image(store::Draft& draft, const std::string& reference, Imag
   if (removed == 0) return fail(ErrorKind::not_found, "the managers hold no image " + reference);
   for (const ImageUse use : {ImageUse::present, spared}) {
     for (const auto& [image, service] : used_images(draft, use)) {
-      if (!find_held_image(before->images, image) || find_held_image(cluster.images, image)) {
-        continue;
-      }
+      const bool loses_build =
+          find_held_image(before->images, image) && !find_held_image(cluster.images, image);
+      // Even if the build stays under another name, the next deploy would ask a registry for this one.
+      const bool loses_name =
+          has_under_its_name(before->images, image) && !has_under_its_name(cluster.images, image);
+      if (!loses_build && !loses_name) continue;
       return fail(ErrorKind::conflict, use == ImageUse::present
                                            ? "image " + reference + " is used by service " + service
                                            : "a rollback of service " + service + " needs image " +

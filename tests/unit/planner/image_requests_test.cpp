@@ -101,6 +101,7 @@ TEST_CASE_METHOD(ImageDraft, "a held image can't be removed while a service need
   REQUIRE(push("twin:1", 'a') == "");
   deploy("app:1@" + digest_of_build('a'));
   CHECK(remove("app") == "the managers hold no image app");
+  CHECK(remove("app:1") == "image app:1 is used by service web");
   CHECK(remove("twin@" + digest_of_build('a')) == "");
   CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
   deploy("httpd");
