@@ -50,7 +50,7 @@ echo "== top and stats"
 wait_until 30 expect_match Running docker service ps busy
 busy=$(docker ps -q --filter name=busy)
 expect_match '^root +[0-9]+ .* sh -c while :; do :; done$' docker top "$busy"
-expect 2 sh -c "docker top $busy -eo pid,comm | wc -l"
+for options in '-eo pid,comm' a '-ef --forest'; do expect 2 sh -c "docker top $busy $options | wc -l"; done
 expect_match 'ps printed no column PID' docker top "$busy" --nonsense
 wait_until 10 expect_match '^[1-9][0-9]?\.[0-9]+% .*iB / 64MiB 1$' \
   docker stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}} {{.PIDs}}' "$busy"

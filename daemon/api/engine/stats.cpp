@@ -152,10 +152,9 @@ asio::awaitable<Result<Response>> container_top(Context& context, const Request&
   }
   std::string text;
   const auto read = [&]() -> Status {
-    SKEP_TRY_ASSIGN(const std::string printed, run_ps(arguments));
     const std::optional<std::set<int64_t>> pids = read_container_pids(*container);
     if (!pids) return fail(no_own_cgroup(*container));
-    SKEP_TRY_ASSIGN(const ProcessTable table, select_processes(printed, *pids));
+    SKEP_TRY_ASSIGN(const ProcessTable table, list_processes(arguments, *pids));
     nlohmann::json json;
     json["Titles"] = table.titles;
     json["Processes"] = table.rows;

@@ -76,8 +76,7 @@ Result<std::string> read_ps(int input) {
   return fail(ErrorKind::too_large, "ps printed more than 16 MiB");
 }
 
-}  // namespace
-
+// Returns what ps prints, errors included.
 Result<std::string> run_ps(const std::string& arguments) {
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) {
@@ -97,6 +96,8 @@ Result<std::string> run_ps(const std::string& arguments) {
   return printed;
 }
 
+}  // namespace
+
 Result<ProcessTable> select_processes(const std::string& ps_output, const std::set<int64_t>& pids) {
   std::istringstream lines(ps_output);
   std::string line;
@@ -115,6 +116,20 @@ Result<ProcessTable> select_processes(const std::string& ps_output, const std::s
     if (pid > 0 && pids.contains(pid)) table.rows.push_back(std::move(row));
   }
   return table;
+}
+
+Result<ProcessTable> list_processes(const std::string& arguments, const std::set<int64_t>& pids) {
+  // Without -q, `-o pid,comm` selects only the processes of skepd's own terminal and account.
+  std::string list;
+  for (const int64_t pid : pids) list += (list.empty() ? "" : ",") + std::to_string(pid);
+  if (const Result<std::string> printed = run_ps(arguments + " -q " + list)) {
+    if (Result<ProcessTable> table = select_processes(*printed, pids)) return table;
+  } else if (printed.error().kind == ErrorKind::deadline) {
+    return fail(printed.error());
+  }
+  // ps refuses -q beside options such as -C and --forest, and the kernel limits the list's length.
+  SKEP_TRY_ASSIGN(const std::string printed, run_ps(arguments));
+  return select_processes(printed, pids);
 }
 
 }  // namespace skep::api

@@ -14,10 +14,6 @@
 
 namespace skep::api {
 
-// Returns what `ps` prints, errors included. `arguments` are split at spaces. Blocks for 5 s at most.
-// Errors: internal if it can't be started; deadline; too_large.
-Result<std::string> run_ps(const std::string& arguments);
-
 struct ProcessTable {
   std::vector<std::string> titles;
   std::vector<std::vector<std::string>> rows;  // the last column has the rest of its line
@@ -25,5 +21,9 @@ struct ProcessTable {
 
 // Pure. Errors: invalid, with the first line, if that has no column PID.
 Result<ProcessTable> select_processes(const std::string& ps_output, const std::set<int64_t>& pids);
+
+// Runs ps for these processes. `arguments` are split at spaces. Blocks for 10 s at most.
+// Errors: as above; internal if ps can't be started; deadline; too_large.
+Result<ProcessTable> list_processes(const std::string& arguments, const std::set<int64_t>& pids);
 
 }  // namespace skep::api
