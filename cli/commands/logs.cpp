@@ -21,7 +21,10 @@ struct LogOptions {
   bool follow = false;
   bool timestamps = false;
   bool details = false;
-  bool raw = false;  // services only
+  bool raw = false;  // this and the next three are for services only
+  bool no_resolve = false;
+  bool no_task_ids = false;
+  bool no_trunc = false;
   std::optional<std::string> since;
   std::optional<std::string> until;
   std::optional<std::string> tail;
@@ -94,7 +97,7 @@ Result<int> container_logs(const LogOptions& options, const std::string& name,
 class ServiceLogPrinter {
  public:
   ServiceLogPrinter(const Daemon& daemon, const LogOptions& options)
-      : daemon_(daemon), options_(options), names_(daemon, /*resolve=*/true) {}
+      : daemon_(daemon), options_(options), names_(daemon, !options.no_resolve) {}
 
   void feed(OutputStream stream, std::string_view bytes) {
     for (size_t end; (end = bytes.find('\n')) != std::string_view::npos;) {
@@ -113,8 +116,12 @@ class ServiceLogPrinter {
     std::string& origin = origins_[line->task];
     if (origin.empty()) {
       const Result<Json> task = daemon_.get("/tasks/" + url_escape(line->task));
-      origin = (task ? names_.task(*task) : names_.service(line->service)) + "." +
-               short_id(line->task) + "@" + names_.node(line->node);
+      origin = names_.service(line->service);
+      // As in Docker, a global service's slot is 0: the node's name follows anyway.
+      if (task) origin += "." + std::to_string(integer_at(*task, "/Slot"));
+      if (!options_.no_task_ids)
+        origin += "." + (options_.no_trunc ? line->task : short_id(line->task));
+      origin += "@" + names_.node(line->node);
     }
     return line->time + origin + "    | " + (options_.details ? line->details + " " : "") +
            line->text;
@@ -173,6 +180,9 @@ void add_service_logs(const Command& group, const Session& session) {
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.flag("--raw", options.raw, "Do not put the task and node before each line");
+  command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
+  command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");
+  command.flag("--no-trunc", options.no_trunc, "Don't shorten the tasks' ids");
   command.run([&](const Words& words) { return service_logs(options, words[0], session); });
 }
 

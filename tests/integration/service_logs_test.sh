@@ -22,7 +22,7 @@ say() { "$1" exec "$("$1" ps -q --filter name=talk)" sh -c "echo $2 >/proc/1/fd/
 
 create talk '!=x' 'exec sleep 600' --replicas 2 --replicas-max-per-node 1
 create crash "==${p}2" 'echo starting; echo "no such file" >&2; exit 3'
-create terminal "==${p}2" 'printf "no newline"' --tty
+create terminal "==${p}2" 'printf "no newline"' --tty --mode global
 create busy "==${p}1" 'while :; do :; done' --limit-cpu 0.1 --limit-memory 64M
 wait_until 60 expect 2/2 sh -c "docker service ls --filter name=talk --format '{{.Replicas}}' | cut -c1-3"
 
@@ -35,7 +35,9 @@ wait_until 10 expect "a b c d" words talk
 expect "c d" words --tail 1 talk
 expect "c d" words --since "$between" talk
 expect_match "^20[-0-9T:.]{27}Z talk\.[12]\.[a-z0-9]{12}@${p}2    \| d$" logs --timestamps talk
-expect "$(logs --timestamps talk)" at 1 service logs --timestamps talk
+for option in --timestamps --no-resolve --no-task-ids --no-trunc; do
+  expect "$(logs $option talk)" at 1 service logs $option talk
+done
 
 echo "== ended tasks; following one ends (moby 36626)"
 wait_until 30 expect_match '^Failed' docker service ps --format '{{.CurrentState}}' crash
@@ -44,7 +46,7 @@ wait_until 10 expect_match '\| no such file$' logs "$task"
 expect starting words --follow "$task"
 expect_match '^  no such file$' at 1 service ps crash
 wait_until 30 expect "no newline" logs --raw terminal
-expect_match "@${p}2    \| no newline$" at 1 service logs terminal
+expect_match "^terminal\.0\.[a-z0-9]{12}@${p}2    \| no newline$" at 1 service logs terminal
 
 echo "== top and stats"
 wait_until 30 expect_match Running docker service ps busy
