@@ -110,13 +110,20 @@ asio::awaitable<Status> check_platform(Context& context, std::string platform, s
                  "No such image: " + image + " is for " + own + ", not " + platform);
 }
 
+// A 404 is for the image alone. After any other, a client would pull, and report how that failed.
+Status without_404(Status status) {
+  if (status || status.error().kind != ErrorKind::not_found) return status;
+  return fail(ErrorKind::invalid, status.error().message);
+}
+
 asio::awaitable<Result<Response>> create_plain(Context& context, const Request& request,
                                                Exchange&) {
   SKEP_CO_TRY_ASSIGN(agent::PlainRequest asked, docker_json::parse_container_create(request.body));
   asked.name = request.query_value("name");
-  SKEP_CO_TRY(add_volumes_from(context, asked));
-  SKEP_CO_TRY(resolve_shared_network(context, request, asked.spec));
-  SKEP_CO_TRY(co_await resolve_plain_networks(context, asked.spec.task.networks));
+  SKEP_CO_TRY(without_404(add_volumes_from(context, asked)));
+  SKEP_CO_TRY(without_404(resolve_shared_network(context, request, asked.spec)));
+  const Status resolved = co_await resolve_plain_networks(context, asked.spec.task.networks);
+  SKEP_CO_TRY(without_404(resolved));
   const model::TaskSpec& task = asked.spec.task;
   SKEP_CO_TRY(model::validate_plain_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));
