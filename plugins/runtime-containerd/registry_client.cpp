@@ -273,9 +273,10 @@ RegistryAnswer RegistryClient::send(const Request& request,
   set_tls(curl, host_);
   if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) {
     if (body.thrown) std::rethrow_exception(body.thrown);
-    const std::string why = code == CURLE_WRITE_ERROR ? "its answer is longer than 4 MiB"
-                            : reason[0] != '\0'       ? reason
-                                                      : curl_easy_strerror(code);
+    std::string why = reason[0] != '\0' ? reason : curl_easy_strerror(code);
+    if (code == CURLE_WRITE_ERROR) why = "its answer is longer than 4 MiB";
+    if (code == CURLE_SSL_CONNECT_ERROR && why.find("wrong version number") != std::string::npos)
+      why = "it doesn't speak TLS; a registry with plain HTTP needs a hosts.toml that says so";
     throw sdk::Failure(SKEP_E_UNAVAILABLE, server_of(url) + ": " + why);
   }
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &answer.status);

@@ -178,6 +178,9 @@ END
 
 # Needs the scenes "login" and "archives".
 scene_push() {
+  docker tag old:1 $host:5000/plain:1
+  expect_match "doesn't speak TLS.*hosts.toml" docker push $host:5000/plain:1
+  docker rmi $host:5000/plain:1 >/dev/null
   docker tag old:1 $host:5003/pushed:1
   expect_match 'access denied' docker push $host:5003/pushed:1
   docker login -u user -p right $host:5003 >/dev/null 2>&1
