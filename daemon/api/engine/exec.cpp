@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/model/roles.hpp"
+#include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/http/framing.hpp"
@@ -52,7 +53,10 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(agent::ExecConfig config, parse_config(request));
   if (container->state != agent::ContainerState::running) {
-    co_return fail(ErrorKind::conflict, "container " + container->id + " is not running");
+    const std::string state(container_state(*container));
+    const bool may_go_on = state == "paused" || state == "restarting";
+    co_return fail(ErrorKind::conflict,
+                   "container " + container->id + " is " + (may_go_on ? state : "not running"));
   }
   config.container_id = container->id;
   SKEP_CO_TRY(may_exec(context, request, config));
