@@ -140,6 +140,8 @@ def complaint_about(node, copy_was_cut):
 
 
 def clear(copy_was_cut=False):
+    if copy_was_cut:  # a manager keeps its part of a cut push for an hour too, or until the push is repeated
+        eventually(1, f"$SKEP image push -i {DIR}/scratch.pushed pushed:1")
     eventually(1, CLEAR_CLUSTER)
     for node in NODES:
         eventually(node, CLEAR_NODE, limit_s=CLEAN_LIMIT_S)
