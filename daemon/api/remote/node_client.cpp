@@ -254,7 +254,10 @@ asio::awaitable<void> relay_body(TunnelReply& reply, Exchange& exchange) {
 
 asio::awaitable<void> step_through(const std::function<asio::awaitable<void>(size_t)>& step,
                                    size_t& next, size_t count) {
-  while (next < count) co_await step(next++);
+  while (next < count) {
+    const size_t at = next++;
+    co_await step(at);
+  }
 }
 
 }  // namespace
