@@ -342,6 +342,9 @@ void Containers::set_paused(const std::string& id, bool paused) {
 json Containers::pause(const json& request) {
   const std::string id = id_of(request);
   const bool paused = request.at("paused").get<bool>();
+  std::unique_lock alone(pause_lock(id), std::defer_lock);
+  if (paused && !alone.try_lock_for(std::chrono::seconds(5)))
+    throw Failure(SKEP_E_UNAVAILABLE, "can't pause container " + id + " while an exec is starting");
   if (paused != (live_state(id) == TaskState::paused)) set_paused(id, paused);
   return json::object();
 }

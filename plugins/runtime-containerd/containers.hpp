@@ -6,12 +6,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
 #include <condition_variable>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <set>
+#include <shared_mutex>
 #include <string>
 #include <vector>
 
@@ -70,6 +72,11 @@ class Containers {
   ContainerRecord record(const std::string& id);
   // Its main process, or one of its execs; nullopt if containerd has none. Blocks.
   std::optional<ProcessRecord> process_of(const std::string& id, const std::string& exec_id = {});
+  // The start of an exec holds this shared, and a pause alone. If runc is frozen in the middle of an
+  // exec, the shim answers nothing more, not even the request to resume. Containers may share one.
+  std::shared_timed_mutex& pause_lock(const std::string& id) {
+    return pause_locks_[std::hash<std::string>()(id) % pause_locks_.size()];
+  }
 
  private:
   struct Draft;  // a container being created
@@ -133,6 +140,7 @@ class Containers {
   ImageStore& images_;
   Monitor& monitor_;
   AppArmor apparmor_{config_.data_dir};
+  std::array<std::shared_timed_mutex, 64> pause_locks_;
   std::mutex mutex_;
   std::set<std::string> creating_;      // guarded by mutex_
   std::multiset<std::string> claimed_;  // guarded by mutex_

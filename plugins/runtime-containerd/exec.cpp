@@ -155,15 +155,19 @@ json Execs::start(const json& request) {
     const std::optional<ProcessRecord> there = at_containerd(request);
     if (there && there->status() != types::CREATED) return {{"pid", there->pid()}};
   }
+  std::shared_lock no_pause(containers_.pause_lock(start.container_id()));
   auto started =
       rpc_.begin<tasks::StartResponse>("/containerd.services.tasks.v1.Tasks/Start", start);
   const RpcStatus status = started.status();
+  no_pause.unlock();
   if (!status.ok()) {
     forget(start.exec_id());
     rpc_.async<tasks::DeleteResponse>("/containerd.services.tasks.v1.Tasks/DeleteProcess",
                                       for_process<tasks::DeleteProcessRequest>(request), {},
                                       [](RpcStatus, tasks::DeleteResponse&) {});
     const std::string text = useful_part(status.message);
+    if (text.find("in a paused container") != std::string::npos)
+      throw not_running(start.container_id());
     if (says_missing_program(text)) throw Failure(SKEP_E_NOTFOUND, text);
     if (says_not_executable(text) || says_bad_setting(text)) throw Failure(SKEP_E_INVALID, text);
     throw_if_failed({status.code, text});

@@ -21,7 +21,15 @@ comes_to kept '{{.State.Health.Status}}' healthy
 expect '' inside kept 'echo file >/file; echo volume >/data/file; head -c1 /dev/own >/dev/null; ! chown 1 /file 2>/dev/null'
 quiet update --pids-limit 30 kept
 expect 30 limit kept
+# A pause that froze the start of a health check could never be undone.
+detached probed --health-cmd true --health-interval 1ms
+for _ in {1..10}; do
+  quiet pause probed
+  quiet unpause probed
+done
+quiet rm -f probed
 quiet pause kept
+expect_match 'is paused' docker exec kept true
 expect kept docker ps -f status=paused -f label=team=a --format '{{.Names}}'
 quiet restart kept
 expect 'file volume 1777' inside kept 'echo $(cat /file /data/file; stat -c %a /memory)'
