@@ -378,6 +378,7 @@ void Containers::end_process(const ContainerRecord& known) {
   delete_task(known.id());
   await_cleanup({known.id()});  // if task creation was interrupted
   remove_cgroup(cgroup_path(request_of(known)));
+  remove_runc_state(config_, known.id());
   std::error_code ignored;
   fs::remove(start_file(known.id()), ignored);
 }

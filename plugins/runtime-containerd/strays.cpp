@@ -161,4 +161,9 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
   }
 }
 
+// The shim's default place. Like a bundle, it is a folder of a few files.
+void remove_runc_state(const Config& config, const std::string& id) {
+  remove_bundle(fs::path("/run/containerd/runc") / config.space / id);
+}
+
 }  // namespace skep::containerd

@@ -25,3 +25,19 @@ TEST_CASE("a bundle without a shim and without a task is removed, one with a tas
   CHECK(fs::exists(bundles / "lives" / "config.json"));
   fs::remove_all(bundles);
 }
+
+// containerd died while runc created the process, and the next one knew no task to delete.
+TEST_CASE("runc's state of one container is removed") {
+  skep::testing::need_root();
+  Config config;
+  config.space = "skep-test-" + std::to_string(getpid());
+  const fs::path states = "/run/containerd/runc/" + config.space;
+  for (const char* id : {"left", "lives"}) {
+    fs::create_directories(states / id);
+    std::ofstream(states / id / "state.json") << "{}";
+  }
+  remove_runc_state(config, "left");
+  CHECK_FALSE(fs::exists(states / "left"));
+  CHECK(fs::exists(states / "lives" / "state.json"));
+  fs::remove_all(states);
+}
