@@ -131,7 +131,12 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> Attachments::attach(std::s
   const auto link = std::make_shared<Link>(loop, id, input);
   links_.push_back(link);
   const Status connected = co_await connect(*link);
-  if (!connected && !says_no_process(connected.error())) co_return fail(connected.error());
+  if (!connected && !says_no_process(connected.error())) {
+    // Before a start the client can wait. If refused, `docker run --rm` leaves its container behind.
+    const std::shared_ptr<const Container> row = table_.get(id);
+    if (!row || has_live_process(*row) || !is_temporary(connected.error().kind))
+      co_return fail(connected.error());
+  }
   co_return std::unique_ptr<ExecStreams>(std::make_unique<Streams>(*this, link));
 }
 

@@ -248,6 +248,13 @@ TEST_CASE("the end of a client's input reaches a runtime that couldn't take it a
   CHECK(world.runtime.closed_inputs.contains(id));
 }
 
+TEST_CASE("a client can attach before the start, also while the runtime is away") {
+  PipedWorld world;
+  const std::string id = world.create(PlainWorld::request()).value().id;
+  world.runtime.set_away(true);
+  CHECK(world.run(world.agent->resources().access.attach(id, WithInput::no)).has_value());
+}
+
 TEST_CASE("a request for an overlay address waits for the next session") {
   World world;
   const model::Cidr granted = model::Cidr::parse("10.0.1.7/24").value();

@@ -138,6 +138,7 @@ Reply<drivers::ContainerState> FakeRuntime::inspect(std::string id) {
 }
 
 Reply<drivers::AttachPoints> FakeRuntime::attach_open(std::string) {
+  SKEP_CO_TRY(hindered("attach"));
   co_return attach_points;
 }
 
