@@ -19,6 +19,7 @@
 #include <utility>
 
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/folders.hpp"
 
 namespace skep::agent {
@@ -187,9 +188,14 @@ asio::awaitable<void> FifoExecStreams::close_input() {
   boost::system::error_code ignored;
   in_.close(ignored);
   const std::string container = progress_->state.config.container_id;
-  // The process may already have exited, leaving no input to close.
-  const Status closed = co_await runtime_.exec_close_stdin(container, exec_id_);
-  static_cast<void>(closed.has_value());
+  // A process that reads to the end of its input would wait for ever if an outage swallowed that end.
+  // Any other error means that it has exited, leaving no input to close.
+  constexpr std::chrono::milliseconds kOutagePause{500};
+  do {
+    const Status closed = co_await runtime_.exec_close_stdin(container, exec_id_);
+    if (closed || !is_temporary(closed.error().kind)) co_return;
+    co_await progress_->changed.changed_within(kOutagePause);
+  } while (progress_->waiting);
 }
 
 }  // namespace skep::agent
