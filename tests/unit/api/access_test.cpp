@@ -235,6 +235,9 @@ TEST_CASE("deploy can neither create nor start a plain container that reaches be
     INFO(host);
     CHECK(needs_admin(host));
   }
+  CHECK_FALSE(needs_admin(R"("NetworkMode":"container:plain")"));
+  CHECK(needs_admin(R"("NetworkMode":"container:hosted")"));
+  CHECK(needs_admin(R"("NetworkMode":"container:bound")"));
   agent::PlainRecord record;
   record.spec.task.container = other.spec;
   other.plain = std::make_shared<const agent::PlainRecord>(record);
