@@ -36,6 +36,7 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
+  POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc
 )";
 
 std::set<std::string> words_in(const char* text) {
