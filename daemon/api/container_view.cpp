@@ -9,6 +9,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
+#include "daemon/api/json_text.hpp"
 
 namespace skep::api {
 namespace {
@@ -16,10 +17,6 @@ namespace {
 using Json = nlohmann::ordered_json;
 using agent::Container;
 using agent::ContainerState;
-
-std::string container_text(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
 
 // "5 seconds", "About a minute", "3 hours", ... in the coarsest meaningful unit.
 std::string age_in_words(model::Nanoseconds age) {
@@ -356,7 +353,7 @@ std::string_view container_health(const Container& container) {
 }
 
 std::string summary_to_json(const Container& container, model::WallTime now) {
-  return container_text(summary(container, now));
+  return json_text(summary(container, now));
 }
 
 std::string container_to_json(const Container& c) {
@@ -383,7 +380,7 @@ std::string container_to_json(const Container& c) {
                {"Config", config_json(c)},
                {"NetworkSettings", network_settings_json(c)}};
   if (c.plain) add_plain_members(*c.plain, json);
-  return container_text(json);
+  return json_text(json);
 }
 
 }  // namespace skep::api

@@ -12,6 +12,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/http/framing.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/process_streams.hpp"
 
 namespace skep::api {
@@ -73,8 +74,7 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
   if (state.started) co_return fail(ErrorKind::conflict, "exec " + id + " has already run");
   SKEP_CO_TRY(may_exec(context, request, state.config));
   SKEP_CO_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(state.config.detach_keys));
-  audit(request, "runs in " + state.config.container_id + " " +
-                     Json(state.config.argv).dump(-1, ' ', false, Json::error_handler_t::replace));
+  audit(request, "runs in " + state.config.container_id + " " + json_text(Json(state.config.argv)));
   const docker_json::ConsoleSize console = asked.console;
   if (console.rows != 0 && console.columns != 0) {
     SKEP_CO_TRY(co_await context.containers.exec_resize(id, console.rows, console.columns));
@@ -132,7 +132,7 @@ asio::awaitable<Result<Response>> inspect_exec(Context& context, const Request& 
                {"OpenStderr", config.attach_stderr},
                {"CanRemove", false},
                {"DetachKeys", config.detach_keys}};
-  co_return Response::json(json.dump(-1, ' ', false, Json::error_handler_t::replace));
+  co_return Response::json(json_text(json));
 }
 
 }  // namespace

@@ -17,16 +17,13 @@
 #include "daemon/api/filters.hpp"
 #include "daemon/api/host_facts.hpp"
 #include "daemon/api/image_view.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/progress_lines.hpp"
 
 namespace skep::api {
 namespace {
 
 using Json = nlohmann::ordered_json;
-
-std::string image_text(const Json& json) {
-  return json.dump(-1, ' ', false, Json::error_handler_t::replace);
-}
 
 // Leaves the image only the names that the filter `reference` allows, because clients print a row for
 // each, and scripts remove those rows. Returns false if the filter allows none.
@@ -78,7 +75,7 @@ asio::awaitable<Result<Response>> list_images(Context& context, const Request& r
       if (fits(image) && keep_wanted_names(filters, image)) chosen.push_back(std::move(image));
     }
     return list_of(std::move(chosen),
-                   [](const agent::Image& image) { return image_text(image_summary(image)); });
+                   [](const agent::Image& image) { return json_text(image_summary(image)); });
   };
   LargeRead read = co_await LargeRead::begin(context);
   co_return co_await read.send(exchange, select);
@@ -106,7 +103,7 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                {"GraphDriver", Json{{"Name", "containerd"}, {"Data", nullptr}}},
                {"RootFS", Json{{"Type", "layers"}, {"Layers", Json(image.layers)}}},
                {"Metadata", Json{{"LastTagTime", model::time_text({})}}}};
-  co_return Response::json(image_text(json));
+  co_return Response::json(json_text(json));
 }
 
 // Rejects unimplemented options instead of silently pulling a different image.
@@ -177,7 +174,7 @@ asio::awaitable<Result<Response>> remove_image(Context& context, const Request& 
       co_await context.images.remove(request.parameter("name"), request.query_flag("force")));
   Json json = Json::array();
   add_removal(removal, json);
-  co_return Response::json(image_text(json));
+  co_return Response::json(json_text(json));
 }
 
 asio::awaitable<Result<Response>> resolve_image(Context& context, const Request& request,
@@ -205,7 +202,7 @@ asio::awaitable<Result<Response>> resolve_image(Context& context, const Request&
   const Json descriptor = {
       {"mediaType", found->media_type}, {"digest", found->digest}, {"size", found->size}};
   const Json json = {{"Descriptor", descriptor}, {"Platforms", std::move(platforms)}};
-  co_return Response::json(image_text(json));
+  co_return Response::json(json_text(json));
 }
 
 // The body is what the header X-Registry-Auth holds in base64.

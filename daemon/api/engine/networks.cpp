@@ -10,7 +10,6 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/roles.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -324,17 +323,11 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
 asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
                                                    std::string container,
                                                    agent::PlainContainer::NetworksEdit edit) {
-  SKEP_CO_TRY_ASSIGN(const auto row, context.containers.find(container));
-  if (!row->plain) {
-    co_return fail(ErrorKind::conflict,
-                   "container " + row->name + " belongs to a service: use `docker service update`");
-  }
-  const std::string_view access = model::host_access(row->plain->spec.task);
-  if (!access.empty())
-    SKEP_CO_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
-  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner, context.plain.owner(row->id));
+  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner,
+                     plain_owner(context, request, RunsIt::yes, container));
+  std::string id = owner->record().id;
   SKEP_CO_TRY(co_await owner->change_networks(std::move(edit)));
-  co_return row->id;
+  co_return id;
 }
 
 asio::awaitable<Result<Response>> connect_network(Context& context, const Request& request,

@@ -17,6 +17,7 @@
 #include "daemon/api/docker_json/plain_container.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/process_streams.hpp"
 #include "daemon/api/time_query.hpp"
 
@@ -25,21 +26,6 @@ namespace {
 
 using ContainerRow = std::shared_ptr<const agent::Container>;
 using agent::PlainContainer;
-
-// The plain container that the request names. With `runs_it`, the user needs the role that it takes
-// to create such a container.
-enum class RunsIt : uint8_t { no, yes };
-Result<PlainContainer*> named_owner(Context& context, const Request& request, RunsIt runs_it) {
-  SKEP_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
-  if (!row->plain) {
-    return fail(ErrorKind::conflict,
-                "container " + row->name + " belongs to a service: use `docker service update`");
-  }
-  const std::string_view access = model::host_access(row->plain->spec.task);
-  if (runs_it == RunsIt::yes && !access.empty())
-    SKEP_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
-  return context.plain.owner(row->id);
-}
 
 Result<std::string> signal_query(const Request& request) {
   const std::string signal(request.query_value("signal"));
@@ -136,21 +122,20 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   if (size.size() == 2) SKEP_CO_TRY(co_await context.access.resize(made.id, size[0], size[1]));
   nlohmann::json answer = {{"Id", made.id}, {"Warnings", nlohmann::json::array()}};
   if (!made.warning.empty()) answer["Warnings"].push_back(made.warning);
-  co_return Response::json(answer.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace),
-                           201);
+  co_return Response::json(json_text(answer), 201);
 }
 
 asio::awaitable<Result<Response>> start_plain(Context& context, const Request& request, Exchange&) {
   if (!request.query_value("checkpoint").empty())
     co_return fail(ErrorKind::unimplemented, "not implemented yet: checkpoint");
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
   SKEP_CO_TRY_ASSIGN(const bool started, co_await owner->start());
   co_return Response::empty(started ? 204 : 304);
 }
 
 asio::awaitable<Result<Response>> restart_plain(Context& context, const Request& request,
                                                 Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
   SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
   SKEP_CO_TRY(co_await owner->restart(how));
   co_return Response::empty(204);
@@ -210,21 +195,21 @@ asio::awaitable<Result<Response>> remove_container(Context& context, const Reque
 
 template <bool Paused>
 asio::awaitable<Result<Response>> pause_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::no));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::no));
   SKEP_CO_TRY(co_await owner->set_paused(Paused));
   co_return Response::empty(204);
 }
 
 asio::awaitable<Result<Response>> rename_plain(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
   SKEP_CO_TRY(context.plain.rename(owner->record().id, std::string(request.query_value("name"))));
   co_return Response::empty(204);
 }
 
 asio::awaitable<Result<Response>> update_plain(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, named_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
   std::function<Status(agent::PlainSpec&)> edit = [&request](agent::PlainSpec& spec) -> Status {
     SKEP_TRY(docker_json::apply_container_update(request.body, spec));
     return model::validate_plain_task(spec.task);
@@ -242,9 +227,8 @@ asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& r
   const PlainContainer::Removal gently;
   const std::vector<ContainerRow> rows = context.containers.list();
   for (const ContainerRow& row : rows) {
-    const bool spared = filters.has("label!") && filters.allows_label("label!", row->labels);
-    if (!row->plain || row->plain->stage != agent::PlainStage::idle || spared ||
-        !filters.allows_label("label", row->labels) || (until && row->created_at >= *until)) {
+    if (!row->plain || row->plain->stage != agent::PlainStage::idle ||
+        !filters.allows_prune(row->labels) || (until && row->created_at >= *until)) {
       continue;
     }
     const Status gone = co_await remove_row(context, row, gently);
@@ -255,12 +239,26 @@ asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& r
       co_return fail(gone.error().within("container " + row->name));
     }
   }
-  context.events.record("container", "prune", "", model::Labels());
+  context.events.record_prune("container", 0);
   const nlohmann::json answer = {{"ContainersDeleted", removed}, {"SpaceReclaimed", 0}};
   co_return Response::json(answer.dump());
 }
 
 }  // namespace
+
+Result<PlainContainer*> plain_owner(Context& context, const Request& request, RunsIt runs_it,
+                                    const std::string& reference) {
+  SKEP_TRY_ASSIGN(const ContainerRow row,
+                  context.containers.find(reference.empty() ? request.parameter("id") : reference));
+  if (!row->plain) {
+    return fail(ErrorKind::conflict,
+                "container " + row->name + " belongs to a service: use `docker service update`");
+  }
+  const std::string_view access = model::host_access(row->plain->spec.task);
+  if (runs_it == RunsIt::yes && !access.empty())
+    SKEP_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
+  return context.plain.owner(row->id);
+}
 
 std::span<const Route> plain_container_routes() {
   static const Route routes[] = {

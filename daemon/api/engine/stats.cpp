@@ -11,6 +11,7 @@
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/host_facts.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/usage/process_table.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -79,7 +80,7 @@ std::string stats_text(const agent::Container& container, const StatsReading& no
   }
   json["blkio_stats"]["io_service_bytes_recursive"] = std::move(disks);
   if (!usage.networks.empty()) json["networks"] = usage.networks;
-  return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n";
+  return json_line(json);
 }
 
 // Returns the next object of a stream, and replaces `last`. Errors: not_found; conflict.
@@ -158,7 +159,7 @@ asio::awaitable<Result<Response>> container_top(Context& context, const Request&
     nlohmann::json json;
     json["Titles"] = table.titles;
     json["Processes"] = table.rows;
-    text = json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+    text = json_text(json);
     return {};
   };
   SKEP_CO_TRY(co_await context.kernel_reads.run(read));

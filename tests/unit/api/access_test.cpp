@@ -246,6 +246,18 @@ TEST_CASE("deploy can neither create nor start a plain container that reaches be
   CHECK(world.needs_admin("/containers/bound/update", "{}"));
 }
 
+TEST_CASE("a plain container can't pose as a task by its labels") {
+  ApiWorld world;
+  auto container = std::make_shared<agent::Container>();
+  container->state = agent::ContainerState::running;
+  container->labels["com.docker.swarm.task.id"] = "t1";
+  world.containers.push_back(container);
+  const std::string tasks = R"({"is-task":["true"]})";
+  CHECK(world.ask_filtered("GET", "/containers/json", tasks).body != "[]");
+  container->plain = std::make_shared<const agent::PlainRecord>();
+  CHECK(world.ask_filtered("GET", "/containers/json", tasks).body == "[]");
+}
+
 TEST_CASE("deploy gets no more through a rollback, a volume or an exec") {
   RolesWorld world;
   CHECK(world.needs_admin("/services/web/update?version=1&rollback=previous", ""));
