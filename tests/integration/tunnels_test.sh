@@ -36,6 +36,9 @@ docker cp "$data" db.1:/copy
 docker cp db.1:/copy "$data.back"
 cmp "$data" "$data.back" || fail "a copied file changed on its way"
 expect_match 'Could not find' docker cp db.1:/none "$data.none"
+docker exec db.1 sh -c '{ head -c 600000 /dev/zero | tr "\0" x; echo; } >/proc/1/fd/1'
+replay() { curl -sS -X POST --unix-socket "${DOCKER_HOST#unix://}" 'http://skep/containers/db.1/attach?logs=1&stdout=1'; }
+wait_until 10 expect 600000 eval 'replay | tr -dc x | wc -c'
 
 # A reader that stalls costs the manager little. When it vanishes, the worker drops the output and the program ends.
 resident_kb() { awk '/^RssAnon/ {print $2}' "/proc/$(playground pids 2 | awk '$1 == "skepd" {print $NF}')/status"; }

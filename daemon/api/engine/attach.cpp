@@ -10,6 +10,9 @@
 namespace skep::api {
 namespace {
 
+// A manager that relays this stream holds each frame until it is whole, and refuses large ones.
+constexpr size_t kLoggedFrameBytesMax = size_t{64} << 10;
+
 Result<StreamRules> attach_rules(const Request& request, const agent::Container& container) {
   StreamRules rules;
   rules.raw = container.spec.tty;
@@ -23,7 +26,12 @@ Result<StreamRules> attach_rules(const Request& request, const agent::Container&
 }
 
 asio::awaitable<bool> send_logged_line(bool raw, const agent::LogLine& line, Exchange& exchange) {
-  return exchange.write_raw(raw ? line.text : framed(line.is_stderr, line.text));
+  if (raw) return exchange.write_raw(line.text);
+  const std::string_view text = line.text;
+  std::string frames;
+  for (size_t at = 0; at < text.size(); at += kLoggedFrameBytesMax)
+    frames += framed(line.is_stderr, text.substr(at, kLoggedFrameBytesMax));
+  return exchange.write_raw(std::move(frames));
 }
 
 // The lines up to now. Later ones are in the stream.
