@@ -48,7 +48,7 @@ wait_until 30 container web
 web=$(container web)
 # The end of the input is not the end of the connection.
 expect 'hush in' as bob exec -i "$web" sh -c 'read -r line; cat; sleep 0.5; echo "$PASSWORD $line"' <<<in
-expect_match "[0-9]\] \[info\] \[audit\] user:bob POST 201 /services/create $(at 1 service inspect -f '{{.ID}}' web)" cat "$work/../skepd.log"
+expect_match "[0-9]\] \[info\] \[audit\] user:bob POST 201 /services/create $(at 1 service inspect -f '{{.ID}}' web) image=[^ ]+ service=web" cat "$work/../skepd.log"
 expect_match "\[audit\] user:bob runs in $web.*\"sh\"" cat "$work/../skepd.log"
 # No value of the query hides another, or poses as a field.
 curl_as_bob=(ip netns exec skep-net curl -sSk --cert "$work/b/cert.pem" --key "$work/b/key.pem")

@@ -61,8 +61,8 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
   }
   config.container_id = container->id;
   SKEP_CO_TRY(may_exec(context, request, config));
-  SKEP_CO_TRY_ASSIGN(const std::string id, context.containers.exec_create(std::move(config)));
-  co_return Response::json(Json{{"Id", id}}.dump(), 201);
+  SKEP_CO_TRY_ASSIGN(const std::string id, context.containers.exec_create(config));
+  co_return Response::json(Json{{"Id", id}}.dump(), 201).about("user", config.user);
 }
 
 asio::awaitable<Result<Response>> start(Context& context, const Request& request,

@@ -349,7 +349,7 @@ asio::awaitable<Result<Response>> connect_network(Context& context, const Reques
   SKEP_CO_TRY_ASSIGN(const std::string id,
                      co_await edit_networks(context, request, asked.container, edit));
   record_network_event(context, "connect", view, id);
-  co_return Response::empty(200);
+  co_return Response::empty(200).about("container", id);
 }
 
 asio::awaitable<Result<Response>> disconnect_network(Context& context, const Request& request,
@@ -372,7 +372,7 @@ asio::awaitable<Result<Response>> disconnect_network(Context& context, const Req
   SKEP_CO_TRY_ASSIGN(const std::string id,
                      co_await edit_networks(context, request, asked.container, edit));
   if (view) record_network_event(context, "disconnect", *view, id);
-  co_return Response::empty(200);
+  co_return Response::empty(200).about("container", id);
 }
 
 }  // namespace

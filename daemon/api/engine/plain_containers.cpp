@@ -116,13 +116,14 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(task)));
   SKEP_CO_TRY(co_await check_platform(context, std::string(request.query_value("platform")),
                                       task.container.image));
+  const std::string image = task.container.image;
   const std::vector<uint16_t> size = asked.console_size;
   SKEP_CO_TRY_ASSIGN(const agent::CreatedPlain made,
                      co_await context.plain.create(std::move(asked)));
   if (size.size() == 2) SKEP_CO_TRY(co_await context.access.resize(made.id, size[0], size[1]));
   nlohmann::json answer = {{"Id", made.id}, {"Warnings", nlohmann::json::array()}};
   if (!made.warning.empty()) answer["Warnings"].push_back(made.warning);
-  co_return Response::json(json_text(answer), 201);
+  co_return Response::json(json_text(answer), 201).about("image", image);
 }
 
 asio::awaitable<Result<Response>> start_plain(Context& context, const Request& request, Exchange&) {

@@ -81,9 +81,11 @@ asio::awaitable<Result<Response>> create_service(Context& context, const Request
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
   settle_spec(spec, nullptr, cluster->spec, warnings);
-  manager::CreateService create{std::move(spec)};
+  manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
-  co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201);
+  co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
+      .about("service", spec.name)
+      .about("image", spec.task.container.image);
 }
 
 Result<List> select_services(const store::View& store, const Request& request) {
@@ -208,9 +210,11 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
   SKEP_CO_TRY(model::apply_host_labels(after.labels, after.task.container));
   settle_spec(after, before.get(), cluster->spec, warnings);
-  manager::UpdateService update{service->id, version, std::move(after)};
+  manager::UpdateService update{service->id, version, after};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
-  co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));
+  co_return Response::json(with_warnings("{\"Warnings\":null}", warnings))
+      .about("service", after.name)
+      .about("image", after.task.container.image);
 }
 
 asio::awaitable<Result<Response>> remove_service(Context& context, const Request& request,

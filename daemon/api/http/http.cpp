@@ -76,6 +76,11 @@ Response Response::sent() {
   return response;
 }
 
+Response Response::about(std::string name, std::string value) && {
+  audited[std::move(name)] = std::move(value);
+  return std::move(*this);
+}
+
 asio::awaitable<bool> write_archive(Exchange& exchange, std::string piece) {
   if (!co_await exchange.begin_stream(200, "application/x-tar")) co_return false;
   co_return co_await exchange.write(std::move(piece));

@@ -54,11 +54,14 @@ struct Response {
   std::string content_type = "application/json";
   std::string body;
   bool already_sent = false;
+  std::map<std::string, std::string> audited;  // what only the request's body told; never a secret
 
   static Response json(std::string body, int status = 200);
   static Response text(std::string body);
   static Response empty(int status);
   static Response sent();  // the handler answered through the Exchange
+  // Adds " NAME=VALUE" to the request's audit line.
+  Response about(std::string name, std::string value) &&;
 };
 
 // A request's connection, for streamed and hijacked responses. Valid while the handler runs.

@@ -201,6 +201,7 @@ std::string audit_text(const Request& request, const Response& response) {
   // Without repeated slashes, which could push the object's name beyond the end of the line.
   for (const std::string_view segment : split(request.path)) text += "/" + std::string(segment);
   text += created_id(response) + audit_field("node", request.node);
+  for (const auto& [name, value] : response.audited) text += audit_field(name, value);
   for (const char* name : kAuditedQueries) text += audit_field(name, request.query_value(name));
   return text;
 }
