@@ -4,8 +4,8 @@
 // Each has one row. It is written before a driver creates anything, so that no resource goes
 // untracked, and again with the driver's response. The database is one SQLite file in WAL mode with
 // synchronous=NORMAL, so starting a task never waits for a disk flush. Rows survive an agent crash.
-// After a power loss the managers know the tasks. Whoever writes any other row that must last asks
-// for a checkpoint().
+// A power loss can lose the latest rows. The managers send the tasks again; call checkpoint() to
+// make any other row durable.
 //
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// Starts the programs that the driver ships, and locks a container's root for whoever mounts it.
+// Starts the programs that the driver ships, and locks a container's root while it is mounted.
 //
 // A program gets only the descriptors that it is given, and an empty environment. Both functions
 // block, and may be called on any host thread.
