@@ -14,7 +14,7 @@ is_empty() { [[ -z $(ls "$1") ]]; }
 playground_up --nodes 4 >/dev/null
 eval "$(playground env 1)"
 at 4 swarm leave >/dev/null
-docker node promote "$(name 2)" >/dev/null
+promote 2
 archive=$SKEP_PLAYGROUND_DIR/$(name 1)/app.tar
 for image in busybox:1.28.3 httpd:2.4.34; do docker pull -q $image >/dev/null; done
 docker save -o "$archive" busybox:1.28.3
@@ -34,7 +34,7 @@ docker service create -d --name app --mode global --stop-grace-period 0s team/ap
 expect "$pinned" docker service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}' app
 for node in 1 2 3; do wait_until 30 runs_on $node; done
 
-docker node promote "$(name 3)" >/dev/null
+promote 3
 wait_until 30 copies "team/app:1 3/3"
 playground crash 2 >/dev/null
 wait_until 30 copies "team/app:1 2/3"

@@ -79,6 +79,14 @@ at() {
   DOCKER_HOST=$(playground env "$node" | sed 's/^export DOCKER_HOST=//') "$SKEP" "$@"
 }
 
+# promote NODE...: through node 1. Waits until they vote: a new manager serves requests and holds images before it does.
+promote() {
+  local node
+  at 1 node promote "${@/#/$SKEP_PLAYGROUND_PREFIX}" >/dev/null
+  for node; do wait_until 60 votes "$node"; done
+}
+votes() { at 1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep -x "$SKEP_PLAYGROUND_PREFIX$1 Reachable"; }
+
 # web NODE-ADDRESS-AND-PATH: an HTTP GET from another machine on the nodes' network.
 web() { ip netns exec skep-net curl -sS --max-time 3 "http://$1"; }
 

@@ -14,8 +14,7 @@ containers() { on "$1" ctr -n k8s.io tasks ls | awk 'NR > 1 {print $1, $2, $3}' 
 voters() { [[ $(api "$1" /nodes | jq '[.[] | select(.ManagerStatus)] | length') == "$2" ]]; }
 
 playground_up --nodes 4 >/dev/null
-for node in 2 3; do at 1 node promote "$(name $node)" >/dev/null; done
-for node in 2 3; do wait_until 60 is 1 $node ManagerStatus Reachable; done
+promote 2 3
 at 1 service create --detach --name web --replicas 8 httpd:2.4.34 >/dev/null
 wait_until 60 running 1 8
 worker=$(at 1 swarm join-token -q worker)

@@ -18,8 +18,7 @@ trap 'rm -rf "$kept_here"; playground down >&2' EXIT
 file=$kept_here/cluster.snapshot
 phrase=$kept_here/phrase
 echo 'correct horse battery staple' >"$phrase"
-at 1 node promote "$(name 2)" >/dev/null
-wait_until 60 is 1 2 ManagerStatus Reachable
+promote 2
 at 1 service create --detach --name web --replicas 6 --label kept=yes httpd:2.4.34 >/dev/null
 wait_until 60 running 1 6
 tokens() { at "$1" swarm join-token -q worker; at "$1" swarm join-token -q manager; }
@@ -79,6 +78,5 @@ playground kill 1
 playground start 1 >/dev/null
 wait_until 30 is 1 3 Status Ready
 wait_until 60 running 1 3
-at 1 node promote "$(name 3)" >/dev/null
-wait_until 60 is 1 3 ManagerStatus Reachable
+promote 3
 echo "snapshot: ok"

@@ -6,7 +6,7 @@ source "$(dirname "$0")/lib.sh"
 command -v docker >/dev/null || skip "needs docker"
 playground_up >/dev/null
 worker=${SKEP_PLAYGROUND_PREFIX}3
-at 1 node promote "${SKEP_PLAYGROUND_PREFIX}2" >/dev/null
+promote 2
 at 1 service create -d --name db --constraint "node.hostname==$worker" busybox:1.28.3 \
   sh -c 'echo begun; exec sleep 10000' >/dev/null
 eval "$(playground env 2)"
