@@ -23,10 +23,11 @@ enum class FeatureLevel : uint32_t {
   node_loss_grace = 4,  // tasks with data wait for a silent node
   stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
   operations = 6,       // tunnels to nodes, users, the last lines of a failed task
+  networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::operations;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::networks;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -39,6 +40,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.6";
     case FeatureLevel::operations:
       return "0.7";
+    case FeatureLevel::networks:
+      return "0.8";
   }
   return "(a newer version than this one)";
 }
