@@ -34,7 +34,13 @@ Result<bool> switch_label(const Labels& labels, std::string_view name, const std
 
 }  // namespace
 
+Status apply_router_label(const Labels& labels, ContainerSpec& container) {
+  SKEP_TRY_ASSIGN(container.router, switch_label(labels, kRouterLabel, "true", "false"));
+  return {};
+}
+
 Status apply_host_labels(const Labels& service_labels, ContainerSpec& container) {
+  SKEP_TRY(apply_router_label(service_labels, container));
   SKEP_TRY_ASSIGN(container.privileged,
                   switch_label(service_labels, kPrivilegedLabel, "true", "false"));
   SKEP_TRY_ASSIGN(container.host_pid, switch_label(service_labels, kPidLabel, "host", "private"));

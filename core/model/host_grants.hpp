@@ -4,6 +4,7 @@
 //   skep.device=/dev/fuse,/dev/sda:/dev/xvda:r     devices
 //   skep.privileged=true                           privileged
 //   skep.pid=host                                  host-pid
+//   skep.router=true                               nothing
 //
 // A node reports its grants among its plugins, so that the scheduler can pick one that has them. It
 // also checks each task itself. Plain containers need no grant. Pure; any thread.
@@ -25,13 +26,17 @@ namespace skep::model {
 inline constexpr std::string_view kDeviceLabel = "skep.device";
 inline constexpr std::string_view kPrivilegedLabel = "skep.privileged";
 inline constexpr std::string_view kPidLabel = "skep.pid";
+inline constexpr std::string_view kRouterLabel = "skep.router";  // also of a plain container
 
 inline constexpr std::array<std::string_view, 3> kHostGrants = {"devices", "privileged",
                                                                 "host-pid"};
 inline constexpr const char* kGrantPluginType = "Grant";  // of an EnginePlugin
 
-// Sets the container's devices, `privileged` and `host_pid` from a service's labels. Errors: invalid.
+// Sets the container's devices, `privileged`, `host_pid` and `router` from a service's labels.
+// Errors: invalid.
 Status apply_host_labels(const Labels& service_labels, ContainerSpec& container);
+// Sets `router` alone. Errors: invalid.
+Status apply_router_label(const Labels& labels, ContainerSpec& container);
 
 // Those of kHostGrants that a task with this container needs.
 std::vector<std::string> grants_needed(const ContainerSpec& container);

@@ -422,6 +422,8 @@ struct ContainerSpec {
   int64_t cpu_shares = 0;                // its weight when processors are scarce; 1024 is usual
   std::string cpuset_cpus{};             // the processors that it may use: "0-2,5"
   int64_t memory_reservation_bytes = 0;  // what it should keep when memory is scarce
+  // It may use others' addresses on its overlays and user-defined bridges. Set by a label.
+  bool router = false;
   bool operator==(const ContainerSpec&) const = default;
 };
 

@@ -41,6 +41,7 @@ std::string_view host_access(const ContainerSpec& container) {
   }
   if (container.privileged) return "the privileged mode";
   if (container.host_pid) return "the host's PID namespace";
+  if (container.router) return "the label skep.router";
   if (!container.devices.empty()) return "a device";
   if (!container.capability_add.empty()) return "an added capability";
   if (container.oom_score_adj < 0) return "a negative OomScoreAdj";

@@ -28,8 +28,8 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {
-    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel, kDeviceLabel,
-    kPrivilegedLabel,       kPidLabel};
+    kProgressDeadlineLabel, kDrainLabel,      kNodeLossGraceLabel, kApiLabel,
+    kDeviceLabel,           kPrivilegedLabel, kPidLabel,           kRouterLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -370,8 +370,9 @@ Status validate_container_spec(const ContainerSpec& container) {
 
 Status validate_plain_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  Status valid = validate_container(container);
   TaskSpec as_service = task;  // which has no links; add_plain_network() has checked those
+  as_service.container.labels.erase(std::string(kRouterLabel));  // a service has it itself
+  Status valid = validate_container(as_service.container);
   for (NetworkAttachment& network : as_service.networks) network.options.erase(kLinksOption);
   if (valid) valid = validate_task(as_service);
   if (!valid) {

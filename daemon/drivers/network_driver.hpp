@@ -78,6 +78,7 @@ struct JoinRequest {
   bool isolated = false;
   bool confined = false;  // requires a MAC that begins with kConfinedMacPrefix
   bool sealed = false;    // it sends to the node only
+  bool router = false;    // it may use others' addresses within the network
   bool operator==(const JoinRequest&) const = default;
 };
 

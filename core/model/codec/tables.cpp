@@ -361,6 +361,7 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_NEW_FIELD(cpu_shares, operations, "a share of the processors");
   SKEP_NEW_FIELD(cpuset_cpus, operations, "a set of processors");
   SKEP_NEW_FIELD(memory_reservation_bytes, operations, "a soft memory limit");
+  SKEP_NEW_FIELD(router, networks, "the label skep.router");
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {

@@ -260,7 +260,8 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
                                     .endpoint = endpoint.endpoint,
                                     .netns = task.client.netns,
                                     .interface = task.interfaces[number].name,
-                                    .default_route = false};
+                                    .default_route = false,
+                                    .router = task.spec->container.router};
     SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
     SKEP_CO_TRY(
         co_await namespaces_.set_sysctls(task.client.task, task.interfaces[number].sysctls));

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "core/model/attachments.hpp"
+#include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/size.hpp"
 #include "daemon/api/docker_json/tables.hpp"
@@ -481,6 +482,7 @@ Status apply_rest(AskedContainer& asked) {
   if (!asked.pid_mode.empty() && asked.pid_mode != "host")
     return not_honoured("HostConfig.PidMode " + asked.pid_mode);
   container.host_pid = asked.pid_mode == "host";
+  SKEP_TRY(model::apply_router_label(container.labels, container));
   for (const std::string& option : asked.security)
     SKEP_TRY(apply_security_option(option, container.privileges));
   for (const std::string& host : asked.extra_hosts) {

@@ -6,6 +6,7 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/roles.hpp"
 #include "core/model/validate.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -121,6 +122,23 @@ TEST_CASE("a service's labels name its devices, and what its nodes must grant") 
   CHECK(model::grants_needed(container) == std::vector<std::string>{"devices", "host-pid"});
   CHECK_FALSE(model::apply_host_labels({{"skep.privileged", "yes"}}, container));
   CHECK_FALSE(model::apply_host_labels({{"skep.device", "/dev/a:x"}}, container));
+}
+
+TEST_CASE("a label makes a service or a plain container a router, which only an admin may create") {
+  const auto labelled = [](const std::string& value) {
+    return docker_json::parse_container_create(R"({"Image":"app","Labels":{"skep.router":")" +
+                                               value + "\"}}");
+  };
+  const model::TaskSpec router = labelled("true").value().spec.task;
+  CHECK(model::validate_plain_task(router));
+  CHECK(model::host_access(router) == "the label skep.router");
+  CHECK(model::host_access(labelled("false").value().spec.task).empty());
+  CHECK(labelled("yes").error().message ==
+        "Labels: label 'skep.router' is 'yes'; expected true or false");
+  model::ContainerSpec of_service;
+  REQUIRE(model::apply_host_labels({{"skep.router", "true"}}, of_service));
+  CHECK(of_service.router);
+  CHECK(model::grants_needed(of_service).empty());
 }
 
 }  // namespace

@@ -140,6 +140,7 @@ inline model::ServiceSpec service_spec() {
   s.task.reads_api_only = true;
   s.task.container.devices = {{"/dev/sda", "/dev/xvda", "r"}};
   s.task.container.privileged = s.task.container.host_pid = true;
+  s.task.container.router = true;
   s.task.container.cpu_shares = 512;
   s.task.container.cpuset_cpus = "0-1";
   s.task.container.memory_reservation_bytes = 7;

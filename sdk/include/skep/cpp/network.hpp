@@ -114,6 +114,7 @@ struct JoinEndpoint {
   bool default_route = true;
   bool isolated = false;
   bool confined = false;
+  bool router = false;
 };
 
 struct LeaveEndpoint {
@@ -352,7 +353,8 @@ class NetworkDriver : public BaseDriver {
                                   members.text("interface"),
                                   members.boolean("default_route", true),
                                   members.boolean("isolated", false),
- members.boolean("confined", false)};
+ members.boolean("confined", false),
+ members.boolean("router", false)};
     if (!request.netns.starts_with('/')) {
       throw Failure(SKEP_E_INVALID, "\"netns\" must be an absolute path");
     }
