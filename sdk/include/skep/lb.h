@@ -25,7 +25,7 @@
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
- * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "max_backends"?: N}.
+ * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "max_backends"?: N}.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
 #define SKEP_LB_H
@@ -54,12 +54,20 @@ typedef struct skep_lb_1 {
    *  "remove"?: [SERVICE-ID..]} -> {"generation": N (the one now in force)}.
    * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp",
    *  "published": N, "target": N, "mode"?: "ingress"|"host", "address"?: IP}],
+   *  "closed_ports"?: [as "ports"], "allow"?: [CIDR..],
    *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
    *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
    *  "weight"?: N (1), "state"?: "active" (default) | "draining", "node_address"?: IP,
    *  "mac"?: MAC, "targets"?: [{"protocol", "published": N, "target": N}]}]}.
    * In "ingress", a port with an address answers at that address of the node only. The host sends it only to a driver
    * with the capability port_addresses, and never one number with two addresses.
+   * In "ingress", a service with "allow" takes packets only from clients in these networks. The node that a
+   * client contacts drops all others, also those of flows from before the list changed. A process of that node
+   * counts with its source address, and a container of it as the fabric's address. The host sends "allow" only
+   * to a driver with the capability allow_lists, and only IPv4 networks.
+   * "closed_ports" don't answer on this node, but its backends serve them for other nodes. So a driver may refuse
+   * another node's request unless it is for a local backend's target of a closed port, or of a port without an
+   * address.
    * A backend's targets replace those of the service's ports, for it alone; with target 0 it is
    * draining for that port. Its flows survive a change that leaves its target as it was.
    * A service with vips and no ports covers every port. In "ingress", a backend's address is on
@@ -79,7 +87,10 @@ typedef struct skep_lb_1 {
    * the applied state, in the scope's tables, hooks and attached endpoints. The host calls it
    * every few seconds. */
   skep_call check;
-  /* {"scope"} -> {"services": [{"service", "packets"?: N, "bytes"?: N, "connections"?: N}]}. */
+  /* {"scope"} -> {"services": [{"service", "packets"?: N, "bytes"?: N, "connections"?: N}],
+   * "tables"?: [{"name": TEXT, "used": N, "capacity"?: N, "evicted"?: N}]}. The tables are those in which the
+   * driver remembers this scope's flows; scopes that share one report the same name. "evicted" counts the entries
+   * that were dropped for lack of room. The host calls it when a user asks. */
   skep_call stats;
   /* {"scope"} -> {}. Removes all of the scope's state from the kernel. Succeeds if the scope is
    * unknown. */

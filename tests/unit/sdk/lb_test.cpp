@@ -121,6 +121,18 @@ TEST_CASE("a backend's node address and MAC come back in a dump") {
   CHECK(dumped["backends"][0]["mac"] == "02:42:0a:00:00:02");
 }
 
+TEST_CASE("a service's allowed clients and closed ports come back in a dump") {
+  Balancer host;
+  json service = Balancer::service("a");
+  service["allow"] = json::array({"192.0.2.0/24"});
+  service["closed_ports"] = service["ports"];
+  service["closed_ports"][0]["published"] = 81;
+  REQUIRE(host.apply(0, 1, json::array({service})).status == SKEP_OK);
+  json dumped = host.lb(&skep_lb_1::dump, {{"scope", "ingress"}}).reply["services"][0];
+  CHECK(dumped["allow"] == service["allow"]);
+  CHECK(dumped["closed_ports"][0]["published"] == 81);
+}
+
 TEST_CASE("an endpoint is attached once, and a conflicting attach is refused") {
   Balancer host;
   json request = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/24"}}};
@@ -150,6 +162,8 @@ TEST_CASE("an invalid entry is reported by position, and nothing is applied") {
         "\"upsert[1].backends[1].address\" must be an IP address");
   CHECK(refusal("/backends/1/task", nullptr) == "\"upsert[1].backends[1].task\" is missing");
   CHECK(refusal("/backends", nullptr) == "\"upsert[1].backends\" is missing");
+  CHECK(refusal("/allow", json::array({"10.0.0.1"})) ==
+        "\"upsert[1].allow\" must be an IP address with a prefix");
   CHECK(refusal("/vips", {"10.0.0.1/24"}) == "\"upsert[1].vips\" must be an IP address");
   CHECK(host.lb(&skep_lb_1::dump, {{"scope", "ingress"}}).status == SKEP_E_NOTFOUND);
   json endpoint = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/33"}}};

@@ -39,6 +39,7 @@ struct BalancerCapabilities {
   bool needs_fabric = false;
   std::optional<int64_t> max_backends = std::nullopt;
   bool port_addresses = false;  // it honours LbPort::address
+  bool allow_lists = false;     // it honours LbService::allow
 };
 
 struct LbEndpoint {
@@ -91,6 +92,8 @@ struct LbService {
   std::string policy = "maglev";
   int64_t affinity_s = 0;
   std::vector<LbBackend> backends = {};
+  std::vector<LbPort> closed_ports = {};  // its local backends serve them for other nodes only
+  std::vector<std::string> allow = {};    // CIDRs of the only clients of its ports; empty: all
 
   bool operator==(const LbService&) const = default;
 };
@@ -136,6 +139,14 @@ struct LbServiceStats {
   std::optional<int64_t> connections = std::nullopt;
 };
 
+// A table in which a driver remembers flows. Scopes that share one report the same name.
+struct LbTableStats {
+  std::string name = {};
+  int64_t used = 0;
+  std::optional<int64_t> capacity = std::nullopt;
+  std::optional<int64_t> evicted = std::nullopt;  // for lack of room, since the table was made
+};
+
 struct LbConnections {
   std::string scope = {};
   std::string service = {};
@@ -163,6 +174,8 @@ class BalancerDriver : public BaseDriver {
   // host repairs by repeating fabric_set, endpoint_attach and a full apply.
   virtual std::vector<std::string> check(const std::string& scope) = 0;
   virtual std::vector<LbServiceStats> stats(const std::string& scope) = 0;
+  // Optional: the rest of the reply to `stats`.
+  virtual std::vector<LbTableStats> table_stats(const std::string& /*scope*/) { return {}; }
   // SKEP_E_NOTFOUND counts as success, here and in endpoint_detach.
   virtual void release(const std::string& scope) = 0;
   // Optional (capability needs_fabric).
@@ -211,6 +224,7 @@ class BalancerDriver : public BaseDriver {
                      {"connection_count", has.connection_count},
                      {"needs_fabric", has.needs_fabric}};
     if (has.port_addresses) document["port_addresses"] = true;
+    if (has.allow_lists) document["allow_lists"] = true;
     if (has.max_backends) document["max_backends"] = *has.max_backends;
     return document;
   }
@@ -290,19 +304,24 @@ class BalancerDriver : public BaseDriver {
             members.objects("ports", read_port),
             one_of(members, "policy", {"maglev", "rr", "wrr"}, "maglev"),
             members.integer_within("affinity_s", 0, 0, most),
-            members.objects("backends", read_backend)};
+            members.objects("backends", read_backend),
+            members.objects("closed_ports", read_port),
+            addresses(members, "allow", true)};
   }
 
   // ---- replies ----
-  static json document_of(const LbService& service) {
+  static json document_of(const std::vector<LbPort>& list) {
     json ports = json::array();
-    for (const LbPort& port : service.ports) {
+    for (const LbPort& port : list) {
       ports.push_back({{"protocol", port.protocol},
                        {"published", port.published},
                        {"target", port.target},
                        {"mode", port.mode}});
       if (!port.address.empty()) ports.back()["address"] = port.address;
     }
+    return ports;
+  }
+  static json document_of(const LbService& service) {
     json backends = json::array();
     for (const LbBackend& backend : service.backends) {
       json entry = {{"task", backend.task},
@@ -319,9 +338,12 @@ class BalancerDriver : public BaseDriver {
       }
       backends.push_back(std::move(entry));
     }
-    return {{"service", service.service},       {"vips", service.vips},
-            {"ports", std::move(ports)},        {"policy", service.policy},
-            {"affinity_s", service.affinity_s}, {"backends", std::move(backends)}};
+    json document = {{"service", service.service},          {"vips", service.vips},
+                     {"ports", document_of(service.ports)}, {"policy", service.policy},
+                     {"affinity_s", service.affinity_s},    {"backends", std::move(backends)}};
+    if (!service.closed_ports.empty()) document["closed_ports"] = document_of(service.closed_ports);
+    if (!service.allow.empty()) document["allow"] = service.allow;
+    return document;
   }
 
   // ---- operations ----
@@ -386,15 +408,23 @@ class BalancerDriver : public BaseDriver {
   }
   json call_stats(const json& document) {
     check_in_service();
+    const std::string scope = Members(document).id("scope");
     json services = json::array();
-    for (const LbServiceStats& one : stats(Members(document).id("scope"))) {
+    for (const LbServiceStats& one : stats(scope)) {
       json entry = {{"service", one.service}};
       if (one.packets) entry["packets"] = *one.packets;
       if (one.bytes) entry["bytes"] = *one.bytes;
       if (one.connections) entry["connections"] = *one.connections;
       services.push_back(std::move(entry));
     }
-    return {{"services", std::move(services)}};
+    json reply = {{"services", std::move(services)}};
+    for (const LbTableStats& table : table_stats(scope)) {
+      json entry = {{"name", table.name}, {"used", table.used}};
+      if (table.capacity) entry["capacity"] = *table.capacity;
+      if (table.evicted) entry["evicted"] = *table.evicted;
+      reply["tables"].push_back(std::move(entry));
+    }
+    return reply;
   }
   json call_release(const json& document) {
     check_in_service();
