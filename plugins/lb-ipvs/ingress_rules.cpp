@@ -78,7 +78,7 @@ constexpr const char* kTranslationRules = R"(
     type nat hook prerouting priority dstnat - 1
     iifname "$tunnel" goto to_container
     fib daddr type != local accept
-    socket wildcard <= 1 accept  # any socket: a process of the node keeps its port
+    socket mark != $reserved_mark accept  # a process of the node keeps its port
     ip daddr != 127.0.0.0/8 goto to_director
   }
   chain own_destinations {
@@ -163,6 +163,7 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},
       {"bridge_mask", std::to_string(mask)},
+      {"reserved_mark", std::to_string(SKEP_LB_RESERVED_MARK)},
       {"director", kDirectorAddress},
       {"veth", kVethName},
       {"veth_address", kVethAddress},

@@ -6,6 +6,7 @@
 
 #include "confinement.hpp"
 #include "sdk/net/netlink.hpp"
+#include "skep/lb.h"
 
 namespace skep::net_bridge {
 namespace {
@@ -33,7 +34,10 @@ std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n" +
-         confined_senders(rules) + "}\n";
+         confined_senders(rules) +
+         // The socket that reserves a published port would swallow what the balancer didn't take.
+         "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
+         " reject\n}\n";
 }
 
 // `policy` decides on traffic that has nothing to do with containers.

@@ -28,6 +28,7 @@ SKEP_MAP(bare_links, HASH, __u32, __u8);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
 enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242, confined_mac = 0x0243 };
+enum { reserved_mark = 0x736b6570 }; /* SKEP_LB_RESERVED_MARK of skep/lb.h */
 /* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
@@ -76,8 +77,9 @@ static __always_inline bool has_socket(struct __sk_buff* skb, struct packet* pac
     struct bpf_sock* socket =
         bpf_sk_lookup_udp(skb, tuple, sizeof tuple->ipv4, BPF_F_CURRENT_NETNS, 0);
     if (!socket) return false;
+    const bool reserves = socket->mark == reserved_mark;
     bpf_sk_release(socket);
-    return true;
+    return !reserves;
   }
   struct bpf_sock* socket =
       bpf_skc_lookup_tcp(skb, tuple, sizeof tuple->ipv4, BPF_F_CURRENT_NETNS, 0);

@@ -36,6 +36,10 @@
 extern "C" {
 #endif
 
+/* The host reserves each published port with a socket. For TCP it doesn't listen. For UDP it has this SO_MARK: a
+ * driver that leaves packets to the sockets of the node's processes must not leave them to that one. */
+#define SKEP_LB_RESERVED_MARK 0x736b6570
+
 #define SKEP_LB_1 "skep.lb/1"
 typedef struct skep_lb_1 {
   uint32_t struct_size;

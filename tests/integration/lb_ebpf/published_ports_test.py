@@ -146,6 +146,15 @@ class PublishedPorts(Balancing, unittest.TestCase):
         for client, kind in (*itertools.product((self.client, self.node), (TCP, UDP)), (self.near, TCP)):
             self.assertEqual(who(client.connect(self.node.address, 2222, kind))[0], self.node.name)
 
+    def test_the_socket_that_reserves_a_port_gets_no_datagram(self):
+        with self.node.new_socket(UDP, 2223) as reserving:
+            reserving.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, 0x736b6570)
+            self.node.publish([self.far], port=2223)
+            for client in (self.client, self.node, self.near):
+                self.assertEqual(who(client.connect(self.node.address, 2223, UDP))[0], self.far.name)
+            self.node.publish([], port=2223)
+            self.assertRaises(ConnectionRefusedError, who, self.client.connect(self.node.address, 2223, UDP))
+
     def test_replies_to_a_connection_masqueraded_to_a_published_port_reach_their_container(self):
         if not os.path.exists("/sys/kernel/btf/vmlinux"):
             skip(self, "needs a kernel with BTF")
