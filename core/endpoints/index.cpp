@@ -14,14 +14,6 @@
 namespace skep::endpoints {
 namespace {
 
-// None while the node has no IPv4 address. The observed address of a manager with several addresses changes when it
-// leads, but its advertised address is stable.
-model::Ipv4 tunnel_address(const model::Node& node) {
-  const std::string advertised = node.manager ? node.manager->address : "";
-  const model::Ipv4 seen = model::Ipv4::parse(node.status.address).value_or(model::Ipv4());
-  return model::Ipv4::parse(advertised.substr(0, advertised.rfind(':'))).value_or(seen);
-}
-
 bool has_balancer(const store::Row<model::Node>& node) {
   const auto balances = [](const model::EnginePlugin& one) { return one.type == "Balancer"; };
   return node && std::ranges::any_of(node->description.plugins, balances);
@@ -257,7 +249,7 @@ Change Index::full(Topic topic) const {
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
   if (!address) return {};
-  return {{kDirectory, NodeEntry{node.id, address}}};
+  return {{kDirectory, NodeEntry{node.id, address, node.description.shares_port}}};
 }
 
 Index::Entries Index::entries_of(const model::Network& network) const {

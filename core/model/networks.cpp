@@ -102,6 +102,27 @@ bool is_alias(std::string_view text) {
 
 }  // namespace
 
+Ipv4 seen_address(const Node& node) {
+  return Ipv4::parse(node.status.address).value_or(Ipv4());
+}
+
+Ipv4 advertised_address(const Node& node) {
+  const std::string place = node.manager ? node.manager->address : "";
+  return Ipv4::parse(place.substr(0, place.rfind(':'))).value_or(Ipv4());
+}
+
+// A manager with several addresses is seen at another one when it leads.
+Ipv4 tunnel_address(const Node& node) {
+  if (node.data_path) return node.data_path;
+  const Ipv4 advertised = advertised_address(node);
+  return advertised ? advertised : seen_address(node);
+}
+
+bool is_remote_unicast(Ipv4 address) {
+  const uint32_t first_byte = address.bits >> 24;
+  return first_byte != 0 && first_byte != 127 && first_byte < 224;
+}
+
 Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size) {
   const std::optional<Cidr> pool = Cidr::parse(text);
   if (!pool)

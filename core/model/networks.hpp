@@ -35,6 +35,15 @@ inline constexpr const char* kBridgeNetwork = "bridge";
 // A plain container can also have only its loopback interface.
 inline constexpr const char* kNoNetwork = "none";
 
+// The address from which the node has connected, and the one that a manager advertises. None if
+// there is no such IPv4 address.
+Ipv4 seen_address(const Node& node);
+Ipv4 advertised_address(const Node& node);
+// Where other nodes send the node's tunnel packets (decision 0065). None if it has no IPv4 address.
+Ipv4 tunnel_address(const Node& node);
+// Whether another machine can have this address: it isn't loopback, multicast or reserved.
+bool is_remote_unicast(Ipv4 address);
+
 // Parses an address pool and checks that it can hold subnets with prefix length `subnet_size`.
 Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size);
 

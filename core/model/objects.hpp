@@ -242,6 +242,8 @@ struct NodeDescription {
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
   std::vector<Port> ports_in_use;  // published ports held by a process on the machine, sorted
+  Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
+  bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -285,6 +287,7 @@ struct Node {
   WallTime certificate_expires_at;
   NodeTrust trust;
   std::vector<OverlayGuest> guests{};  // none while it is down
+  Ipv4 data_path{};                    // that of its description, if the leader has granted it
   bool operator==(const Node&) const = default;
 };
 

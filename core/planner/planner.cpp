@@ -7,6 +7,7 @@
 #include <string>
 
 #include "core/planner/addresses.hpp"
+#include "core/planner/data_paths.hpp"
 #include "core/planner/evictions.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/placement.hpp"
@@ -30,6 +31,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(std::make_unique<Updates>(ids));
   modules.push_back(std::make_unique<RootRotation>());
   modules.push_back(std::make_unique<FeatureLevels>());
+  modules.push_back(std::make_unique<DataPaths>());
   return modules;
 }
 

@@ -40,6 +40,8 @@ struct AgentOptions {
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;
+  // See local_address_for(). Empty: the node has its tunnel address on an interface.
+  std::function<model::Ipv4(model::Ipv4)> local_address;
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;

@@ -110,6 +110,7 @@ json peer_document(const Peer& peer) {
 json node_document(const NamedAddress& node) {
   json document = {{"node", node.id}, {"address", node.address}};
   for (const uint16_t port : node.tunnel_ports) document["tunnels"].push_back({{"port", port}});
+  if (node.shared_port != 0) document["shared_port"] = node.shared_port;
   return document;
 }
 json vip_document(const NamedAddress& vip) {
@@ -125,6 +126,11 @@ NetworkDriver::NetworkDriver(Plugin& plugin) : plugin_(&plugin) {}
 asio::awaitable<Result<bool>> NetworkDriver::is_global() {
   return ask(*plugin_, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}", usual(),
              &read_is_global);
+}
+
+asio::awaitable<Result<std::set<std::string>>> NetworkDriver::capabilities() {
+  return ask(*plugin_, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}", usual(),
+             &read_true_members);
 }
 
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest request) {

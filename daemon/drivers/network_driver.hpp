@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -98,6 +99,7 @@ struct NamedAddress {
   std::string id;
   std::string address;
   std::vector<uint16_t> tunnel_ports = {};  // of a node; UDP
+  uint16_t shared_port = 0;  // of a node: it takes the fabric's packets there too; 0: none
 };
 
 // In place of a network's id: the set of nodes and the rules that guard their tunnels.
@@ -133,6 +135,8 @@ class NetworkDriver {
 
   // Whether its networks span the cluster (capability "scope").
   virtual Reply<bool> is_global();
+  // The names of its capabilities that are true.
+  Reply<std::set<std::string>> capabilities();
 
   // create and join fail with `unimplemented` if the request needs a capability that the driver
   // lacks.

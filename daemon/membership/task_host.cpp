@@ -15,6 +15,7 @@
 #include "core/model/host_grants.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/mounts.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -129,6 +130,9 @@ asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
     } else if (!overlay) {
       overlay = driver;
       overlay_driver_ = id;
+      const Result<std::set<std::string>> has = co_await driver->capabilities();
+      if (!has) base::log_warning("node", "network driver " + id + ": " + has.error().message);
+      shares_port_ = has && has->contains("shared_port");
       resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
     }
   }
@@ -159,6 +163,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.disk_limits = config_.disk_limits;
   options.wanted_images = events_.wanted_images;
   options.description_changed = [this] { notify_description_changed(); };
+  options.local_address = agent::local_address_for;
   options.set_guests = events_.set_guests;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
@@ -247,6 +252,7 @@ model::NodeDescription TaskHost::description() const {
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.trouble += (description.trouble.empty() || trouble.empty() ? "" : "; ") + trouble;
+  description.shares_port = shares_port_;  // the kernel does it also while the driver is unhealthy
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;

@@ -14,6 +14,7 @@ namespace {
 void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_id(codec::encode_id(node.id));
   out->set_address(node.address.bits);
+  out->set_shares_port(node.shares_port);
 }
 
 // Each add_entry returns the number of bytes it added.
@@ -60,7 +61,7 @@ size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
 
 Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
   SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NodeId>(from.id(), "node"));
-  return endpoints::NodeEntry{id, {from.address()}};
+  return endpoints::NodeEntry{id, {from.address()}, from.shares_port()};
 }
 
 Result<endpoints::NetworkEntry> read_entry(const rpc::NetworkEntry& from) {

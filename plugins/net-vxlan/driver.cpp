@@ -22,7 +22,7 @@ using sdk::Failure;
 class VxlanDriver final : public sdk::NetworkDriver {
  public:
   sdk::NetworkCapabilities capabilities() override {
-    return {.scope = "global", .several_subnets = true};
+    return {.scope = "global", .several_subnets = true, .shared_port = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

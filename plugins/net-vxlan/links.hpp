@@ -18,7 +18,8 @@ struct VxlanRequest {
   sdk::Tunnel tunnel;  // id 0: the sender of each packet chooses id and node
   uint32_t mtu = 0;
   net::LinkGroup group;
-  int netns = -1;  // where the device goes (a descriptor, borrowed); -1: it stays on the node
+  int netns = -1;     // where the device goes (a descriptor, borrowed); -1: it stays on the node
+  bool idle = false;  // id 0 is an ordinary id
 };
 
 // Creates the device through `node`, where its UDP socket stays. `home` is the device's namespace.

@@ -11,7 +11,7 @@ constexpr const char* kMemberMark = "chain member";
 }  // namespace
 
 TunnelGuard::TunnelGuard(net::LinkGroup owner)
-    : table_("inet skep_vxlan_" + std::to_string(owner.number)) {}
+    : table_("inet skep_vxlan_" + std::to_string(owner.number)), shared_port_(owner) {}
 
 void TunnelGuard::protect(int64_t port) {
   ports_.insert(port);
@@ -20,8 +20,10 @@ void TunnelGuard::protect(int64_t port) {
 
 std::set<int64_t> TunnelGuard::cluster_ports() const {
   std::set<int64_t> ports;
-  for (const auto& [id, node] : nodes_.entries())
+  for (const auto& [id, node] : nodes_.entries()) {
     ports.insert(node.tunnel_ports.begin(), node.tunnel_ports.end());
+    if (node.shared_port != 0) ports.insert(node.shared_port);
+  }
   return ports;
 }
 
@@ -62,14 +64,16 @@ void TunnelGuard::write() {
   for (const int64_t port : ports)
     commands += "add element " + table_ + " ports { " + std::to_string(port) + " }\n";
   if (nodes_.known()) commands += node_commands();
-  nftables_.run(commands);
+  nftables_.run(commands + shared_port_.rules(table_));
   written_ = listing();
+  if (nodes_.known()) shared_port_.listen();
 }
 
 void TunnelGuard::compare(net::Drift& drift) {
   const std::string present = listing();
   if (present.empty() || (!written_.empty() && present != written_))
     drift.push_back("nftables table " + table_ + " is missing or was changed");
+  shared_port_.compare(drift);
 }
 
 // Nodes change rarely, so the kernel's set is replaced as a whole.
@@ -77,6 +81,7 @@ int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
   const int64_t generation = nodes_.apply(nodes, none, later, later);
+  shared_port_.set_nodes(nodes_.entries());
   if (!ports_.empty() || !cluster_ports().empty() || exists()) write();
   return generation;
 }
@@ -93,6 +98,7 @@ void TunnelGuard::remove_unless_member() {
   ports_.clear();
   if (nodes_.known() ? !cluster_ports().empty() : listing().find(kMemberMark) != std::string::npos)
     return;
+  shared_port_.listen();
   if (exists()) nftables_.run("delete table " + table_);
   written_.clear();
 }

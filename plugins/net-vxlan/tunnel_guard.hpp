@@ -13,6 +13,7 @@
 #include "claims.hpp"
 #include "sdk/net/drift.hpp"
 #include "sdk/net/nftables.hpp"
+#include "shared_port.hpp"
 
 namespace skep::net_vxlan {
 
@@ -38,6 +39,7 @@ class TunnelGuard {
   std::string node_commands() const;
 
   const std::string table_;
+  SharedPort shared_port_;
   net::Nftables nftables_;
   Claims<sdk::NamedAddress> nodes_;
   std::set<int64_t> ports_;  // of this node's tunnels

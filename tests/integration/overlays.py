@@ -247,7 +247,7 @@ def ingress_is_replaced_without_a_restart():
     wait_for_host_port()
     for node in NODES:
         tunnels = json.loads(run_in(namespace_of(node), *"ip -j link show type vxlan".split()))
-        expect("the tunnel's MTU", [one["mtu"] for one in tunnels if one], [1200])
+        expect("the tunnel's MTU", [one["mtu"] for one in tunnels if one and "skx" in one["ifname"]], [1200])
 
 
 @step

@@ -296,7 +296,7 @@ class Load(threading.Thread):
 # BPF maps are not pinned: they live as long as a filter or a descriptor holds them.
 OBJECTS = r"""
 for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do
-  case $device in lo | eth0 | skep0) ;; *) echo "device $device" ;; esac
+  case $device in lo | eth0 | skep0 | skg*) ;; *) echo "device $device" ;; esac
   for hook in ingress egress; do tc filter show dev $device $hook | sed "s/^/filter $device /"; done
 done
 ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'

@@ -188,6 +188,8 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(feature_level);
   SKEP_FIELD(routes);
   SKEP_FIELD(ports_in_use);
+  SKEP_FIELD(data_path);
+  SKEP_FIELD(shares_port);
 }
 
 void fields(auto& visit, Is<model::NodeStatus> auto& value) {
@@ -229,6 +231,7 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD_AS(certificate_expires_at, certificate_expires_at_unix_ns);
   SKEP_FIELD(trust);
   SKEP_FIELD(guests);
+  SKEP_FIELD(data_path);
 }
 
 // --- service

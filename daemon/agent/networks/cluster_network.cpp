@@ -26,7 +26,9 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
                    }),
       services_(
           table_, context_.db,
-          [this](const auto& service) { return balanced_service(service, table_, taken_); },
+          [this](const auto& service) {
+            return context_.plane.localized(balanced_service(service, table_, taken_));
+          },
           [this](auto change) {
             return context_.plane.balancer()->apply(scope(), std::move(change));
           }),

@@ -14,6 +14,8 @@ namespace asio = boost::asio;
 
 namespace {
 
+constexpr std::chrono::seconds kLocalAddressPeriod{2};
+
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
   base::log_warning("agent", "cluster networks are not restored yet: " + done.error().message);
@@ -26,7 +28,7 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
                                  async::CoroutineGroup& background, Callbacks callbacks)
     : background_(background),
       callbacks_(std::move(callbacks)),
-      plane_(loop, std::move(drivers), db, options.run_dir, [this] { return balancer_plan(); }),
+      plane_(loop, std::move(drivers), db, options, [this] { return balancer_plan(); }),
       context_{loop, options, db, plane_, bridge, in_use_.ports(), host_ports_},
       guard_woken_(loop),
       removed_(loop) {}
@@ -44,6 +46,7 @@ asio::awaitable<Status> ClusterNetworks::start() {
   for (const auto& [id, network] : networks_) background_.start(run(id));
   background_.start(watch_ports());
   background_.start(keep_tunnels_guarded());
+  if (context_.options.local_address) background_.start(watch_local_address());
   co_return Status();
 }
 
@@ -105,6 +108,15 @@ asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
   }
 }
 
+// Behind NAT the local address can change while the directory stays the same.
+asio::awaitable<void> ClusterNetworks::watch_local_address() {
+  async::Signal never(context_.loop);
+  while (true) {
+    co_await never.changed_within(kLocalAddressPeriod);
+    if (plane_.follow_address()) resend();
+  }
+}
+
 void ClusterNetworks::resend() {
   resend_nodes();
   for (auto& [id, network] : networks_) network.resend();
@@ -115,10 +127,9 @@ void ClusterNetworks::take(const NetworkChanges& news) {
   informed_ = true;
   for (const endpoints::Change& change : news.changes) {
     if (change.topic != endpoints::kDirectory) continue;
-    const model::Ipv4 before = plane_.own_address();
     plane_.take(change, news.self);
     wake_guard();
-    if (plane_.own_address() != before) resend();
+    if (plane_.follow_address()) resend();
     for (auto& [id, network] : networks_) network.wake();
   }
   if (!plane_.configured()) return;

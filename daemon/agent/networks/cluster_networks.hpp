@@ -87,6 +87,7 @@ class ClusterNetworks {
   boost::asio::awaitable<void> run(model::NetworkId id);
   boost::asio::awaitable<void> watch_ports();
   boost::asio::awaitable<void> keep_tunnels_guarded();
+  boost::asio::awaitable<void> watch_local_address();
   drivers::RestorePlan overlay_plan();
   drivers::RestorePlan balancer_plan();
   void resend();

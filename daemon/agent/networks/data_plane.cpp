@@ -9,13 +9,16 @@
 namespace skep::agent {
 
 DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
-                     const std::string& run_dir, drivers::RestoreSource scopes)
+                     const AgentOptions& options, drivers::RestoreSource scopes)
     : drivers_(std::move(drivers)),
-      balancers_(loop, drivers_.balancers, run_dir + "/balancers", std::move(scopes)),
+      find_local_(options.local_address),
+      balancers_(loop, drivers_.balancers, options.run_dir + "/balancers", std::move(scopes)),
       nodes_(
           directory_, db,
           [this](const auto& node) {
-            return drivers::NamedAddress{node.id.str(), node.address.str(), tunnel_ports_};
+            const model::Ipv4 address = node.id == self_ ? local_ : node.address;
+            return drivers::NamedAddress{node.id.str(), address.str(), tunnel_ports_,
+                                         node.shares_port ? shared_port_ : uint16_t{0}};
           },
           [this](auto change) { return overlay().nodes_apply(std::move(change)); }),
       locks_(std::move(loop)) {}
@@ -65,16 +68,36 @@ void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
     if (const auto* node = std::get_if<endpoints::NodeEntry>(&entry)) nodes_.mark(node->id.bits);
   }
   std::set<uint16_t> ports;
-  for (const auto* network : directory_.all<endpoints::NetworkEntry>())
+  for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {
     ports.insert(network->tunnel_port);
+    if (network->ingress) shared_port_ = static_cast<uint16_t>(network->tunnel_port - 1);
+  }
   if (std::ranges::equal(ports, tunnel_ports_)) return;
   tunnel_ports_.assign(ports.begin(), ports.end());
   nodes_.mark_all();
 }
 
-model::Ipv4 DataPlane::own_address() const {
+bool DataPlane::follow_address() {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
-  return node ? node->address : model::Ipv4();
+  const model::Ipv4 listed = node ? node->address : model::Ipv4();
+  model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
+  if (!local) local = listed == listed_ ? local_ : listed;  // a link is down for the moment
+  const bool changed = listed != listed_ || local != local_;
+  listed_ = listed;
+  local_ = local;
+  return changed;
+}
+
+std::optional<drivers::BalancedService> DataPlane::localized(
+    std::optional<drivers::BalancedService> service) const {
+  if (!service || local_ == listed_) return service;
+  const std::string local = local_.str();
+  const std::string listed = listed_.str();
+  std::erase_if(service->backends, [&](const auto& one) { return one.node_address == local; });
+  for (drivers::BalancedService::Backend& backend : service->backends) {
+    if (backend.node_address == listed) backend.node_address = local;
+  }
+  return service;
 }
 
 }  // namespace skep::agent

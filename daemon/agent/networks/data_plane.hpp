@@ -7,11 +7,14 @@
 #pragma once
 
 #include <boost/asio/any_io_executor.hpp>
+#include <functional>
+#include <optional>
 #include <set>
 
 #include "daemon/agent/networks/balancers.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
 #include "daemon/agent/networks/numbered_set.hpp"
+#include "daemon/agent/options.hpp"
 #include "daemon/base/async/name_locks.hpp"
 
 namespace skep::agent {
@@ -20,7 +23,7 @@ class DataPlane {
  public:
   // `scopes` lists the balancer's objects, on first use and after each restart.
   DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
-            const std::string& run_dir, drivers::RestoreSource scopes);
+            const AgentOptions& options, drivers::RestoreSource scopes);
   ~DataPlane();
 
   // Whether an overlay driver is configured. Without one the node has no cluster networks.
@@ -52,17 +55,29 @@ class DataPlane {
   void resend_nodes() { nodes_.mark_all(); }
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
-  // This node's tunnel address. Unset if the directory has none.
-  model::Ipv4 own_address() const;
+  // Where the tunnels end on this node's interface. Behind NAT that isn't its address in the
+  // directory (decision 0065). Unset if the directory has none.
+  model::Ipv4 own_address() const { return local_; }
+  // Updates own_address(); call it after take(). Returns whether either address has changed: the
+  // drivers then need everything again.
+  bool follow_address();
+  // Gives this node's backends own_address(). Omits those of another node that has this address,
+  // since the balancer would take them for local.
+  std::optional<drivers::BalancedService> localized(
+      std::optional<drivers::BalancedService> service) const;
 
  private:
   NetworkDrivers drivers_;
+  std::function<model::Ipv4(model::Ipv4)> find_local_;
   Balancers balancers_;
   endpoints::Table directory_;
   bool informed_ = false;  // take() was called
   bool guarded_ = false;
   std::vector<uint16_t> tunnel_ports_;  // of all networks, sorted
+  uint16_t shared_port_ = 0;            // the overlays' port, also while there is no overlay
   model::NodeId self_;
+  model::Ipv4 listed_;  // this node's address in the directory
+  model::Ipv4 local_;
   NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
   async::NameLocks locks_;
 };

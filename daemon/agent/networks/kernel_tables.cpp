@@ -113,6 +113,22 @@ Status can_bind(model::Ipv4 address, model::Port port) {
   return fail(ErrorKind::internal, name + ": " + std::strerror(code));
 }
 
+// bind() alone proves nothing: with ip_nonlocal_bind it accepts any address, and connect() fails.
+model::Ipv4 local_address_for(model::Ipv4 address) {
+  for (const bool bound : {true, false}) {
+    const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    sockaddr_in place{};
+    place.sin_family = AF_INET;
+    place.sin_addr.s_addr = htonl(address.bits);
+    auto* const name = reinterpret_cast<sockaddr*>(&place);
+    socklen_t bytes = sizeof place;
+    if (bound && bind(probe.get(), name, bytes) != 0) continue;
+    if (connect(probe.get(), name, bytes) == 0 && getsockname(probe.get(), name, &bytes) == 0)
+      return {ntohl(place.sin_addr.s_addr)};
+  }
+  return {};
+}
+
 std::vector<model::Cidr> machine_routes() {
   std::set<model::Cidr> routes;
   std::ifstream table("/proc/thread-self/net/route");

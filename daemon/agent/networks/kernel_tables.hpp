@@ -25,6 +25,10 @@ Status can_bind(model::Ipv4 address, model::Port port);
 // internal if /proc can't be read.
 Result<bool> has_unsent_data();
 
+// `address` if the machine has it, or else the source of the route to it: behind one-to-one NAT,
+// the address that is translated to it. None without a route. Sends nothing, and doesn't block.
+model::Ipv4 local_address_for(model::Ipv4 address);
+
 // The first 256 IPv4 routes of the main table, sorted, without the default route. None when /proc
 // can't be read. Doesn't block.
 std::vector<model::Cidr> machine_routes();

@@ -77,6 +77,9 @@ typedef struct skep_network_1 {
   /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
    * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}]}.
    * Containers must not reach the tunnels that an entry names, even while this node has no network.
+   * A driver with the capability "shared_port" also reads "shared_port"?: N. That node takes the fabric's packets on
+   * UDP port N too, the one before the fabric's, and may send them there (docs/drivers/tunnel.md).
+   * Behind NAT this node's own entry has its local address, as has "local" in create.
    * check covers those rules if it is given the word nodes as the network's id. */
   skep_call nodes_apply;
   /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses connections that no

@@ -63,6 +63,8 @@ inline model::Node node() {
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
+  n.description.data_path = n.data_path = {0x0a000008};
+  n.description.shares_port = true;
   n.status = {
       model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.role = model::NodeRole::manager;

@@ -28,6 +28,7 @@ struct NetworkCapabilities {
   std::string scope = "local";
   bool several_subnets = false;  // it honours CreateNetwork::more_subnets
   bool confinement = false;      // it honours JoinEndpoint::confined
+  bool shared_port = false;      // it honours NamedAddress::shared_port
 };
 
 // The tunnel that carries a global network between nodes.
@@ -52,6 +53,7 @@ struct NamedAddress {
   std::string id = {};
   std::string address = {};
   std::vector<int64_t> tunnel_ports = {};  // of a node; UDP
+  int64_t shared_port = 0;  // of a node: it takes the fabric's packets there too; 0: none
 };
 
 // How a balancer sends packets to other nodes.
@@ -275,7 +277,8 @@ class NetworkDriver : public BaseDriver {
   }
   static NamedAddress read_node(const Members& node) {
     const auto port = [](const Members& tunnel) { return tunnel.integer_within("port", 1, 65535); };
-    return {node.id("node"), ipv4(node, "address"), node.objects("tunnels", port)};
+    return {node.id("node"), ipv4(node, "address"), node.objects("tunnels", port),
+ node.has("shared_port") ? node.integer_within("shared_port", 1, 65534) : 0};
   }
   static NamedAddress read_vip(const Members& vip) {
     return {vip.id("service"), ipv4(vip, "address")};
@@ -289,6 +292,7 @@ class NetworkDriver : public BaseDriver {
     const NetworkCapabilities has = capabilities();
     json document = {{"scope", has.scope}};
     if (has.several_subnets) document["several_subnets"] = true;
+    if (has.shared_port) document["shared_port"] = true;
     if (has.confinement) document["confinement"] = true;
     return document;
   }

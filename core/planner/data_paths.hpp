@@ -1,0 +1,26 @@
+// Grants the nodes the data path addresses that they claim (decision 0065).
+//
+// A worker is not trusted, so it doesn't get an address of another node. An address is a node's own
+// if it has connected from there, or if it is a manager and says so. That beats any mere claim, and
+// among those the first one stays. A node that is down keeps its addresses until it is removed; one
+// that has left doesn't. A refused claim is granted as soon as the address is free.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/planner/module.hpp"
+
+namespace skep::planner {
+
+class DataPaths final : public Module {
+ public:
+  std::string_view name() const override { return "data paths"; }
+  void reset(const store::View&) override { due_ = true; }
+  void follow(const store::View& view, const store::RowChange& change) override;
+  // Sets Node::data_path. Reads all nodes, but only after an address has changed.
+  void decide(store::Draft& draft, model::WallTime now) override;
+
+ private:
+  bool due_ = true;
+};
+
+}  // namespace skep::planner

@@ -1,0 +1,69 @@
+// Bit offsets from the UDP header on (@th): 16 destination port, 96 tunnel id, 120 reserved byte.
+// SPDX-License-Identifier: Apache-2.0
+#include "shared_port.hpp"
+
+#include "links.hpp"
+
+namespace skep::net_vxlan {
+namespace {
+
+constexpr uint32_t kIdleMtu = 1500;  // any will do: it sends nothing
+
+// `udp dport set` would correct the checksum, also one that is zero. nft lists a raw write of both
+// bytes under that name, so it wouldn't survive saving and loading the rules.
+std::string readdress(int64_t port, int mark) {
+  return " @th,16,8 set " + std::to_string(port / 256) + " @th,24,8 set " +
+         std::to_string(port % 256) + " @th,120,8 set " + std::to_string(mark) + "\n";
+}
+
+}  // namespace
+
+SharedPort::SharedPort(net::LinkGroup owner)
+    : device_(sdk::interface_name("skg", std::to_string(owner.number))),
+      group_(net::link_group(device_)),
+      node_(group_) {}
+
+void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes) {
+  port_ = 0;
+  addresses_.clear();
+  for (const auto& [id, node] : nodes) {
+    if (node.shared_port == 0) continue;
+    port_ = node.shared_port;
+    addresses_ += node.address + ",";
+  }
+}
+
+// The priority 400 is after the filters, and before lb-ipvs reads the header.
+std::string SharedPort::rules(const std::string& table) const {
+  if (port_ == 0) return "";
+  const std::string shared = "udp dport " + std::to_string(port_);
+  const std::string own = "udp dport " + std::to_string(port_ + 1);
+  std::string commands = "table " + table + " {\nset sharing { type ipv4_addr; }\n";
+  commands += "chain output {\n" + own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
+  commands += "chain shared_port {\ntype filter hook input priority 400\n";
+  commands += shared + " @th,120,8 1" + readdress(port_ + 1, 0);
+  commands += shared + " @th,96,32 0 drop\n}\n}\n";  // the idle VXLAN's id
+  commands += "flush set " + table + " sharing\n";
+  return commands + "add element " + table + " sharing { " + addresses_ + " }\n";
+}
+
+void SharedPort::listen() {
+  if (port_ == 0) return node_.remove_link(device_);
+  try {
+    ensure_vxlan(node_, node_,
+                 {.name = device_,
+                  .tunnel = {0, port_, "127.0.0.1"},
+                  .mtu = kIdleMtu,
+                  .group = group_,
+                  .idle = true});
+  } catch (const sdk::Failure& failure) {
+    // Another program has the port. The rules still work, and an overlay reports it.
+    if (failure.code() != SKEP_E_UNAVAILABLE) throw;
+  }
+}
+
+void SharedPort::compare(net::Drift& drift) {
+  if (port_ != 0 && !node_.link(device_)) drift.push_back("VXLAN " + device_ + " is missing");
+}
+
+}  // namespace skep::net_vxlan

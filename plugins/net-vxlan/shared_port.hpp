@@ -1,0 +1,42 @@
+// Carries the fabric's packets on the overlays' UDP port, to nodes that take them there.
+//
+// The two kinds of VXLAN can't share a socket. So a packet for port N + 1 leaves for N with a 1 in
+// the last byte of its VXLAN header, and the receiver undoes that just before its sockets. The two
+// changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
+//
+// The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. An idle
+// one does that while the node has no overlay. Throws sdk::Failure. Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "sdk/net/drift.hpp"
+#include "skep/cpp/network.hpp"
+
+namespace skep::net_vxlan {
+
+class SharedPort {
+ public:
+  // `owner` distinguishes the devices of several plugins of this driver.
+  explicit SharedPort(net::LinkGroup owner);
+
+  // Takes the cluster's nodes, by id.
+  void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
+  // The commands that add the rules to `table`, whose chains have been flushed. Its chain `output`
+  // must run before the filters, and keep connection tracking away.
+  std::string rules(const std::string& table) const;
+  // Creates, corrects or removes the idle VXLAN. Call it once the rules are in force.
+  void listen();
+  void compare(net::Drift& drift);
+
+ private:
+  const std::string device_;
+  const net::LinkGroup group_;  // not the driver's own, whose links are networks
+  net::Netlink node_;
+  int64_t port_ = 0;       // 0: no node shares it
+  std::string addresses_;  // of the nodes that do, each with a comma
+};
+
+}  // namespace skep::net_vxlan
