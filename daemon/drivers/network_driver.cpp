@@ -80,6 +80,9 @@ std::string read_interface(const json& document) {
 std::vector<std::string> read_drift(const json& document) {
   return document.at("drift").get<std::vector<std::string>>();
 }
+NodeKey read_node_key(const json& document) {
+  return {document.at("public_key").get<std::string>(), document.value("obstacle", "")};
+}
 bool read_is_global(const json& document) {
   return document.value("scope", "local") == "global";
 }
@@ -111,6 +114,8 @@ json node_document(const NamedAddress& node) {
   json document = {{"node", node.id}, {"address", node.address}};
   for (const uint16_t port : node.tunnel_ports) document["tunnels"].push_back({{"port", port}});
   if (node.shared_port != 0) document["shared_port"] = node.shared_port;
+  put_text(document, "public_key", node.public_key);
+  put_text(document, "inner_address", node.inner_address);
   return document;
 }
 json vip_document(const NamedAddress& vip) {
@@ -150,6 +155,11 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
   }
   if (!request.more_subnets.empty()) {
     SKEP_CO_TRY(co_await need_capability(*plugin_, "several_subnets", "several subnets"));
+  }
+  if (request.encryption) {
+    document["encryption"] = {{"address", request.encryption->address},
+                              {"port", request.encryption->port}};
+    SKEP_CO_TRY(co_await need_capability(*plugin_, "encryption", "encryption"));
   }
   if (request.internal) {
     document["internal"] = true;
@@ -236,6 +246,15 @@ asio::awaitable<Result<int64_t>> NetworkDriver::vips_apply(std::string network,
 asio::awaitable<Result<std::string>> NetworkDriver::fabric(std::string network) {
   const json document = {{"network", network}};
   return ask(*plugin_, NETWORK_CALL(fabric), network, to_text(document), usual(), &to_text);
+}
+
+asio::awaitable<Result<NodeKey>> NetworkDriver::key(std::string name) {
+  const Status able = co_await need_capability(*plugin_, "encryption", "encryption");
+  if (!able && able.error().kind != ErrorKind::unimplemented) co_return fail(able.error());
+  if (!able) co_return NodeKey{"", able.error().message};
+  const json document = {{"name", name}};
+  auto asking = ask(*plugin_, NETWORK_CALL(key), {}, to_text(document), usual(), &read_node_key);
+  co_return co_await std::move(asking);
 }
 
 asio::awaitable<Status> NetworkDriver::restore_from(RestoreSource source) {

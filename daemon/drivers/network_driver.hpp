@@ -30,6 +30,19 @@ struct Tunnel {
   std::string local;  // this node's IP
 };
 
+// How an encrypted network's packets travel.
+struct Encryption {
+  std::string address;  // this node's inner IP
+  int64_t port = 0;     // UDP
+};
+
+// The public half of this node's key.
+struct NodeKey {
+  std::string public_key;
+  std::string obstacle = {};  // why the node can't encrypt now; empty: it can
+  bool operator==(const NodeKey&) const = default;
+};
+
 struct NetworkSubnet {
   std::string subnet;   // CIDR
   std::string gateway;  // IP
@@ -46,6 +59,7 @@ struct NetworkRequest {
   std::optional<Tunnel> tunnel;
   std::vector<NetworkSubnet> more_subnets = {};
   bool internal = false;  // the node forwards nothing from or to it
+  std::optional<Encryption> encryption = {};
 };
 
 struct CreatedNetwork {
@@ -99,7 +113,9 @@ struct NamedAddress {
   std::string id;
   std::string address;
   std::vector<uint16_t> tunnel_ports = {};  // of a node; UDP
-  uint16_t shared_port = 0;  // of a node: it takes the fabric's packets there too; 0: none
+  uint16_t shared_port = 0;        // of a node: it takes the fabric's packets there too; 0: none
+  std::string public_key = {};     // of a node; empty: it can't encrypt
+  std::string inner_address = {};  // likewise
 };
 
 // In place of a network's id: the set of nodes and the rules that guard their tunnels.
@@ -156,6 +172,8 @@ class NetworkDriver {
   virtual Reply<int64_t> nodes_apply(NumberedChange<NamedAddress> change);
   virtual Reply<int64_t> vips_apply(std::string network, NumberedChange<NamedAddress> change);
   virtual Reply<std::string> fabric(std::string network);  // -> JSON text, for the balancer
+  // A driver without encryption has no key, and that is its obstacle.
+  virtual Reply<NodeKey> key(std::string name);
 
   // skep.base/1: registers the source of the driver's objects and restores them, now and after each
   // driver restart (daemon/drivers/restore_plan.hpp). Sends each network's id and handle, then

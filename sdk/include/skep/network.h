@@ -9,6 +9,7 @@
  *
  * Optional capabilities: {"several_subnets"?: BOOL, "confinement"?: BOOL, "separation"?: BOOL}. The host sends
  * "more_subnets" only to a driver that has the first, "confined" the second, "internal" and "sealed" the third.
+ * A global driver with {"encryption": BOOL} has key, and honours the member of create with that name.
  *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
  * skep/lb.h: base 0 is the full set and may come in pages. All have the form
@@ -34,13 +35,18 @@ typedef struct skep_network_1 {
   uint32_t reserved;
   /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {},
    *  "ingress"?: BOOL, "tunnel"?: {"id": N, "port": N (UDP), "local": IP (this node's)},
-   *  "more_subnets"?: [{"subnet": CIDR, "gateway": IP}], "internal"?: BOOL}
+   *  "more_subnets"?: [{"subnet": CIDR, "gateway": IP}], "internal"?: BOOL,
+   *  "encryption"?: {"address": IP (this node's inner one), "port": N (UDP)}}
    * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}.
    * Repeating the request returns the same reply. A global driver is given subnet, gateway and
    * tunnel; repeating the request with a different "local" moves the tunnel there. The ingress
    * network has tunnel id 0 and no endpoints; creating it creates the fabric. With more_subnets, an
    * endpoint's address may be in any subnet, and it reaches the endpoints and virtual IPs of all.
-   * The node forwards no packet from or to an internal local network. */
+   * The node forwards no packet from or to an internal local network.
+   * With encryption, the network's packets go between the nodes' inner addresses, encrypted, to that port. None is sent
+   * or accepted in clear from then on, even if the call fails. Peers' nodes and the fabric have inner addresses, which
+   * are in 241.0.0.0/16; the driver may also use 241.1.0.0/16. Repeating the request with or without encryption
+   * switches the network and may change its MTU; the host then repeats each join. */
   skep_call create;
   /* {"network"} -> {}. SKEP_E_PRECONDITION if the network still has endpoints. Succeeds if it is
    * unknown. Leaves nothing behind. */
@@ -75,7 +81,8 @@ typedef struct skep_network_1 {
    * "node_address": IP}. An address may pass from a removed entry to an upserted one. 5 s for 1 000 entries. */
   skep_call peers_apply;
   /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
-   * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}]}.
+   * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}],
+   * "public_key"?: TEXT, "inner_address"?: IP}. A node whose key the driver can't read has none.
    * Containers must not reach the tunnels that an entry names, even while this node has no network.
    * A driver with the capability "shared_port" also reads "shared_port"?: N. That node takes the fabric's packets on
    * UDP port N too, the one before the fabric's, and may send them there (docs/drivers/tunnel.md).
@@ -91,6 +98,11 @@ typedef struct skep_network_1 {
    * Kind "vxlan-bridged", of an overlay: each endpoint is a veth whose other end is in netns, and a frame that
    * arrives for an endpoint's MAC may be handed to it directly. */
   skep_call fabric;
+  /* Capability encryption. {"name": ID} -> {"public_key": TEXT, "obstacle"?: TEXT}. Returns the public half of the
+   * node's key: up to 128 letters, digits, +, / and =. The key stays the same, also across reboots, until the name
+   * changes; the driver then makes a new one and uses it at once. An obstacle says why the node can't encrypt now, and
+   * what to do. The host calls it before it creates an encrypted network, and every few seconds. */
+  skep_call key;
 } skep_network_1;
 
 #ifdef __cplusplus

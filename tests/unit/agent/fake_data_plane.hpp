@@ -48,8 +48,13 @@ struct FakeOverlay final : FakeNetwork {
     co_return vips.apply(change);
   }
   Reply<std::string> fabric(std::string) override { co_return std::string("{}"); }
+  Reply<drivers::NodeKey> key(std::string name) override {
+    const drivers::NodeKey own{name, obstacle};
+    co_return own;
+  }
 
-  std::string refusal;  // of peers; empty: accepted
+  std::string refusal;   // of peers; empty: accepted
+  std::string obstacle;  // to encryption; empty: none
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
   FakeSet<drivers::NamedAddress, &drivers::NamedAddress::id> nodes, vips;
 };

@@ -76,6 +76,7 @@ inline constexpr Canned kCanned[] = {
     {"skep.network/1", "vips_apply", R"({"generation":1})"},
     {"skep.network/1", "fabric",
      R"({"kind":"vxlan-external","device":"f0","address":"192.0.2.1","mtu":1450})"},
+    {"skep.network/1", "key", R"({"public_key":"0a"})"},
     {"skep.lb/1", "apply", R"({"generation":1})"},
     {"skep.lb/1", "cut", R"({"cut":0})"},
     {"skep.lb/1", "connections", R"({"connections":0})"},

@@ -29,6 +29,7 @@ struct NetworkCapabilities {
   bool several_subnets = false;  // it honours CreateNetwork::more_subnets
   bool confinement = false;      // it honours JoinEndpoint::confined
   bool shared_port = false;      // it honours NamedAddress::shared_port
+  bool encryption = false;       // it has key(), and honours CreateNetwork::encryption
 };
 
 // The tunnel that carries a global network between nodes.
@@ -38,6 +39,20 @@ struct Tunnel {
   std::string local = {};  // this node's address
 
   bool operator==(const Tunnel&) const = default;
+};
+
+// How an encrypted network's packets travel.
+struct Encryption {
+  std::string address = {};  // this node's inner one
+  int64_t port = 0;          // UDP, of the encrypted packets
+
+  bool operator==(const Encryption&) const = default;
+};
+
+// The public half of this node's key.
+struct NodeKey {
+  std::string public_key = {};
+  std::string obstacle = {};  // why the node can't encrypt now; empty: it can
 };
 
 // An endpoint on another node.
@@ -54,6 +69,8 @@ struct NamedAddress {
   std::string address = {};
   std::vector<int64_t> tunnel_ports = {};  // of a node; UDP
   int64_t shared_port = 0;  // of a node: it takes the fabric's packets there too; 0: none
+  std::string public_key = {};             // of a node; empty: it can't encrypt
+  std::string inner_address = {};          // likewise
 };
 
 // How a balancer sends packets to other nodes.
@@ -82,6 +99,7 @@ struct CreateNetwork {
   bool ingress = false;
   std::optional<Tunnel> tunnel = std::nullopt;
   std::vector<NetworkSubnet> more_subnets = {};
+  std::optional<Encryption> encryption = std::nullopt;
 
   bool operator==(const CreateNetwork&) const = default;
 };
@@ -235,6 +253,7 @@ class NetworkDriver : public BaseDriver {
   virtual int64_t nodes_apply(const Apply<NamedAddress>&) { throw not_global(); }
   virtual int64_t vips_apply(const Apply<NamedAddress>&) { throw not_global(); }
   virtual Fabric fabric(const std::string& /*network*/) { throw not_global(); }
+  virtual NodeKey key(const std::string& /*name*/) { throw not_global(); }
 
   template <class D>
   static const void* table_of(std::string_view id) {
@@ -260,7 +279,8 @@ class NetworkDriver : public BaseDriver {
         if_overridden<&D::peers_apply, &Me::peers_apply, &Me::call_peers_apply>(),
         if_overridden<&D::nodes_apply, &Me::nodes_apply, &Me::call_nodes_apply>(),
         if_overridden<&D::vips_apply, &Me::vips_apply, &Me::call_vips_apply>(),
-        if_overridden<&D::fabric, &Me::fabric, &Me::call_fabric>()};
+        if_overridden<&D::fabric, &Me::fabric, &Me::call_fabric>(),
+        if_overridden<&D::key, &Me::key, &Me::call_key>()};
     return &table;
   }
 
@@ -278,7 +298,9 @@ class NetworkDriver : public BaseDriver {
   static NamedAddress read_node(const Members& node) {
     const auto port = [](const Members& tunnel) { return tunnel.integer_within("port", 1, 65535); };
     return {node.id("node"), ipv4(node, "address"), node.objects("tunnels", port),
- node.has("shared_port") ? node.integer_within("shared_port", 1, 65534) : 0};
+ node.has("shared_port") ? node.integer_within("shared_port", 1, 65534) : 0,
+            node.text("public_key", ""),
+            node.has("inner_address") ? ipv4(node, "inner_address") : ""};
   }
   static NamedAddress read_vip(const Members& vip) {
     return {vip.id("service"), ipv4(vip, "address")};
@@ -294,6 +316,7 @@ class NetworkDriver : public BaseDriver {
     if (has.several_subnets) document["several_subnets"] = true;
     if (has.shared_port) document["shared_port"] = true;
     if (has.confinement) document["confinement"] = true;
+    if (has.encryption) document["encryption"] = true;
     return document;
   }
   void restore_object(const Members& object) override {
@@ -314,6 +337,10 @@ class NetworkDriver : public BaseDriver {
                         tunnel.integer_within("port", 1, 65535), ipv4(tunnel, "local")};
     }
     request.more_subnets = members.objects("more_subnets", read_subnet);
+    if (members.has("encryption")) {
+      const Members way = members.object("encryption");
+      request.encryption = Encryption{ipv4(way, "address"), way.integer_within("port", 1, 65535)};
+    }
     const CreatedNetwork created = create(request);
     return {{"handle", created.handle},
             {"subnet", created.subnet},
@@ -425,6 +452,13 @@ class NetworkDriver : public BaseDriver {
     json reply = {
         {"kind", way.kind}, {"device", way.device}, {"address", way.address}, {"mtu", way.mtu}};
     if (!way.netns.empty()) reply["netns"] = way.netns;
+    return reply;
+  }
+  json call_key(const json& document) {
+    check_in_service();
+    const NodeKey own = key(Members(document).id("name"));
+    json reply = {{"public_key", own.public_key}};
+    if (!own.obstacle.empty()) reply["obstacle"] = own.obstacle;
     return reply;
   }
 
