@@ -21,6 +21,8 @@ struct SwarmSettings {
   std::optional<uint64_t> snapshot_interval;
   std::optional<uint64_t> max_snapshots;
   std::optional<bool> autolock;
+  std::optional<bool> encrypt_networks;
+  bool rotate_network_keys = false;  // update only
   std::optional<std::string> log_driver;
   Words log_options;
 
@@ -36,6 +38,8 @@ struct SwarmSettings {
     command.number("--max-snapshots", max_snapshots,
                    "Number of additional Raft snapshots to retain");
     command.flag("--autolock", autolock, "Change manager autolocking setting (true|false)");
+    command.flag("--encrypt-networks", encrypt_networks,
+                 "Encrypt all overlays and published ports between nodes (true|false)");
     command.text("--log-driver", log_driver, "string",
                  "Logging driver for services that name none");
     command.list("--log-opt", log_options, "list", "Options of that logging driver");
@@ -44,7 +48,8 @@ struct SwarmSettings {
 
   bool any() const {
     return task_history_limit || cert_expiry || dispatcher_heartbeat || snapshot_interval ||
-           max_snapshots || autolock || log_driver || !log_options.empty();
+           max_snapshots || autolock || log_driver || !log_options.empty() || encrypt_networks ||
+           rotate_network_keys;
   }
 
   void apply(Json& spec) const {
@@ -56,6 +61,11 @@ struct SwarmSettings {
     if (snapshot_interval) spec["Raft"]["SnapshotInterval"] = *snapshot_interval;
     if (max_snapshots) spec["Raft"]["KeepOldSnapshots"] = *max_snapshots;
     if (autolock) spec["EncryptionConfig"]["AutoLockManagers"] = *autolock;
+    if (encrypt_networks) spec["EncryptionConfig"]["EncryptNetworks"] = *encrypt_networks;
+    if (rotate_network_keys) {
+      const int64_t present = integer_at(spec, "/EncryptionConfig/NetworkKeyGeneration");
+      spec["EncryptionConfig"]["NetworkKeyGeneration"] = present + 1;
+    }
     apply_log_driver(log_driver, log_options, spec, "/TaskDefaults/LogDriver");
   }
 };
@@ -274,6 +284,8 @@ void add_swarm_commands(Command root, const Session& session) {
   const Command change = group.command("update", "Update the swarm", {});
   SwarmSettings& settings = change.own<SwarmSettings>();
   settings.declare(change);
+  change.flag("--rotate-network-keys", settings.rotate_network_keys,
+              "Give every node a new key for encrypted networks");
   change.run([&](const Words&) -> Result<int> {
     if (!settings.any())
       return fail(ErrorKind::invalid, "no changes were asked for: see 'skep swarm update --help'");

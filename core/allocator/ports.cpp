@@ -7,6 +7,7 @@
 
 #include "core/allocator/networks.hpp"
 #include "core/allocator/number_pool.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 
 namespace skep::allocator {
@@ -34,6 +35,7 @@ PortOwners owners_beside(const store::View& view, model::ServiceId self) {
     owners.try_emplace({static_cast<uint16_t>(number), protocol});
   };
   reserve(model::kManagerPortDefault, PortProtocol::tcp);
+  reserve(model::kEncryptionPort, PortProtocol::udp);
   reserve(view.cluster()->data_path_port, PortProtocol::udp);
   reserve(view.cluster()->data_path_port + 1, PortProtocol::udp);
   view.each_node([&](const store::Row<model::Node>& node) {

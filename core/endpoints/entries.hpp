@@ -31,12 +31,17 @@ struct NodeEntry {
   // In the directory only. Between two such nodes the packets of `ingress` travel on the overlays'
   // UDP port, which is the one before its own.
   bool shares_port = false;
+  model::Ipv4 inner_address = {};  // in encrypted networks; none: it never had a key
+  // These two are in the directory only.
+  std::string public_key = {};
+  uint64_t key_generation = 0;  // the cluster's; the node makes a new key when it changes
   bool operator==(const NodeEntry&) const = default;
 };
 
 // A network's row, without the members that change.
 struct NetworkEntry : model::Network {
   uint16_t tunnel_port = 0;  // UDP
+  bool encrypted = false;    // by its own option or the cluster's setting
   // It takes the place of a removed ingress network, and is never shown.
   bool stands_in() const { return spec.driver.empty(); }
   bool operator==(const NetworkEntry&) const = default;

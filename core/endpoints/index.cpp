@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
@@ -80,6 +81,23 @@ bool same_for_templates(const store::Row<model::Node>& a, const store::Row<model
          a->description.platform == b->description.platform;
 }
 
+model::Ipv4 inner_address(const store::Row<model::Node>& node) {
+  return node ? node->inner_address : model::Ipv4();
+}
+
+NodeEntry node_of_task(const store::Row<model::Node>& node, model::Ipv4 address) {
+  return {.id = node->id, .address = address, .inner_address = node->inner_address};
+}
+
+bool changes_encryption(const store::RowChange& change) {
+  const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change);
+  if (!cluster || !cluster->before || !cluster->after) return false;
+  const model::ClusterSpec& before = cluster->before->spec;
+  const model::ClusterSpec& after = cluster->after->spec;
+  return before.encrypt_networks != after.encrypt_networks ||
+         before.network_key_generation != after.network_key_generation;
+}
+
 bool adds_or_removes_ingress(const store::RowChange& change) {
   const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
   if (!network || (network->before && network->after)) return false;
@@ -134,6 +152,11 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
     view_.each_service(
         [this](const store::Row<model::Service>& row) { due_services_.insert(row->id); });
   }
+  if (std::ranges::any_of(changes, changes_encryption)) {
+    find_ingress();  // for its stand-in
+    view_.each_network([this](const store::Row<model::Network>& row) { refresh(row->id); });
+    view_.each_node([this](const store::Row<model::Node>& row) { refresh(row->id); });
+  }
   for (const store::RowChange& change : changes) {
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
       visit(task->after ? task->after : task->before);
@@ -149,6 +172,7 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) 
       refresh(changed_id(*node));
       refresh_guests(node->before, view_.node(changed_id(*node)));
       if (live_address(node->before) == live_address(node->after) &&
+          inner_address(node->before) == inner_address(node->after) &&
           has_balancer(node->before) == has_balancer(node->after) &&
           same_for_templates(node->before, node->after)) {
         continue;
@@ -180,7 +204,7 @@ void Index::refresh_guests(const store::Row<model::Node>& before,
     for (const model::OverlayGuest& guest : after->guests) {
       if (!guest.address) continue;
       TaskEntry entry{guest.id, model::ServiceId{guest.id.bits}, guest.names.front(),
-                      NodeEntry{after->id, address}, guest.address.address};
+                      node_of_task(after, address), guest.address.address};
       entry.starting = true;
       entry.former_names.assign(guest.names.begin() + 1, guest.names.end());
       all[guest.id.bits][guest.network] = std::move(entry);
@@ -249,13 +273,18 @@ Change Index::full(Topic topic) const {
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
   if (!address) return {};
-  return {{kDirectory, NodeEntry{node.id, address, node.description.shares_port}}};
+  NodeEntry entry{node.id, address, node.description.shares_port, node.inner_address,
+                  node.public_key};
+  if (const auto cluster = view_.cluster())
+    entry.key_generation = cluster->spec.network_key_generation;
+  return {{kDirectory, std::move(entry)}};
 }
 
 Index::Entries Index::entries_of(const model::Network& network) const {
   NetworkEntry entry{network};
   entry.meta = {.created_at = network.meta.created_at};
   entry.last_address = {};
+  entry.encrypted = model::is_encrypted(network.spec, view_.cluster()->spec);
   // The kernel requires a separate UDP port for a VXLAN device whose ids are chosen per packet.
   entry.tunnel_port =
       static_cast<uint16_t>(view_.cluster()->data_path_port + (network.ingress ? 1 : 0));
@@ -290,9 +319,9 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   if (!task.node || (task.ended() && !task.status.holds_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
   const store::Row<model::Node> host = view_.node(task.node);
-  const NodeEntry node{task.node,
-                       host && is_backend(task) ? tunnel_address(*host) : live_address(host)};
-  if (!node.address) return {};
+  const model::Ipv4 place = host && is_backend(task) ? tunnel_address(*host) : live_address(host);
+  if (!place) return {};
+  const NodeEntry node = node_of_task(host, place);
   const store::Row<model::Service> service = view_.service(task.service);
   const store::Row<model::ServiceSpec> own = view_.spec_of(task);
   const store::Row<model::ServiceSpec> present = service ? view_.spec_of(*service) : own;

@@ -104,6 +104,9 @@ struct ClusterSpec {
   uint64_t force_rotate = 0;        // changing it requests a new root of trust
   bool auto_lock_managers = false;  // managers wait for the unlock key at startup
   std::map<std::string, std::string> default_log_options{};
+  // All traffic between nodes is encrypted (encryption.hpp). An update that omits it keeps it.
+  std::optional<bool> encrypt_networks{};
+  uint64_t network_key_generation = 0;  // raising it gives every node a new key; it never falls
   bool operator==(const ClusterSpec&) const = default;
 };
 
@@ -244,6 +247,7 @@ struct NodeDescription {
   std::vector<Port> ports_in_use;  // published ports held by a process on the machine, sorted
   Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
   bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
+  std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -288,6 +292,9 @@ struct Node {
   NodeTrust trust;
   std::vector<OverlayGuest> guests{};  // none while it is down
   Ipv4 data_path{};                    // that of its description, if the leader has granted it
+  // For encrypted networks (core/planner/node_keys.hpp). Both are unset until it reports a key.
+  std::string public_key{};
+  Ipv4 inner_address{};
   bool operator==(const Node&) const = default;
 };
 

@@ -11,6 +11,7 @@
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
@@ -436,6 +437,9 @@ Status validate_cluster_networking(const Cluster& cluster) {
     SKEP_TRY(parse_pool(pool, cluster.subnet_size));
   if (cluster.data_path_port < 1024 || cluster.data_path_port > 49151) {
     return refuse("DataPathPort", "must be between 1024 and 49151");
+  }
+  if (cluster.data_path_port == kEncryptionPort || cluster.data_path_port + 1 == kEncryptionPort) {
+    return refuse("DataPathPort", "can't be 7945 or 7946: encrypted networks use UDP 7946");
   }
   return {};
 }

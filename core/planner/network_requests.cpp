@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/allocator/networks.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
@@ -83,6 +84,8 @@ Status may_be_ingress(const store::View& view, const model::NetworkSpec& spec) {
 }  // namespace
 
 Status network_is_readable(const store::View& view, const model::NetworkSpec& spec) {
+  if (model::asks_for_encryption(spec))
+    return needs_level(view, model::FeatureLevel::networks, "an encrypted network");
   const auto needs = [&](std::string_view what) {
     return needs_level(view, model::FeatureLevel::stacks, what);
   };
@@ -95,6 +98,30 @@ Status network_is_readable(const store::View& view, const model::NetworkSpec& sp
 
 Status ingress_is_replaceable(const store::View& view) {
   return needs_level(view, model::FeatureLevel::stacks, "replacing the ingress network");
+}
+
+Status encryption_is_readable(const store::View& view, const model::ClusterSpec& spec) {
+  if (!spec.encrypt_networks && spec.network_key_generation == 0) return {};
+  return needs_level(view, model::FeatureLevel::networks, "encryption of networks");
+}
+
+Status settle_encryption(const store::View& view, model::ClusterSpec& spec) {
+  SKEP_TRY(encryption_is_readable(view, spec));
+  const store::Row<model::Cluster> cluster = view.cluster();
+  const model::ClusterSpec& present = cluster->spec;
+  if (!spec.encrypt_networks) spec.encrypt_networks = present.encrypt_networks;
+  spec.network_key_generation =
+      std::max(spec.network_key_generation, present.network_key_generation);
+  if (!spec.encrypt_networks.value_or(false) || present.encrypt_networks.value_or(false)) return {};
+  store::Row<model::Node> unable;
+  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    if (!model::can_encrypt(*node)) unable = node;
+    return !unable;
+  });
+  if (!unable) return {};
+  return fail(ErrorKind::precondition,
+              described(*unable) +
+                  " can't encrypt; give it skep 0.8 and the kernel module wireguard, or remove it");
 }
 
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
@@ -176,6 +203,12 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
     const store::Row<model::Network> network = draft.network(guest.network);
     if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
       continue;
+    if (node->description.feature_level < model::FeatureLevel::networks &&
+        model::is_encrypted(network->spec, draft.cluster()->spec)) {
+      return fail(ErrorKind::precondition, "network " + network->spec.name +
+                                               " is encrypted; upgrade " + described(*node) +
+                                               " to skep 0.8");
+    }
     const auto known = std::ranges::find_if(node->guests, is_same);
     const bool stays = known != node->guests.end() &&
                        (!known->address || !guest.asked || guest.asked == known->address.address);

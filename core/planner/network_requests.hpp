@@ -19,6 +19,12 @@ enum class NetworkRole : uint8_t { overlay, ingress };
 // ingress network. Errors: those of needs_level().
 Status network_is_readable(const store::View& view, const model::NetworkSpec& spec);
 Status ingress_is_replaceable(const store::View& view);
+Status encryption_is_readable(const store::View& view, const model::ClusterSpec& spec);
+
+// Gives an update of the cluster's spec the present settings for encryption where it has none.
+// Requires: the cluster exists. Errors: those of needs_level(); precondition (it turns encryption
+// on, and a node can't encrypt).
+Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
 // Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
 // predefined name), conflict (the name is taken; a second ingress network), not_found (the driver),

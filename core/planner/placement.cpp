@@ -52,6 +52,11 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
     const auto& [before, after] = *service;
     if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
   }
+  if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
+    const auto& [before, after] = *cluster;
+    if (before && after && before->spec.encrypt_networks != after->spec.encrypt_networks)
+      retry_all_ = true;
+  }
 }
 
 void Placement::follow_node(const store::Replaced<model::Node>& change) {
@@ -59,6 +64,7 @@ void Placement::follow_node(const store::Replaced<model::Node>& change) {
   const store::Row<model::Node>& after = change.after;
   if (!after) return;
   const bool changed = !before || before->description != after->description ||
+                       before->public_key != after->public_key ||
                        model::constraint_values_differ(*before, *after);
   if (changed || usable(before) != usable(after)) retry_all_ = true;
 }

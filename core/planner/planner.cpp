@@ -10,6 +10,7 @@
 #include "core/planner/data_paths.hpp"
 #include "core/planner/evictions.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/node_keys.hpp"
 #include "core/planner/placement.hpp"
 #include "core/planner/restarts.hpp"
 #include "core/planner/root_rotation.hpp"
@@ -18,7 +19,7 @@
 
 namespace skep::planner {
 
-// The order is evictions, restarts, slots, addresses, placement. Updates come after these,
+// The order is evictions, restarts, slots, addresses, keys, placement. Updates come after these,
 // because an update may stop a serving task only if there is currently no room next to it. Its new
 // tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
@@ -27,6 +28,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(std::make_unique<Restarts>(ids));
   modules.push_back(std::make_unique<Services>(ids));
   modules.push_back(std::make_unique<Addresses>());
+  modules.push_back(std::make_unique<NodeKeys>());
   modules.push_back(std::make_unique<Placement>());
   modules.push_back(std::make_unique<Updates>(ids));
   modules.push_back(std::make_unique<RootRotation>());

@@ -284,6 +284,7 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
       spec.default_log_options != cluster->spec.default_log_options) {
     SKEP_TRY(needs_level(draft, model::FeatureLevel::stacks, "a default log driver"));
   }
+  SKEP_TRY(settle_encryption(draft, spec));
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);
   if (change.worker_token) updated.worker_token = *change.worker_token;

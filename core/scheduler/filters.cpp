@@ -7,7 +7,9 @@
 #include <string_view>
 #include <utility>
 
+#include "core/allocator/networks.hpp"
 #include "core/model/codec/required_level.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
@@ -90,6 +92,22 @@ bool has_balancer(const Demand& demand, const Offer& offer) {
                                                  &model::EnginePlugin::type) > 0;
 }
 
+bool has_encryption(const Demand& demand, const Offer& offer) {
+  return !demand.encrypted || model::can_encrypt(*offer.load.node);
+}
+
+bool needs_encryption(const store::View& view, const Demand& demand) {
+  if (!demand.publishes && !demand.joins_overlay) return false;
+  const store::Row<model::Cluster> cluster = view.cluster();
+  if (cluster && cluster->spec.encrypt_networks.value_or(false)) return true;
+  const auto asks = [](const store::Row<model::Network>& network) {
+    return network && model::asks_for_encryption(network->spec);
+  };
+  return (demand.publishes && asks(allocator::ingress_network(view))) ||
+         std::ranges::any_of(model::overlays_of(demand.spec->task),
+                             [&](model::NetworkId id) { return asks(view.network(id)); });
+}
+
 // A node that reports no level is taken to be at the lowest.
 bool reads_spec(const Demand& demand, const Offer& offer) {
   return std::max(description_of(offer).feature_level, model::FeatureLevel::base) >= demand.level;
@@ -112,6 +130,7 @@ constexpr Filter kFilters[] = {
     {&has_overlay, "no overlay network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
+    {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
     {&has_grants, "not allowed by services_may_use on {}"},
 };
 
@@ -125,6 +144,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
       (service && !service->ports.empty()) ||
       (!spec.task.host_ports.empty() && !model::joins(spec.task, model::kHostNetwork));
   demand.joins_overlay = !model::overlays_of(spec.task).empty();
+  demand.encrypted = needs_encryption(view, demand);
   demand.level = codec::required_level(spec).nodes;
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);

@@ -29,6 +29,7 @@ struct Demand {
   std::vector<std::string> grants;          // of model::kHostGrants
   bool publishes = false;  // the task needs a balancer, or its service has ports now
   bool joins_overlay = false;
+  bool encrypted = false;  // one of its networks is, or `ingress` if it publishes
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
 };
 

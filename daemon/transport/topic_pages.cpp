@@ -15,6 +15,9 @@ void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_id(codec::encode_id(node.id));
   out->set_address(node.address.bits);
   out->set_shares_port(node.shares_port);
+  out->set_inner_address(node.inner_address.bits);
+  out->set_public_key(node.public_key);
+  out->set_key_generation(node.key_generation);
 }
 
 // Each add_entry returns the number of bytes it added.
@@ -28,6 +31,7 @@ size_t add_entry(const endpoints::NetworkEntry& network, rpc::TopicPage& page) {
   rpc::NetworkEntry* out = page.add_networks();
   codec::encode(network, out->mutable_network());
   out->set_tunnel_port(network.tunnel_port);
+  out->set_encrypted(network.encrypted);
   return out->ByteSizeLong();
 }
 
@@ -61,12 +65,17 @@ size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
 
 Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
   SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NodeId>(from.id(), "node"));
-  return endpoints::NodeEntry{id, {from.address()}, from.shares_port()};
+  endpoints::NodeEntry node{id, {from.address()}, from.shares_port()};
+  node.inner_address = {from.inner_address()};
+  node.public_key = from.public_key();
+  node.key_generation = from.key_generation();
+  return node;
 }
 
 Result<endpoints::NetworkEntry> read_entry(const rpc::NetworkEntry& from) {
   SKEP_TRY_ASSIGN(model::Network network, codec::decode(from.network()));
-  return endpoints::NetworkEntry{std::move(network), static_cast<uint16_t>(from.tunnel_port())};
+  return endpoints::NetworkEntry{std::move(network), static_cast<uint16_t>(from.tunnel_port()),
+                                 from.encrypted()};
 }
 
 Result<endpoints::ServiceEntry> read_entry(const rpc::ServiceEntry& from) {

@@ -94,6 +94,8 @@ void fields(auto& visit, Is<model::ClusterSpec> auto& value) {
   SKEP_FIELD(force_rotate);
   SKEP_FIELD(auto_lock_managers);
   SKEP_FIELD(default_log_options);
+  SKEP_FIELD(encrypt_networks);
+  SKEP_FIELD(network_key_generation);
 }
 
 void fields(auto& visit, Is<model::RootRotation> auto& value) {
@@ -190,6 +192,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(ports_in_use);
   SKEP_FIELD(data_path);
   SKEP_FIELD(shares_port);
+  SKEP_FIELD(public_key);
 }
 
 void fields(auto& visit, Is<model::NodeStatus> auto& value) {
@@ -232,6 +235,8 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD(trust);
   SKEP_FIELD(guests);
   SKEP_FIELD(data_path);
+  SKEP_FIELD(public_key);
+  SKEP_FIELD(inner_address);
 }
 
 // --- service

@@ -75,6 +75,8 @@ std::span<const Field<Spec>> task_default_rows() {
 std::span<const Field<Spec>> encryption_rows() {
   static const Field<Spec> rows[] = {
       field<Spec, &Spec::auto_lock_managers>("AutoLockManagers"),
+      field<Spec, &Spec::encrypt_networks>("EncryptNetworks", Show::if_not_empty),
+      field<Spec, &Spec::network_key_generation>("NetworkKeyGeneration", Show::if_not_empty),
   };
   return rows;
 }

@@ -43,7 +43,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"Network", "EnableIPv6"},
     Unsupported{"Network", "ConfigOnly"},
     Unsupported{"Network", "ConfigFrom"},
-    Unsupported{"Network", "Options.encrypted", Refuse::when_present},
     Unsupported{"Network", "IPAM.Driver", Refuse::unless_default},
     Unsupported{"Network", "IPAM.Options"},
     Unsupported{"Port", "Protocol", Refuse::sctp},

@@ -6,6 +6,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/encryption.hpp"
 #include "core/store/files.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
@@ -16,6 +17,16 @@ AssignmentFeed::Sent AssignmentFeed::sent_of(const model::Task& task) const {
   const auto spec = sent_specs_.find(key);
   const bool has_files = spec != sent_specs_.end() && !spec->second.empty();
   return {task.desired, key, task.addresses, has_files && task.wanted() && !task.ended()};
+}
+
+// An older node would send an encrypted network's packets in clear.
+bool AssignmentFeed::is_withheld(const store::View& view, endpoints::Topic topic) const {
+  const store::Row<model::Node> node = view.node(node_);
+  const store::Row<model::Cluster> cluster = view.cluster();
+  if (!node || !cluster || topic == endpoints::kDirectory) return false;
+  if (node->description.feature_level >= model::FeatureLevel::networks) return false;
+  const store::Row<model::Network> network = view.network(topic);
+  return model::is_encrypted(network ? network->spec : model::NetworkSpec(), cluster->spec);
 }
 
 bool AssignmentFeed::follow(const store::RowChange& change) {
@@ -49,7 +60,9 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
     view.each_task_of_node(node_,
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
   }
-  const bool new_ingress = std::exchange(ingress_, endpoints.ingress()) != endpoints.ingress();
+  const endpoints::Topic ingress =
+      is_withheld(view, endpoints.ingress()) ? endpoints::kDirectory : endpoints.ingress();
+  const bool new_ingress = std::exchange(ingress_, ingress) != ingress;
   const bool changed = item.full() || !dirty_.empty() || new_ingress || needs_stale_;
   needs_stale_ = changed;
   size_t bytes = 0;
@@ -69,7 +82,7 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
   if (dirty_.empty() && pages_.empty()) {
     if (std::exchange(needs_stale_, false)) {
       choose_files(item);
-      choose_topics(item);
+      choose_topics(view, item);
     }
     for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
   }
@@ -109,12 +122,13 @@ size_t AssignmentFeed::add_file(rpc::AssignmentsItem& item) {
   return out->ByteSizeLong();
 }
 
-void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
+void AssignmentFeed::choose_topics(const store::View& view, rpc::AssignmentsItem& item) {
   std::map<endpoints::Topic, uint64_t> wanted = {{endpoints::kDirectory, 0}, {ingress_, 0}};
   for (const auto& [id, sent] : sent_) {
     for (const model::NetworkAddress& address : sent.addresses) wanted[address.network] = 0;
   }
   for (const endpoints::Topic network : guest_networks_) wanted[network] = 0;
+  std::erase_if(wanted, [&](const auto& one) { return is_withheld(view, one.first); });
   for (const auto& [topic, known] : topics_) {
     if (wanted.contains(topic)) {
       wanted[topic] = known;

@@ -46,7 +46,8 @@ class AssignmentFeed {
   void forget_unused_specs();
   void choose_files(rpc::AssignmentsItem& item);
   size_t add_file(rpc::AssignmentsItem& item);
-  void choose_topics(rpc::AssignmentsItem& item);
+  void choose_topics(const store::View& view, rpc::AssignmentsItem& item);
+  bool is_withheld(const store::View& view, endpoints::Topic topic) const;
 
   struct Sent {
     model::TaskState desired;

@@ -194,6 +194,9 @@ Status readable_by_all(const Write& write, const store::View& view) {
     if (create->ingress) SKEP_TRY(planner::ingress_is_replaceable(view));
     return planner::network_is_readable(view, create->spec);
   }
+  if (const auto* update = std::get_if<UpdateCluster>(&write)) {
+    return planner::encryption_is_readable(view, update->spec);
+  }
   const model::FileKind* created = nullptr;
   model::each_file_type([&]<class File>() {
     if (std::holds_alternative<CreateFile<File>>(write)) created = &model::kKindOf<File>;

@@ -124,7 +124,6 @@ TEST_CASE("invalid or unimplemented network settings are rejected by name") {
       {R"("EnableIPv6":true)", 501, "EnableIPv6"},
       {R"("EnableIPv4":false)", 501, "EnableIPv4 false"},
       {R"("ConfigOnly":true)", 501, "ConfigOnly"},
-      {R"("Options":{"encrypted":""})", 501, "encrypted"},
       {R"("IPAM":{"Driver":"dhcp"})", 501, "IPAM.Driver"},
       {R"("IPAM":{"Config":[{"Subnet":"fd00::/64"}]})", 501, "IPv6"},
       {R"("IPAM":{"Config":[{"Subnet":"10.0.0.0/33"}]})", 400, "not a valid subnet"},

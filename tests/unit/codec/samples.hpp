@@ -27,6 +27,8 @@ inline model::Cluster cluster() {
             11,
             true,
             {{"max-file", "2"}}};
+  c.spec.encrypt_networks = true;
+  c.spec.network_key_generation = 2;
   c.ca_certificate_pem = "cert";
   c.ca_key_pem = "key";
   c.worker_token = "SWMTKN-1-w";
@@ -71,6 +73,9 @@ inline model::Node node() {
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
   n.certificate_expires_at = {123};
   n.trust = {"roots", {"subject", "key"}};
+  n.description.public_key = "new";
+  n.public_key = "old";
+  n.inner_address = {0xf1000001};
   n.guests = {{"c", kAddress.network, {"db"}, {0x0a000105}, {{17, 18}}, kAddress.address}};
   return n;
 }

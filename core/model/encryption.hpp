@@ -1,0 +1,31 @@
+// Which networks are encrypted, and which nodes can take part in them (decisions/0066).
+//
+// A network is encrypted by its own option or by the cluster's setting. Its packets travel between
+// the nodes' inner addresses, which exist only inside the encrypted tunnel. All functions are pure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// UDP. Swarm gossips on it, so firewalls made for Swarm pass it.
+inline constexpr uint16_t kEncryptionPort = 7946;
+// 241.0.0.0/16. It is reserved (RFC 1112), so no machine or network has these addresses.
+inline constexpr Cidr kInnerSubnet{{0xf1000000}, 16};
+
+// As in Docker, the option counts whatever its value is.
+inline bool asks_for_encryption(const NetworkSpec& network) {
+  return network.options.contains("encrypted");
+}
+
+inline bool is_encrypted(const NetworkSpec& network, const ClusterSpec& cluster) {
+  return asks_for_encryption(network) || cluster.encrypt_networks.value_or(false);
+}
+
+// Whether the node reports a key, and the other nodes are told that one.
+inline bool can_encrypt(const Node& node) {
+  return !node.public_key.empty() && node.description.public_key == node.public_key;
+}
+
+}  // namespace skep::model
