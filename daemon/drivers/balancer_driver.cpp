@@ -62,6 +62,7 @@ asio::awaitable<Status> BalancerDriver::endpoint_attach(BalancerEndpoint endpoin
                   {"addresses", json::array({endpoint.address})}};
   if (!endpoint.netns.empty()) request["netns"] = endpoint.netns;
   if (!endpoint.mac.empty()) request["mac"] = endpoint.mac;
+  if (!endpoint.task.empty()) request["task"] = endpoint.task;
   return call_with_scope(*plugin_, BALANCER_CALL(endpoint_attach), endpoint.scope,
                          std::move(request));
 }

@@ -30,8 +30,9 @@ struct BalancerEndpoint {
   std::string endpoint;
   std::string netns;  // path; empty: the node itself
   std::string interface;
-  std::string address;  // CIDR
-  std::string mac;      // may be empty
+  std::string address;    // CIDR
+  std::string mac;        // may be empty
+  std::string task = {};  // its name as a backend; empty for the node
 };
 
 struct BalancedService {

@@ -266,7 +266,8 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
     SKEP_CO_TRY(
         co_await namespaces_.set_sysctls(task.client.task, task.interfaces[number].sysctls));
     const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
-                                             interface,        endpoint.address,  endpoint.mac};
+                                             interface,        endpoint.address,  endpoint.mac,
+                                             task.client.task};
     SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));
   }
   co_return co_await plane.resolver().attach(task.client);

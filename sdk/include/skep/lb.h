@@ -45,8 +45,10 @@ typedef struct skep_lb_1 {
   uint32_t struct_size;
   uint32_t reserved;
   /* {"scope", "endpoint": ID, "netns"?: PATH, "cgroup"?: PATH, "ifindex"?: N (host side), "addresses": [CIDR..],
-   * "mac"?: MAC, "interface"?: NAME (in netns)} -> {}. From now on this endpoint's connections to the scope's
-   * virtual IPs are balanced. The node itself is an endpoint of "ingress": without netns, with the interface and
+   * "mac"?: MAC, "interface"?: NAME (in netns), "task"?: ID} -> {}. From now on this endpoint's connections to the
+   * scope's virtual IPs are balanced. "task" is its name as a backend: in "ingress", that backend would answer a client
+   * from this network's ranges on the wrong interface.
+   * The node itself is an endpoint of "ingress": without netns, with the interface and
    * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s.
    * On that bridge, frames from a MAC that begins with 02:43 come from a confined endpoint (skep/network.h). A
    * balancer that takes packets before the node's firewall sees them must take only its replies. */

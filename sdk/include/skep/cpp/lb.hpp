@@ -51,6 +51,7 @@ struct LbEndpoint {
   std::vector<std::string> addresses = {};
   std::string mac = {};
   std::string interface = {};
+  std::string task = {};  // its name as a backend; empty if absent
 
   bool operator==(const LbEndpoint&) const = default;
 };
@@ -356,6 +357,7 @@ class BalancerDriver : public BaseDriver {
     endpoint.addresses = addresses(members.with({"addresses"}), "addresses", true);
     endpoint.mac = members.text("mac", "");
     endpoint.interface = members.text("interface", "");
+    endpoint.task = members.text("task", "");
     endpoint_attach(endpoint);
     return json::object();
   }
