@@ -5,6 +5,9 @@
 // traffic that leaves the node is masqueraded (firewall.hpp). Links, rules and forwarding all
 // belong to the network namespace of the process that loaded the driver.
 //
+// Each port has filters that keep its endpoint to its own MAC and address (sdk/net/port_filter.hpp),
+// and static entries. So nothing that a container sends changes where another's packets go.
+//
 // State is in the registry (networks.hpp), which restore() rebuilds from handles, and in the
 // kernel, which outlives us. The near end's name is derived from the endpoint's id, and the links
 // we create are marked (a bridge also has its network's id as alias). So leave() and remove() need
@@ -26,7 +29,6 @@
 #include <set>
 
 #include "address_pool.hpp"
-#include "confinement.hpp"
 #include "firewall.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
@@ -93,8 +95,11 @@ std::string alias_of(const std::string& network) {
 }
 
 net::LinkSpec bridge_spec(const NetworkEntry& network) {
-  return {network.device, network.mtu, mac_of(network.gateway),
-          to_text(network.gateway) + "/" + std::to_string(network.subnet.prefix)};
+  net::LinkSpec spec{network.device, network.mtu, mac_of(network.gateway),
+                     to_text(network.gateway) + "/" + std::to_string(network.subnet.prefix)};
+  // The port of a router passes any source, and the node must not believe it.
+  if (network.internal) spec.ingress = net::filter_from_subnet(spec.address);
+  return spec;
 }
 
 // Without the task's end, which only join knows.
@@ -164,6 +169,29 @@ uint32_t checked_address(const std::string& text, const char* member) {
   return *address;
 }
 
+// Adds the filters and entries that a join asks for. Requires: the pair has the task's end.
+void restrict_pair(const NetworkEntry& network, const json& join, net::VethPair& pair) {
+  const bool isolated = flag_of(join, "isolated", /*fallback=*/false);
+  const bool confined = flag_of(join, "confined", /*fallback=*/false);
+  if (confined && !pair.interface.mac.starts_with(kConfinedMacPrefix)) {
+    throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
+  }
+  const net::PortRules rules = {
+      .mac = pair.interface.mac,
+      .address = pair.interface.address,
+      // Any other bridge leads to tunnels, published ports and the outside.
+      .router = flag_of(join, "router", /*fallback=*/false) && network.internal,
+      .gateway = to_text(network.gateway),
+      .gateway_mac = mac_of(network.gateway),
+      .apart = flag_of(join, "sealed", /*fallback=*/false) || isolated || confined};
+  pair.port.ingress = net::filter_from_task(rules);
+  pair.port.egress = net::filter_to_task(rules);
+  pair.port.mac_behind = rules.mac;
+  pair.port.switches = {{IFLA_BRPORT_LEARNING, false}, {IFLA_BRPORT_UNICAST_FLOOD, false}};
+  if (isolated) pair.port.switches[IFLA_BRPORT_ISOLATED] = true;
+  if (rules.apart) pair.interface.neighbours[rules.gateway] = rules.gateway_mac;
+}
+
 }  // namespace
 
 class BridgeDriver : public sdk::Driver {
@@ -209,7 +237,7 @@ class BridgeDriver : public sdk::Driver {
     Config config;
     Netlink netlink;
     Firewall firewall;
-    Confinement confinement;
+    net::Nftables nftables;
   };
 
   Node& node();
@@ -225,6 +253,9 @@ class BridgeDriver : public sdk::Driver {
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
   void remove_port(const std::string& name);
+  // The node's permanent entry for the endpoint.
+  net::StaticEntry neighbour_of(const EndpointEntry& endpoint);
+  void remove_stray_neighbours();  // under shape_
 
   std::unique_ptr<Node> node_;  // set once, by configure
   std::atomic<bool> draining_ = false;
@@ -357,10 +388,32 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
-// The filter goes last, so the port is never without it.
+// The port of a container that skep 0.7 started may have an nftables table.
 void BridgeDriver::remove_port(const std::string& name) {
   node().netlink.remove_link(name);
-  node().confinement.remove(name);
+  const std::string table = "table netdev skep_" + name;
+  if (!node().nftables.list(table).empty()) node().nftables.run("delete " + table);
+}
+
+// Its link is 0 while the bridge is missing.
+net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
+  const std::optional<LinkInfo> bridge =
+      node().netlink.link(networks_.require_network(endpoint.network).device);
+  return {bridge ? bridge->index : 0, to_text(endpoint.address), endpoint.mac};
+}
+
+void BridgeDriver::remove_stray_neighbours() {
+  std::set<int> bridges;
+  for (const LinkInfo& bridge : node().netlink.own_bridges()) bridges.insert(bridge.index);
+  // Read first, so that the entry of an endpoint that joins meanwhile isn't a stray.
+  const std::set<net::StaticEntry> entries = net::static_entries(node().netlink);
+  std::set<std::string> addresses;
+  for (const EndpointEntry& endpoint : networks_.endpoints())
+    addresses.insert(to_text(endpoint.address));
+  for (const net::StaticEntry& entry : entries) {
+    if (entry.table == 0 && bridges.contains(entry.link) && !addresses.contains(entry.address))
+      net::remove_entry(node().netlink, entry);
+  }
 }
 
 // Also removes the ports that forgotten endpoints left on it.
@@ -445,25 +498,18 @@ json BridgeDriver::join(const json& request) {
   const std::string interface = request.value("interface", "eth0");
   check_interface_name(interface, "interface");
   const bool default_route = flag_of(request, "default_route", /*fallback=*/true);
-  const bool isolated = flag_of(request, "isolated", /*fallback=*/false);
-  const bool confined = flag_of(request, "confined", /*fallback=*/false);
-  const bool sealed = flag_of(request, "sealed", /*fallback=*/false);
   const EndpointEntry endpoint = networks_.require_endpoint(network_id, id_of(request, "endpoint"));
   const NetworkEntry network = networks_.require_network(network_id);
   const std::string path = text_of(request, "netns");
   if (path.empty()) throw Failure(SKEP_E_INVALID, "netns: missing");
   net::VethPair pair = pair_of(network, endpoint.id);
-  if (isolated) pair.port.switches[IFLA_BRPORT_ISOLATED] = true;
   pair.netns = path;
   pair.interface = {interface, network.mtu, endpoint.mac,
                     to_text(endpoint.address) + "/" + std::to_string(network.subnet.prefix)};
   if (default_route) pair.interface.gateway = to_text(network.gateway);
-  if (confined && !endpoint.mac.starts_with(kConfinedMacPrefix)) {
-    throw Failure(SKEP_E_INVALID, "confined: the endpoint's MAC must begin with 02:43");
-  }
-  net::connect_pair(node().netlink, pair, [&] {
-    if (confined || sealed) node().confinement.apply(pair, mac_of(network.gateway));
-  });
+  restrict_pair(network, request, pair);
+  net::connect_pair(node().netlink, pair);
+  net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
   json reply = json::object();
   reply["interface"] = interface;
@@ -474,6 +520,10 @@ json BridgeDriver::leave(const json& request) {
   const std::string endpoint = id_of(request, "endpoint");
   joined_.forget(endpoint);
   remove_port(port_name(endpoint));
+  if (const auto known = networks_.endpoint(text_of(request, "network"), endpoint)) {
+    const net::StaticEntry neighbour = neighbour_of(*known);
+    if (neighbour.link != 0) net::remove_entry(node().netlink, neighbour);
+  }
   return json::object();
 }
 
@@ -486,10 +536,14 @@ json BridgeDriver::check(const json& request) {
   net::Drift drift = net::confirmed([&](net::Drift& found) {
     const std::vector<net::VethPair> pairs = joined_.select(pair_of(network, endpoint));
     const net::LinkSnapshot links(node().netlink);
-    links.compare(bridge_spec(network), "bridge " + network.device, found);
+    net::LinkSpec bridge = bridge_spec(network);
     for (const net::VethPair& pair : pairs) {
-      if (net::compare_pair(links, pair, found)) node().confinement.compare(pair, found);
+      const std::string& address = pair.interface.address;
+      if (!address.empty())
+        bridge.neighbours[address.substr(0, address.find('/'))] = pair.interface.mac;
     }
+    links.compare(bridge, "bridge " + network.device, found);
+    for (const net::VethPair& pair : pairs) net::compare_pair(links, pair, found);
   });
   if (!Forwarding::enabled()) {
     drift.push_back(std::string("/proc/sys/net/") + kForwardingSwitch + " is 0");
@@ -596,6 +650,7 @@ json BridgeDriver::restore_done(const json& request) {
     log(SKEP_LOG_INFO, "bridge " + bridge.name + " belongs to no network and is removed");
     remove_bridge(bridge);
   }
+  remove_stray_neighbours();
   apply_firewall();
   return json::object();
 }

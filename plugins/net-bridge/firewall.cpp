@@ -4,7 +4,6 @@
 
 #include <utility>
 
-#include "confinement.hpp"
 #include "sdk/net/netlink.hpp"
 #include "skep/lb.h"
 

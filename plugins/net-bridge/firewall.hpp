@@ -1,7 +1,7 @@
 // Outbound, packets from our subnets are masqueraded to the node's address unless they leave by their own bridge.
 // Inbound, the bridges are closed except for replies and published ports. If forwarding was off before the driver
 // started, the node forwards no other traffic either (forwarding.hpp). A confined endpoint may only reply,
-// both to the node and through it (confinement.hpp).
+// both to the node and through it. It is known by its MAC's prefix, which its port's filter enforces.
 //
 // Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
 // of networks changes; nothing else in the rule set is touched. Existing flows are unaffected,
@@ -21,6 +21,10 @@ namespace skep::net_bridge {
 // The names of internal networks' bridges begin with this. Their rules name only the prefix, so they
 // also hold while a restarted driver hasn't restored those networks yet.
 inline constexpr const char* kInternalBridgePrefix = "ski";
+
+// The first two bytes of a confined endpoint's MAC (skep/network.h), as text and as a number.
+inline constexpr const char* kConfinedMacPrefix = "02:43:";
+inline constexpr int kConfinedMacBits = 0x0243;
 
 class Firewall {
  public:

@@ -115,6 +115,10 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const SubnetSettings& one : network.settings.subnets()) {
       if (one.gateway != gateway) pair.interface.more_subnets.push_back(one.subnet.text());
     }
+    // A balancer may hand frames to the task's end directly, past the port's egress.
+    const net::PortRules rules = {joining.mac, joining.address, request.router};
+    pair.port.ingress = net::filter_from_task(rules);
+    pair.interface.ingress = net::filter_to_task(rules);
     network.sandbox->join(pair);
     joined_.remember(pair);
     return request.interface;

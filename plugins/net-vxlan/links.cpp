@@ -3,56 +3,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "links.hpp"
 
-#include <linux/neighbour.h>
 #include <netlink/route/link/vxlan.h>
 #include <netlink/route/neighbour.h>
 
 #include "sdk/net/libnl.hpp"
+#include "sdk/net/static_entries.hpp"
 
 namespace skep::net_vxlan {
 namespace {
 
+using net::add_entry;
+using net::remove_entry;
 using net::require;
-using Neighbour = std::unique_ptr<rtnl_neigh, net::Freer<rtnl_neigh_put>>;
-
-struct StaticEntry {
-  int link = 0;
-  std::string address = {};
-  std::string mac = {};
-  unsigned table = 0;  // NTF_MASTER: the bridge's; NTF_SELF: the VXLAN's; 0: the neighbours
-};
-
-Neighbour neighbour_of(const StaticEntry& entry) {
-  Neighbour neighbour(net::checked(rtnl_neigh_alloc()));
-  rtnl_neigh_set_ifindex(neighbour.get(), entry.link);
-  // To a bridge, "permanent" means an address of its own.
-  rtnl_neigh_set_state(neighbour.get(), entry.table == NTF_MASTER ? NUD_NOARP : NUD_PERMANENT);
-  if (!entry.mac.empty())
-    rtnl_neigh_set_lladdr(neighbour.get(), net::parse(entry.mac, AF_LLC).get());
-  if (!entry.address.empty()) {
-    require(rtnl_neigh_set_dst(neighbour.get(), net::parse(entry.address, AF_INET).get()),
-            "the address ", entry.address);
-  }
-  if (entry.table != 0) {
-    rtnl_neigh_set_family(neighbour.get(), AF_BRIDGE);  // after the address, or libnl refuses that
-    rtnl_neigh_set_flags(neighbour.get(), entry.table);
-  }
-  return neighbour;
-}
-
-void add_entry(net::Netlink& netlink, const StaticEntry& entry) {
-  netlink.request([&](nl_sock* socket) {
-    require(rtnl_neigh_add(socket, neighbour_of(entry).get(), NLM_F_CREATE | NLM_F_REPLACE),
-            "the entry for ", entry.mac);
-  });
-}
-
-void remove_entry(net::Netlink& netlink, const StaticEntry& entry) {
-  netlink.request([&](nl_sock* socket) {
-    const int error = rtnl_neigh_delete(socket, neighbour_of(entry).get(), 0);
-    if (!net::absent(error)) require(error, "removing the entry for ", entry.address + entry.mac);
-  });
-}
 
 template <class Visit>
 void each_address(net::Netlink& netlink, Visit visit) {

@@ -1,11 +1,12 @@
-// A snapshot costs five netlink dumps, whatever the number of links.
+// A snapshot costs five netlink dumps, whatever the number of links, and one more for each filter.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/drift.hpp"
 
 #include <arpa/inet.h>
+#include <linux/if_ether.h>
 #include <linux/ipv6.h>
+#include <linux/pkt_cls.h>
 #include <netlink/msg.h>
-#include <netlink/route/rtnl.h>
 
 #include <algorithm>
 #include <cstring>
@@ -84,14 +85,77 @@ int keep_message(nl_msg* message, void* messages) try {
 }
 
 // An unparsed netlink dump. confirmed() deals with interrupted dumps.
-Messages dump(nl_sock* socket, int type, int family, const char* what) {
+template <class Head>
+Messages dump_with(nl_sock* socket, int type, Head head, const char* what) {
   Messages messages;
   const std::unique_ptr<nl_cb, Freer<nl_cb_put>> reader(checked(nl_cb_alloc(NL_CB_DEFAULT)));
   nl_cb_set(reader.get(), NL_CB_VALID, NL_CB_CUSTOM, keep_message, &messages);
-  require(nl_rtgen_request(socket, type, family, NLM_F_DUMP), what);
+  require(nl_send_simple(socket, type, NLM_F_DUMP, &head, sizeof head), what);
   const int error = nl_recvmsgs(socket, reader.get());
   if (-error != NLE_DUMP_INTR) require(error, what);
   return messages;
+}
+
+Messages dump(nl_sock* socket, int type, unsigned char family, const char* what) {
+  return dump_with(socket, type, rtgenmsg{family}, what);
+}
+
+// The lowest number runs first. `hook` is TC_H_MIN_INGRESS or TC_H_MIN_EGRESS.
+tcmsg first_filter(int link, uint32_t hook) {
+  constexpr uint32_t kPriority = 1;
+  return {.tcm_ifindex = link,
+          .tcm_handle = 1,
+          .tcm_parent = TC_H_MAKE(TC_H_CLSACT, hook),
+          .tcm_info = TC_H_MAKE(kPriority << 16, htons(ETH_P_ALL))};
+}
+
+// libnl 3.7 knows neither this qdisc nor this kind of filter. The qdisc has no `filter`.
+int send_to_tc(nl_sock* socket, int type, int flags, tcmsg head, const FrameFilter& filter) {
+  std::unique_ptr<nl_msg, Freer<nlmsg_free>> owner(checked(nlmsg_alloc_simple(type, flags)));
+  nl_msg* const message = owner.get();
+  const auto must = [](int result) { require(result, "a request to tc"); };
+  must(nlmsg_append(message, &head, sizeof head, NLMSG_ALIGNTO));
+  must(nla_put_string(message, TCA_KIND, filter.empty() ? "clsact" : "bpf"));
+  if (!filter.empty()) {
+    nlattr* const options = checked(nla_nest_start(message, TCA_OPTIONS));
+    must(nla_put_u16(message, TCA_BPF_OPS_LEN, static_cast<uint16_t>(filter.size())));
+    must(nla_put(message, TCA_BPF_OPS, static_cast<int>(filter.size() * sizeof(sock_filter)),
+                 filter.data()));
+    must(nla_put_u32(message, TCA_BPF_FLAGS, TCA_BPF_FLAG_ACT_DIRECT));
+    must(nla_nest_end(message, options));
+  }
+  return nl_send_sync(socket, owner.release());
+}
+
+// The kernel replaces a filter in one step, so no frame passes unchecked.
+void set_filter(Netlink& netlink, const LinkInfo& link, uint32_t hook, const FrameFilter& filter) {
+  if (filter.empty()) return;
+  netlink.request([&](nl_sock* socket) {
+    const tcmsg qdisc = {.tcm_ifindex = link.index,
+                         .tcm_handle = TC_H_MAKE(TC_H_CLSACT, 0),
+                         .tcm_parent = TC_H_CLSACT};
+    const int added = send_to_tc(socket, RTM_NEWQDISC, NLM_F_CREATE | NLM_F_EXCL, qdisc, {});
+    if (-added != NLE_EXIST) require(added, "the qdisc (CONFIG_NET_SCH_INGRESS) of ", link.name);
+    require(
+        send_to_tc(socket, RTM_NEWTFILTER, NLM_F_CREATE, first_filter(link.index, hook), filter),
+        "the filter (CONFIG_NET_CLS_BPF) of ", link.name);
+  });
+}
+
+bool lacks_filter(Netlink& netlink, int link, uint32_t hook, const FrameFilter& filter) {
+  if (filter.empty()) return false;
+  const Messages all = netlink.request([&](nl_sock* socket) {
+    return dump_with(socket, RTM_GETTFILTER, first_filter(link, hook), "the list of filters");
+  });
+  return std::ranges::none_of(all, [&](const auto& message) {
+    const nlattr* const options =
+        nlmsg_find_attr(nlmsg_hdr(message.get()), sizeof(tcmsg), TCA_OPTIONS);
+    if (options == nullptr) return false;
+    const nlattr* const program =
+        nla_find(static_cast<nlattr*>(nla_data(options)), nla_len(options), TCA_BPF_OPS);
+    return program != nullptr &&
+           nla_memcmp(program, filter.data(), filter.size() * sizeof(sock_filter)) == 0;
+  });
 }
 
 }  // namespace
@@ -109,6 +173,8 @@ Drift confirmed(const std::function<void(Drift&)>& read) {
 
 int correct_link(Netlink& netlink, const LinkSpec& spec) {
   const LinkInfo link = existing_link(netlink, spec.name);
+  set_filter(netlink, link, TC_H_MIN_INGRESS, spec.ingress);
+  set_filter(netlink, link, TC_H_MIN_EGRESS, spec.egress);
   if (link.mtu != spec.mtu || has_wrong_mac(link, spec))
     netlink.request([&](nl_sock* socket) { set_mtu_and_mac(socket, link, spec); });
   if (!link.adopted) netlink.disable_ipv6(spec.name);
@@ -116,6 +182,7 @@ int correct_link(Netlink& netlink, const LinkSpec& spec) {
     const int bridge = existing_link(netlink, spec.bridge).index;
     if (link.master != bridge) netlink.make_port(link.index, bridge);
   }
+  if (!spec.mac_behind.empty()) add_entry(netlink, {link.index, "", spec.mac_behind, NTF_MASTER});
   for (const auto& [attribute, on] : spec.switches)
     netlink.set_port_switch(link.index, attribute, on);
   if (!link.up) netlink.set_up(link.index);
@@ -129,10 +196,11 @@ int correct_link(Netlink& netlink, const LinkSpec& spec) {
         [&](nl_sock* socket) { add_subnet_route(socket, link.index, subnet, spec.address); });
   }
   if (!spec.gateway.empty()) netlink.add_default_route(link.index, spec.gateway);
+  for (const auto& [address, mac] : spec.neighbours) add_entry(netlink, {link.index, address, mac});
   return link.index;
 }
 
-LinkSnapshot::LinkSnapshot(Netlink& netlink) {
+LinkSnapshot::LinkSnapshot(Netlink& netlink) : netlink_(netlink) {
   bool has_ports = false;
   for (const LinkInfo& link : netlink.links()) {
     links_[link.name] = link;
@@ -202,6 +270,12 @@ void LinkSnapshot::read_ipv6(nl_sock* socket) {
   }
 }
 
+bool LinkSnapshot::has_entry(StaticEntry entry) const {
+  if (!entries_) entries_ = static_entries(netlink_);
+  entry.mac = text_of(parse(entry.mac, AF_LLC).get());
+  return entries_->contains(entry);
+}
+
 int LinkSnapshot::index_of(const std::string& name) const {
   return links_.contains(name) ? links_.at(name).index : 0;
 }
@@ -224,6 +298,11 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
     if (switches_on_.contains({link.index, attribute}) != on)
       report("has " + switch_name(attribute) + (on ? " off" : " on"));
   }
+  if (lacks_filter(netlink_, link.index, TC_H_MIN_INGRESS, spec.ingress) ||
+      lacks_filter(netlink_, link.index, TC_H_MIN_EGRESS, spec.egress))
+    report("lacks its address filter");
+  if (!spec.mac_behind.empty() && !has_entry({link.index, "", spec.mac_behind, NTF_MASTER}))
+    report("lacks the forwarding entry " + spec.mac_behind);
   // Each of these takes the later ones with it, so only the first is reported.
   const size_t reported = drift.size();
   const auto need = [&](const auto& present, const std::string& what, const std::string& value) {
@@ -236,6 +315,10 @@ bool LinkSnapshot::compare(const LinkSpec& spec, const std::string& subject, Dri
   }
   for (const std::string& subnet : spec.more_subnets) need(subnets_, "route to", subnet);
   if (!spec.gateway.empty()) need(gateways_, "default route via", spec.gateway);
+  for (const auto& [address, mac] : spec.neighbours) {
+    if (drift.size() == reported && !has_entry({link.index, address, mac}))
+      report("lacks the neighbour " + address);
+  }
   return true;
 }
 

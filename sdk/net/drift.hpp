@@ -10,6 +10,8 @@
 #include <set>
 
 #include "sdk/net/netlink.hpp"
+#include "sdk/net/port_filter.hpp"
+#include "sdk/net/static_entries.hpp"
 
 namespace skep::net {
 
@@ -32,13 +34,19 @@ struct LinkSpec {
   std::map<int, bool> switches = {};             // of the port, by IFLA_BRPORT_*
   std::vector<std::string> more_addresses = {};  // like `address`
   std::vector<std::string> more_subnets = {};    // on the link, reached from `address`
+  // The first tc filters of the link. Other filters there don't count as differences.
+  FrameFilter ingress = {};
+  FrameFilter egress = {};
+  std::map<std::string, std::string> neighbours = {};  // permanent: address to MAC
+  std::string mac_behind = {};  // of the port: it has the bridge's static entry for this MAC
 };
 
 // Makes an existing link match and returns its index. UNAVAILABLE if the link or its bridge is
 // gone.
 int correct_link(Netlink& netlink, const LinkSpec& spec);
 
-// The links of one namespace, read once for any number of comparisons.
+// The links of one namespace, read once for any number of comparisons. `netlink` must outlive it:
+// filters and static entries are read when a comparison needs them. Not thread-safe.
 class LinkSnapshot {
  public:
   explicit LinkSnapshot(Netlink& netlink);
@@ -54,7 +62,10 @@ class LinkSnapshot {
   void read_routes(nl_sock* socket);
   void read_switches(nl_sock* socket);
   void read_ipv6(nl_sock* socket);
+  bool has_entry(StaticEntry entry) const;
 
+  Netlink& netlink_;
+  mutable std::optional<std::set<StaticEntry>> entries_;
   std::map<std::string, LinkInfo> links_;
   // These begin with a link's index.
   std::set<std::pair<int, std::string>> addresses_;

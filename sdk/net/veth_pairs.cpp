@@ -9,7 +9,7 @@
 
 namespace skep::net {
 
-int connect_pair(Netlink& outside, const VethPair& pair, const std::function<void()>& guard) {
+int connect_pair(Netlink& outside, const VethPair& pair) {
   const NamespaceFile netns(pair.netns);
   Netlink inside(netns.descriptor());
   const std::optional<LinkInfo> before = inside.link(pair.interface.name);
@@ -23,8 +23,7 @@ int connect_pair(Netlink& outside, const VethPair& pair, const std::function<voi
                        netns.descriptor(), pair.port.mtu});
   }
   try {
-    if (guard) guard();
-    const int port = correct_link(outside, pair.port);  // isolated before the task can send
+    const int port = correct_link(outside, pair.port);
     const std::optional<LinkInfo> loopback = inside.link("lo");
     if (loopback && !loopback->up) inside.set_up(loopback->index);
     correct_link(inside, pair.interface);

@@ -19,9 +19,9 @@ struct VethPair {
 };
 
 // Creates or corrects the pair, and returns the port's index. `outside` is the bridge's namespace.
-// On failure a new pair is removed and an existing one is kept. `guard`, if set, runs when the port
-// exists and before a new pair can carry a packet.
-int connect_pair(Netlink& outside, const VethPair& pair, const std::function<void()>& guard = {});
+// On failure a new pair is removed and an existing one is kept. The port has its filters before
+// the task's end comes up.
+int connect_pair(Netlink& outside, const VethPair& pair);
 
 // Adds the differences at both ends, and returns whether the port is up and on its bridge. A
 // missing namespace means that the task has exited, which isn't drift.

@@ -1,7 +1,7 @@
 """Tests the settings of overlay networks on two real nodes, with the stock docker client.
 
 `db` is on the internal network `back` only. `app` is on `back` and `front`. `plain` has no overlay. All three have a
-replica on node 2, where the ways out are tried. Each way is also tried from `app`, to show that the test would see a leak.
+replica on node 2, where the ways out are tried. They are also tried from `app`, to show that the test would see a leak.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -123,10 +123,6 @@ def wait_for_net_check(text):
     wait_until(10, text, lambda: text not in (shown := skep("net check", check=False)) and shown)
 
 
-def port_filters(node):
-    return [line for line in run_in(namespace_of(node), "nft", "list", "tables").splitlines() if "netdev skep_skv" in line]
-
-
 def expect_confinement():
     expect("the ways out of db", ways_out(on_node_2("s_db")), set())
     expect("db's published port", wrong_port(8080, converged("s_db")), "")
@@ -167,7 +163,7 @@ def all_subnets_reach_each_other_and_the_virtual_ips():
 def a_confined_task_has_no_way_out():
     """Also with a published port (moby 34273)."""
     expect("the ways out of app", ways_out(on_node_2("s_app")),
-           {"outside", "node", "neighbour", "broadcast", "forged MAC", "forged address", "published port"})
+           {"outside", "node", "published port"})
     for bridged in (0, 1):
         run_in(namespace_of(2), "sysctl", "-e", f"net.bridge.bridge-nf-call-iptables={bridged}")
         expect_confinement()
@@ -210,11 +206,11 @@ def that_holds_after_a_restart_and_damage():
     wait_for_net_check("No differences")
     expect_no_forwarded_query()
     db = on_node_2("s_db")
-    (table,) = [line for line in port_filters(2)
-                if link(db.namespace, "eth0")[1] + " " in run_in(namespace_of(2), "nft", "list", *line.split())]
-    run_in(namespace_of(2), "nft", "delete", *table.split())
+    peer = json.loads(run_in(db.namespace, *"ip -j link show eth0".split()))[0]["link_index"]
+    (port,) = [one["ifname"] for one in json.loads(run_in(namespace_of(2), *"ip -j link".split())) if one["ifindex"] == peer]
+    run_in(namespace_of(2), "tc", "qdisc", "del", "dev", port, "clsact")
     run_in(db.namespace, "ip", "route", "del", "10.9.2.0/30")
-    wait_for_net_check(table)
+    wait_for_net_check("lacks its address filter")
     wait_for_net_check("route to 10.9.2.0/30")
     wait_until(10, "the repair", lambda: ways_out(db) or "10.9.2.0/30" not in run_in(db.namespace, "ip", "route"))
     run_in(namespace_of(2), "nft", "flush", "ruleset")
@@ -248,13 +244,6 @@ def ingress_is_replaced_without_a_restart():
     for node in NODES:
         tunnels = json.loads(run_in(namespace_of(node), *"ip -j link show type vxlan".split()))
         expect("the tunnel's MTU", [one["mtu"] for one in tunnels if one and "skx" in one["ifname"]], [1200])
-
-
-@step
-def the_filters_go_with_their_tasks():
-    docker("service rm s_db late")
-    for node in NODES:
-        wait_until(15, f"no filter on node {node}", lambda: port_filters(node))
 
 
 for run in STEPS:

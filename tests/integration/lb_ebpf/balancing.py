@@ -152,7 +152,7 @@ class Balancing:
         table = int((self.node.balancer.folder / "open-flows.id").read_text())
         self.node.balancer("release", scope=self.scope)
         self.assertRaises(ConnectionRefusedError, self.connect, TCP)
-        self.assertNotIn("clsact", self.node.run("tc qdisc") + self.near.run("tc qdisc"))
+        self.assertEqual(self.node.programs() + self.near.programs(), [])
         self.assertEqual(self.node.run("cd /proc/sys/net/ipv4/conf/lo; cat route_localnet accept_local"), "0\n0\n")
         self.assertEqual(list(self.node.balancer.folder.iterdir()), [])
         eventually(lambda: "lru_hash" not in self.node.run(f"bpftool map show id {table} 2>&1 || true"))

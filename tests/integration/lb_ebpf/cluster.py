@@ -63,6 +63,12 @@ class Namespace:
         with self.entered():
             return subprocess.check_output(["sh", "-ec", script], text=True)
 
+    def programs(self):
+        """The devices with a balancer's tc program, or with a clsact qdisc that no network driver uses."""
+        hooked = self.run("tc qdisc | awk '$2 == \"clsact\" {print $5}'").split()
+        filters = {one: self.run(f"tc filter show dev {one} ingress; tc filter show dev {one} egress") for one in hooked}
+        return [one for one, shown in filters.items() if "skep_" in shown or "bytecode" not in shown]
+
     def new_socket(self, kind=socket.SOCK_STREAM, port=0, family=socket.AF_INET):
         with self.entered():
             made = socket.socket(family, kind)

@@ -200,7 +200,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
     def test_programs_that_the_host_no_longer_names_are_removed_after_a_restart(self):
         self.node.restart_balancer()
         self.node.balancer("restore_done", ids=[])
-        self.assertNotIn("clsact", self.node.run("tc qdisc"))
+        self.assertEqual(self.node.programs(), [])
 
 
 if __name__ == "__main__":

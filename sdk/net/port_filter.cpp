@@ -1,0 +1,170 @@
+// A program is a list of rules. The first whose tests all hold decides; without one the frame is dropped.
+//
+// A load beyond the frame's end would make the program return 0, which tc takes for "accept". So every
+// program begins by dropping short frames. It also drops VLAN tags, which the kernel has taken out of
+// the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the frame.
+// SPDX-License-Identifier: Apache-2.0
+#include "sdk/net/port_filter.hpp"
+
+#include <linux/if_ether.h>
+#include <linux/pkt_cls.h>
+
+#include <initializer_list>
+
+#include "sdk/net/libnl.hpp"
+
+namespace skep::net {
+namespace {
+
+// Bytes from the start of the frame.
+constexpr uint32_t kDestinationMacAt = 0;
+constexpr uint32_t kSourceMacAt = 6;
+constexpr uint32_t kFrameTypeAt = 12;
+constexpr uint32_t kArpSenderMacAt = 22;
+constexpr uint32_t kArpSenderAt = 28;
+constexpr uint32_t kIpSourceAt = 26;
+constexpr uint32_t kIpDestinationAt = 30;
+constexpr uint32_t kFrameBytesMin = 34;
+constexpr auto kHasVlanTagAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT);
+
+constexpr uint32_t kAllBits = 0xffffffff;
+constexpr uint32_t kGroupBits = 0xe0000000;  // multicast, and 255.255.255.255
+constexpr auto kPassFrame = static_cast<uint32_t>(TC_ACT_UNSPEC);
+constexpr uint32_t kDropFrame = TC_ACT_SHOT;
+
+// Whether the masked bytes at a place of the frame have a value.
+struct FrameTest {
+  uint32_t at = 0;
+  uint32_t value = 0;
+  uint32_t mask = kAllBits;
+  uint16_t width = BPF_W;
+  bool equal = true;
+
+  FrameTest operator!() const { return {at, value, mask, width, !equal}; }
+};
+
+constexpr FrameTest kIsIp = {kFrameTypeAt, ETH_P_IP, kAllBits, BPF_H};
+constexpr FrameTest kIsArp = {kFrameTypeAt, ETH_P_ARP, kAllBits, BPF_H};
+
+// `count` bytes of an address, from the byte `first` on.
+uint32_t number_in(const std::string& text, int family, unsigned first, unsigned count) {
+  const Address address = parse(text, family);
+  if (nl_addr_get_len(address.get()) < first + count)
+    throw Failure(SKEP_E_INVALID, "\"" + text + "\" is too short for an address");
+  const auto* const bytes = static_cast<const uint8_t*>(nl_addr_get_binary_addr(address.get()));
+  uint32_t number = 0;
+  for (unsigned i = first; i < first + count; ++i) number = number << 8 | bytes[i];
+  return number;
+}
+
+// A MAC takes two tests.
+FrameTest mac_begins(uint32_t at, const std::string& mac) {
+  return {at, number_in(mac, AF_LLC, 0, 2), kAllBits, BPF_H};
+}
+
+FrameTest mac_ends(uint32_t at, const std::string& mac) {
+  return {at + 2, number_in(mac, AF_LLC, 2, 4)};
+}
+
+FrameTest is_address(uint32_t at, const std::string& address) {
+  return {at, number_in(address, AF_INET, 0, 4)};
+}
+
+FrameTest in_subnet_of(uint32_t at, const std::string& address) {
+  const unsigned prefix = nl_addr_get_prefixlen(parse(address, AF_INET).get());
+  const auto mask = static_cast<uint32_t>(~uint64_t{0} << (32 - prefix));
+  return {at, number_in(address, AF_INET, 0, 4) & mask, mask};
+}
+
+class FilterRules {
+ public:
+  FilterRules() {
+    emit(BPF_LD | BPF_W | BPF_LEN, 0);
+    emit(BPF_JMP | BPF_JGE | BPF_K, kFrameBytesMin).jt = 1;
+    emit(BPF_RET | BPF_K, kDropFrame);
+    add(kDropFrame, {!FrameTest{kHasVlanTagAt, 0}});
+  }
+
+  void add(uint32_t verdict, std::initializer_list<FrameTest> tests) {
+    size_t end = program_.size() + 1;
+    for (const FrameTest& test : tests) end += test.mask == kAllBits ? 2 : 3;
+    for (const FrameTest& test : tests) {
+      emit(BPF_LD | test.width | BPF_ABS, test.at);
+      if (test.mask != kAllBits) emit(BPF_ALU | BPF_AND | BPF_K, test.mask);
+      sock_filter& jump = emit(BPF_JMP | BPF_JEQ | BPF_K, test.value);
+      (test.equal ? jump.jf : jump.jt) = static_cast<uint8_t>(end - program_.size());
+    }
+    emit(BPF_RET | BPF_K, verdict);
+  }
+
+  void require_mac(uint32_t at, const std::string& mac) {
+    add(kDropFrame, {!mac_begins(at, mac)});
+    add(kDropFrame, {!mac_ends(at, mac)});
+  }
+
+  FrameFilter finish() {
+    add(kDropFrame, {});
+    return std::move(program_);
+  }
+
+ private:
+  sock_filter& emit(int code, uint32_t operand) {
+    program_.push_back({static_cast<uint16_t>(code), 0, 0, operand});
+    return program_.back();
+  }
+
+  FrameFilter program_;
+};
+
+}  // namespace
+
+FrameFilter filter_from_task(const PortRules& rules) {
+  FilterRules filter;
+  filter.require_mac(kSourceMacAt, rules.mac);
+  if (rules.apart) filter.require_mac(kDestinationMacAt, rules.gateway_mac);
+  if (!rules.gateway.empty()) {
+    filter.add(kDropFrame, {in_subnet_of(kIpDestinationAt, rules.address),
+                            !is_address(kIpDestinationAt, rules.gateway), kIsIp,
+                            mac_ends(kDestinationMacAt, rules.gateway_mac)});
+  }
+  if (rules.router) {
+    filter.add(kPassFrame, {kIsIp});
+  } else {
+    filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
+    filter.add(kDropFrame, {!is_address(kArpSenderAt, rules.address)});
+  }
+  filter.add(kPassFrame, {kIsArp, mac_begins(kArpSenderMacAt, rules.mac),
+                          mac_ends(kArpSenderMacAt, rules.mac)});
+  return filter.finish();
+}
+
+// Every port checks sources, so the source tells a neighbour's packet from the gateway's, even one
+// that the gateway has routed.
+FrameFilter filter_to_task(const PortRules& rules) {
+  FilterRules filter;
+  if (rules.apart) {
+    filter.add(kDropFrame, {in_subnet_of(kIpSourceAt, rules.address),
+                            !is_address(kIpSourceAt, rules.gateway), kIsIp});
+    filter.add(kDropFrame, {kIsArp, !is_address(kArpSenderAt, rules.gateway)});
+  }
+  if (rules.router) {
+    filter.add(kPassFrame, {kIsIp});
+  } else {
+    const FrameTest subnet = in_subnet_of(kIpDestinationAt, rules.address);
+    filter.add(kPassFrame, {kIsIp, is_address(kIpDestinationAt, rules.address)});
+    filter.add(kPassFrame, {kIsIp, FrameTest{kIpDestinationAt, kGroupBits, kGroupBits}});
+    filter.add(kPassFrame, {kIsIp, FrameTest{kIpDestinationAt, subnet.value | ~subnet.mask}});
+  }
+  filter.add(kPassFrame, {kIsArp});
+  return filter.finish();
+}
+
+FrameFilter filter_from_subnet(const std::string& address) {
+  FilterRules filter;
+  filter.add(kPassFrame,
+             {kIsIp, in_subnet_of(kIpSourceAt, address), !is_address(kIpSourceAt, address)});
+  filter.add(kPassFrame, {kIsArp});
+  return filter.finish();
+}
+
+}  // namespace skep::net
