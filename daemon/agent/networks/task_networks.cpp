@@ -158,8 +158,16 @@ TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& tas
 asio::awaitable<Status> TaskNetworks::open(model::TaskId task) {
   const async::NameLocks::Held lock = co_await locks_.hold(task.str());
   using Kind = NetworkNamespaces::Kind;
-  const Kind kind = tasks_.at(task).on_host() ? Kind::node : Kind::own;
-  co_return co_await namespaces_.create(task.str(), kind);
+  const Reservation& reserved = tasks_.at(task);
+  if (reserved.on_host()) co_return co_await namespaces_.create(task.str(), Kind::node);
+  // A new namespace inherits forwarding from the machine. The spec's own value is set here too: if
+  // the runtime changed it later, that would overwrite each interface's setting.
+  std::map<std::string, std::string> settings;
+  const auto& asked = reserved.spec->container.sysctls;
+  const auto forwards = asked.find("net.ipv4.ip_forward");
+  settings["ipv4/ip_forward"] = forwards == asked.end() ? "0" : forwards->second;
+  SKEP_CO_TRY(co_await namespaces_.create(task.str(), Kind::own));
+  co_return co_await namespaces_.set_sysctls(task.str(), std::move(settings));
 }
 
 // Tasks on different overlays must not reach each other through the bridge, unless they

@@ -69,7 +69,7 @@ class TaskNetworks final : public Networks {
   // Makes attach() serve 127.0.0.11 even if the task has no overlay. Requires: reserve(), and
   // has_resolver() for such a task. Errors: internal.
   Status use_resolver(model::TaskId task);
-  // Creates the task's namespace, at namespace_path().
+  // Creates the task's namespace, at namespace_path(). It forwards only if the spec says so.
   boost::asio::awaitable<Status> open(model::TaskId task);
   std::string namespace_path(model::TaskId task) const { return namespaces_.path(task.str()); }
   // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
