@@ -20,6 +20,16 @@ bool has_balancer(const store::Row<model::Node>& node) {
   return node && std::ranges::any_of(node->description.plugins, balances);
 }
 
+// Whether the node was set up without an overlay driver. One that has failed shows as trouble.
+bool lacks_overlay_driver(const model::NodeDescription& node) {
+  bool has_network = false;
+  for (const model::EnginePlugin& one : node.plugins) {
+    if (one.type == "Network" && one.name == "overlay") return false;
+    has_network = has_network || one.type == "Network";
+  }
+  return has_network && node.trouble.empty();
+}
+
 // The address at which a node's tasks are reachable; none if they are unreachable.
 model::Ipv4 live_address(const store::Row<model::Node>& node) {
   if (!node || node->status.state == model::NodeState::down) return {};
@@ -269,10 +279,11 @@ Change Index::full(Topic topic) const {
   return change;
 }
 
-// A node that is down stays listed: its tunnels must work the moment it is back.
+// A node that is down stays listed: its tunnels must work the moment it is back. Nothing keeps the
+// containers of a node without an overlay driver out of the tunnels, so the others must not trust it.
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
-  if (!address) return {};
+  if (!address || lacks_overlay_driver(node.description)) return {};
   NodeEntry entry{node.id, address, node.description.shares_port, node.inner_address,
                   node.public_key};
   if (const auto cluster = view_.cluster())

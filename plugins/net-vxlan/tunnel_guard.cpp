@@ -48,9 +48,14 @@ void TunnelGuard::write() {
       type filter hook prerouting priority raw
       udp dport @ports goto arrivals
     }
+    chain departures {
+      @ll,0,8 >= 0 notrack accept
+      ip daddr @nodes meta skuid != 0 drop
+      notrack
+    }
     chain output {
       type filter hook output priority raw
-      udp dport @ports notrack
+      udp dport @ports goto departures
     }
     chain postrouting {
       type filter hook postrouting priority srcnat + 1

@@ -5,6 +5,10 @@
 // connection tracking. No other packet between nodes may come from a tunnel's port, because its reply
 // would go into the tunnel: masquerading keeps the source port that a container chose.
 //
+// No user of the node but root may send to a tunnel's port. A tunnel's own packet still belongs to the
+// socket that sent the frame inside, so the owner can't tell them apart. But only a packet that has
+// passed a device has a link header (@ll).
+//
 // The table exists while this node has a tunnel, or is a member: the nodes name tunnels. After a
 // restart it stays as it is until a full set comes. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0

@@ -92,6 +92,21 @@ TEST_CASE_METHOD(FedNode, "a node lists all networks but gets endpoints only for
   CHECK_FALSE(tables.contains(net.id));
 }
 
+TEST_CASE_METHOD(FedNode, "a node without an overlay driver may not send into the tunnels") {
+  const auto is_listed = [this] {
+    apply({store::upsert(there)});
+    deliver();
+    return tables.at(endpoints::kDirectory).find<endpoints::NodeEntry>(there.id.bits) != nullptr;
+  };
+  there.description.plugins = {{"Network", "net-bridge"}};
+  CHECK_FALSE(is_listed());
+  there.description.trouble = "net-vxlan has crashed";  // its tunnels go on
+  CHECK(is_listed());
+  there.description.trouble.clear();
+  there.description.plugins.push_back({"Network", "overlay"});
+  CHECK(is_listed());
+}
+
 TEST_CASE_METHOD(FedNode, "a node follows the ingress network when it is replaced") {
   deliver();
   apply({store::erase(store::Kind::network, ingress.id)});
