@@ -87,7 +87,6 @@ struct NodeAddresses {
     command.text(
         "--availability", availability, "string",
         "Availability of the node (\"active\", \"pause\", \"drain\") (default \"active\")");
-    command.hide_options({"--data-path-addr"});
   }
 
   Json body() const {

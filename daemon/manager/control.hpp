@@ -58,19 +58,21 @@ struct Membership {
 struct InitRequest {
   std::string listen_address;     // default: "0.0.0.0:2377"
   std::string advertise_address;  // address, address:port or interface; empty: guessed
+  std::string data_path_address;  // address or interface; empty: the advertised one
   model::NodeAvailability availability = model::NodeAvailability::active;
   model::ClusterSpec spec;
   std::vector<std::string> address_pools;  // empty: the default
   uint32_t subnet_size = 0;                // 0: the default
   uint32_t data_path_port = 0;             // 0: the default
   // On a manager, restarts the group with this node as its only member and keeps all other state.
-  // Other fields except the advertised address are then ignored. Has no effect on other nodes.
+  // Other fields except this node's addresses are then ignored. Has no effect on other nodes.
   bool force_new_cluster = false;
 };
 
 struct JoinRequest {
   std::string listen_address;
   std::string advertise_address;
+  std::string data_path_address;
   std::vector<std::string> remote_addresses;  // host[:2377]
   std::string token;
   model::NodeAvailability availability = model::NodeAvailability::active;

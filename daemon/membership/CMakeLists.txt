@@ -1,6 +1,6 @@
 find_package(OpenSSL REQUIRED)
 find_package(nlohmann_json REQUIRED)
-skep_library(skep_membership SOURCES address_book.cpp advertise.cpp event_subscribers.cpp keyring.cpp
+skep_library(skep_membership SOURCES address_book.cpp address_keeper.cpp advertise.cpp event_subscribers.cpp keyring.cpp
     lifecycle.cpp log_health.cpp manager_host.cpp membership_file.cpp new_cluster.cpp node.cpp
     node_control.cpp node_name.cpp node_session.cpp plugin_configs.cpp reconcile_loop.cpp recovery.cpp
     role_keeper.cpp state.cpp swarm_lock.cpp task_host.cpp volume_plugin_discovery.cpp

@@ -19,13 +19,16 @@ std::string own_address(const std::string& listen_address) {
 }
 
 Result<MembershipFile> first_manager_addresses(const std::string& listen_address,
-                                               const std::string& advertise_address) {
+                                               const std::string& advertise_address,
+                                               const std::string& data_path_address) {
   const std::string listen = listen_address.empty() ? "0.0.0.0" : listen_address;
   SKEP_TRY_ASSIGN(const transport::HostPort listen_at, transport::parse_host_port(listen));
   SKEP_TRY_ASSIGN(const std::string address, choose_advertise_address(advertise_address));
   MembershipFile addresses;
   addresses.listen_address = listen_at.str();
   addresses.advertise_address = transport::HostPort{address, listen_at.port}.str();
+  SKEP_TRY_ASSIGN(addresses.data_path_address,
+                  choose_data_path_address(data_path_address, address));
   return addresses;
 }
 
@@ -33,6 +36,26 @@ void AddressBook::remove() const {
   std::error_code error;
   std::filesystem::remove(path_, error);
   if (error) base::log_error("node", path_ + ": " + error.message());
+}
+
+void AddressBook::note() {
+  const auto before = current_.interfaces;
+  Status noted = note_interfaces(current_);
+  if (noted && current_.interfaces != before) noted = save();
+  if (!noted) base::log_warning("node", "noting this node's interfaces: " + noted.error().message);
+}
+
+bool AddressBook::follow() {
+  const std::string before = current_.advertise_address;
+  if (!follow_interfaces(current_, successor_of)) return false;
+  for (agent::ManagerAddress& manager : current_.managers) {
+    if (manager.address == before) manager.address = current_.advertise_address;
+  }
+  for (const auto& [address, interface] : current_.interfaces)
+    base::log_info("node", "this node's address on " + interface + " is now " + address);
+  const Status saved = save();
+  if (!saved) base::log_warning("node", "saving this node's address: " + saved.error().message);
+  return true;
 }
 
 Status AddressBook::commit(MembershipFile addresses) {

@@ -20,7 +20,8 @@ std::string own_address(const std::string& listen_address);
 
 // The addresses of a cluster's first manager. An empty argument selects the default.
 Result<MembershipFile> first_manager_addresses(const std::string& listen_address,
-                                               const std::string& advertise_address);
+                                               const std::string& advertise_address,
+                                               const std::string& data_path_address = "");
 
 class AddressBook {
  public:
@@ -42,6 +43,12 @@ class AddressBook {
 
   // Saves `addresses`, and makes them the working copy only if that succeeded.
   Status commit(MembershipFile addresses);
+
+  // Notes the interfaces of the node's addresses, or moves those addresses to their interfaces'
+  // new ones (advertise.hpp). Both save a change, and only log a failure: the next start repeats
+  // them. follow() blocks only if an address has changed, and returns whether one has.
+  void note();
+  bool follow();
 
  private:
   std::string path_;

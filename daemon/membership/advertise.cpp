@@ -5,15 +5,21 @@
 #include <arpa/inet.h>
 #include <ifaddrs.h>
 #include <net/if.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include <boost/asio/ip/address.hpp>
 #include <cerrno>
 #include <cstring>
 #include <memory>
+#include <set>
 #include <utility>
 #include <vector>
 
+#include "core/model/networks.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/transport/address.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::membership {
 namespace {
@@ -44,6 +50,15 @@ Result<std::vector<InterfaceAddress>> global_addresses() {
   return found;
 }
 
+// Without its port, if `place` is an IPv4 address.
+std::string ipv4_host(const std::string& place) {
+  return place.substr(0, place.find(':'));
+}
+
+bool can_end_tunnels(const std::string& address) {
+  return model::is_remote_unicast(model::Ipv4::parse(address).value_or(model::Ipv4()));
+}
+
 }  // namespace
 
 Result<std::string> choose_advertise_address(const std::string& asked) {
@@ -70,6 +85,67 @@ Result<std::string> choose_advertise_address(const std::string& asked) {
                                         "' is neither an IP address nor an interface of this node");
   }
   return place.host;
+}
+
+Result<std::string> choose_data_path_address(const std::string& asked,
+                                             const std::string& advertised) {
+  if (asked.empty()) {
+    return can_end_tunnels(ipv4_host(advertised)) ? ipv4_host(advertised) : std::string();
+  }
+  if (can_end_tunnels(asked)) return asked;
+  SKEP_TRY_ASSIGN(const std::vector<InterfaceAddress> present, global_addresses());
+  for (const InterfaceAddress& candidate : present) {
+    if (candidate.interface == asked) return candidate.address;
+  }
+  return fail(ErrorKind::invalid, "the data path address '" + asked +
+                                      "' must be an IPv4 address that other nodes can send to, "
+                                      "without a port, or an interface that is up and has one");
+}
+
+Status note_interfaces(MembershipFile& file) {
+  const std::set<std::string> used = {ipv4_host(file.listen_address),
+                                      ipv4_host(file.advertise_address), file.data_path_address};
+  std::erase_if(file.interfaces, [&](const auto& note) { return !used.contains(note.first); });
+  SKEP_TRY_ASSIGN(const std::vector<InterfaceAddress> present, global_addresses());
+  std::set<std::string> seen;
+  for (const InterfaceAddress& one : present) {
+    if (seen.insert(one.interface).second && used.contains(one.address))
+      file.interfaces[one.address] = one.interface;
+  }
+  return {};
+}
+
+std::string successor_of(const std::string& address, const std::string& interface) {
+  const model::Ipv4 old = model::Ipv4::parse(address).value_or(model::Ipv4());
+  if (!old || agent::local_address_for(old) == old) return "";
+  const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  ifreq request{};
+  interface.copy(request.ifr_name, sizeof request.ifr_name - 1);
+  if (ioctl(probe.get(), SIOCGIFADDR, &request) != 0) return "";
+  sockaddr_in found{};
+  std::memcpy(&found, &request.ifr_addr, sizeof found);
+  const model::Ipv4 first{ntohl(found.sin_addr.s_addr)};
+  // A DHCP client takes one of 169.254.0.0/16 while it has no lease.
+  return first == old || first.bits >> 16 == 0xa9fe ? std::string() : first.str();
+}
+
+bool follow_interfaces(
+    MembershipFile& file,
+    const std::function<std::string(const std::string&, const std::string&)>& successor) {
+  std::map<std::string, std::string> moves;
+  std::map<std::string, std::string> interfaces;
+  for (const auto& [address, interface] : file.interfaces) {
+    const std::string next = successor(address, interface);
+    if (!next.empty()) moves[address] = next;
+    interfaces[next.empty() ? address : next] = interface;
+  }
+  for (std::string* place :
+       {&file.listen_address, &file.advertise_address, &file.data_path_address}) {
+    const auto moved = moves.find(ipv4_host(*place));
+    if (moved != moves.end()) place->replace(0, moved->first.size(), moved->second);
+  }
+  file.interfaces = std::move(interfaces);
+  return !moves.empty();
 }
 
 }  // namespace skep::membership

@@ -25,6 +25,19 @@ constexpr std::chrono::seconds kGroupWait{60};
 constexpr std::chrono::seconds kLeaveWait{90};
 constexpr std::chrono::seconds kLeaveGroupWait{15};
 constexpr std::chrono::milliseconds kGroupPoll{100};
+constexpr std::chrono::seconds kFindWait{5};
+
+Result<std::vector<agent::ManagerAddress>> managers_at(const std::vector<std::string>& remotes) {
+  if (remotes.empty()) {
+    return fail(ErrorKind::invalid, "at least one remote address of a manager is needed");
+  }
+  std::vector<agent::ManagerAddress> managers;
+  for (const std::string& remote : remotes) {
+    SKEP_TRY_ASSIGN(const transport::HostPort place, transport::parse_host_port(remote));
+    managers.push_back({model::NodeId{}, place.str()});
+  }
+  return managers;
+}
 
 }  // namespace
 
@@ -67,6 +80,8 @@ asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials
                                             "certificate but does not know where its cluster is");
   }
   addresses_.set(std::move(*addresses));
+  addresses_.follow();
+  addresses_.note();
   const bool is_manager = credentials.identity.role == model::NodeRole::manager;
   if (!is_manager && addresses_.get().managers.empty()) {
     co_return fail(ErrorKind::internal, addresses_.path() + " names no manager");
@@ -96,7 +111,8 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::init(manager::InitRequest requ
   SKEP_CO_TRY(state_.may_enter());
   SKEP_CO_TRY(model::validate_cluster_spec(request.spec));
   SKEP_CO_TRY_ASSIGN(MembershipFile addresses,
-                     first_manager_addresses(request.listen_address, request.advertise_address));
+                     first_manager_addresses(request.listen_address, request.advertise_address,
+                                             request.data_path_address));
   co_return co_await bootstrap(create_cluster(std::move(request), std::move(addresses)));
 }
 
@@ -142,21 +158,20 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRe
 }
 
 asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
+  const bool found = co_await find_managers(request.remote_addresses);
+  if (found) co_return Status{};
   SKEP_CO_TRY(state_.may_enter());
-  if (request.remote_addresses.empty()) {
-    co_return fail(ErrorKind::invalid, "at least one remote address of a manager is needed");
-  }
   // Validate the request before a manager admits this node.
   MembershipFile addresses;
+  SKEP_CO_TRY_ASSIGN(addresses.managers, managers_at(request.remote_addresses));
   addresses.listen_address = request.listen_address;
   if (!request.advertise_address.empty()) {
     SKEP_CO_TRY_ASSIGN(addresses.advertise_address,
                        choose_advertise_address(request.advertise_address));
   }
-  for (const std::string& remote : request.remote_addresses) {
-    SKEP_CO_TRY_ASSIGN(const transport::HostPort place, transport::parse_host_port(remote));
-    addresses.managers.push_back({model::NodeId{}, place.str()});
-  }
+  SKEP_CO_TRY_ASSIGN(
+      addresses.data_path_address,
+      choose_data_path_address(request.data_path_address, addresses.advertise_address));
   state_.begin_entering();
   transport::JoinOrder order;
   order.remote_addresses = request.remote_addresses;
@@ -176,11 +191,30 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   session_.start(std::move(*credentials));
   SKEP_CO_TRY(co_await session_.wait_until_connected(kSessionWait));
   if (is_manager) SKEP_CO_TRY(co_await wait_until_voter(kGroupWait));
-  co_return Status{};
+  const Status granted = session_.data_path_granted();
+  if (granted) co_return granted;
+  SKEP_CO_TRY(co_await leave(/*force=*/true));
+  co_return granted;
+}
+
+// The certificates prove that it is the same cluster, so no token is needed.
+asio::awaitable<bool> Lifecycle::find_managers(std::vector<std::string> remotes) {
+  const auto is_worker = [this] {
+    return state_.member() && !state_.leaving() && !state_.entering() &&
+           state_.identity().role == model::NodeRole::worker;
+  };
+  if (!is_worker() || session_.connected()) co_return false;
+  Result<std::vector<agent::ManagerAddress>> named = managers_at(remotes);
+  if (!named) co_return false;
+  session_.start(state_.credentials(), std::move(*named));
+  const Status found = co_await session_.wait_until_connected(kFindWait);
+  if (!found && is_worker()) session_.start(state_.credentials());
+  co_return found.has_value();
 }
 
 Status Lifecycle::persist(const transport::NodeCredentials& credentials) {
   SKEP_TRY(addresses_.save());
+  addresses_.note();
   return keyring_.save_credentials(credentials);
 }
 

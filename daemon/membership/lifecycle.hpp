@@ -10,6 +10,8 @@
 #include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
+#include <string>
+#include <vector>
 
 #include "daemon/membership/node_session.hpp"
 
@@ -46,6 +48,9 @@ class Lifecycle {
  private:
   asio::awaitable<Result<model::NodeId>> create_cluster(manager::InitRequest request,
                                                         MembershipFile addresses);
+  // Lets a worker without a session look for its managers at these addresses. If they aren't there,
+  // it returns to the ones it knew.
+  asio::awaitable<bool> find_managers(std::vector<std::string> remotes);
   asio::awaitable<Status> wait_until_voter(std::chrono::seconds limit);
   Status may_leave(bool force) const;
   asio::awaitable<void> leave_group();

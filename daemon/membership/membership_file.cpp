@@ -25,6 +25,8 @@ MembershipFile membership_of(const json& document) {
   MembershipFile membership;
   membership.listen_address = document.value("listen", "");
   membership.advertise_address = document.value("advertise", "");
+  membership.data_path_address = document.value("data_path", "");
+  membership.interfaces = document.value("interfaces", membership.interfaces);
   membership.generation = {document.value("generation", uint64_t{0})};
   for (const json& entry : document.value("managers", json::array())) {
     agent::ManagerAddress manager;
@@ -38,10 +40,10 @@ MembershipFile membership_of(const json& document) {
 }  // namespace
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership) {
-  json document = {{"listen", membership.listen_address},
-                   {"advertise", membership.advertise_address},
-                   {"generation", membership.generation.value},
-                   {"managers", json::array()}};
+  json document = {
+      {"listen", membership.listen_address},       {"advertise", membership.advertise_address},
+      {"data_path", membership.data_path_address}, {"interfaces", membership.interfaces},
+      {"generation", membership.generation.value}, {"managers", json::array()}};
   for (const agent::ManagerAddress& manager : membership.managers) {
     document["managers"].push_back(
         {{"node", manager.node ? manager.node.str() : ""}, {"address", manager.address}});

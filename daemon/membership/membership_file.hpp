@@ -6,6 +6,7 @@
 #pragma once
 
 #include <filesystem>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,7 +20,10 @@ struct MembershipFile {
   std::string listen_address;     // host:port; managers
   std::string advertise_address;  // host:port of a manager, host of a worker
   std::vector<agent::ManagerAddress> managers;
-  raft::Generation generation;  // of the manager group; initially the first
+  raft::Generation generation;    // of the manager group; initially the first
+  std::string data_path_address;  // the IPv4 address that the node claims for its tunnels; or empty
+  // For each of the node's addresses above, the interface whose first address it was, if any.
+  std::map<std::string, std::string> interfaces;
 };
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership);

@@ -25,6 +25,7 @@ Node::Node(asio::io_context& loop, base::Config config)
       held_images_(loop.get_executor(), config_.data_dir, state_, host_, manager_),
       image_pull_(loop.get_executor(), state_, addresses_, host_, session_),
       role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
+      address_keeper_(loop.get_executor(), state_, addresses_, manager_, session_, loops_.role),
       lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
@@ -54,6 +55,7 @@ asio::awaitable<Status> Node::start() {
   SKEP_CO_TRY(co_await lifecycle_.load());
   host_.start_monitoring(background_);
   background_.start(role_keeper_.run());
+  background_.start(address_keeper_.run());
   background_.start(lock_.run());
   held_images_.start();
   co_return Status{};
@@ -63,6 +65,7 @@ asio::awaitable<void> Node::stop() {
   host_.stop_monitoring();
   loops_.role.stop();
   loops_.lock.stop();
+  address_keeper_.stop();
   held_images_.stop();
   // Stop the session before the leadership transfer. A session with the new leader would signal
   // that the node is back.

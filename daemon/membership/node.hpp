@@ -10,6 +10,7 @@
 //   HeldImages     a manager's copies of pushed images
 //   ImagePull      brings those into this node's runtime
 //   RoleKeeper     promotion and demotion
+//   AddressKeeper  follows a change of the node's address
 //   Lifecycle      init, join, leave, restart
 //   SwarmLock      unlock, and changes of the unlock key
 //   Recovery       force new cluster; save and restore snapshots
@@ -26,6 +27,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"
+#include "daemon/membership/address_keeper.hpp"
 #include "daemon/membership/images/image_pull.hpp"
 #include "daemon/membership/node_control.hpp"
 #include "daemon/membership/role_keeper.hpp"
@@ -71,6 +73,7 @@ class Node {
   HeldImages held_images_;
   ImagePull image_pull_;
   RoleKeeper role_keeper_;
+  AddressKeeper address_keeper_;
   Lifecycle lifecycle_;
   SwarmLock lock_;
   Recovery recovery_;

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "core/model/networks.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -33,12 +34,13 @@ NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& 
       loops_(loops),
       answered_(loop_) {}
 
-void NodeSession::start(transport::NodeCredentials credentials) {
+void NodeSession::start(transport::NodeCredentials credentials,
+                        std::vector<agent::ManagerAddress> managers) {
   state_.become_member(credentials);
   loops_.lock.wake();
   agent::SessionOptions options;
   options.credentials = std::move(credentials);
-  options.managers = addresses_.get().managers;
+  options.managers = managers.empty() ? addresses_.get().managers : managers;
   options.generation = addresses_.get().generation;
   // A manager reaches itself over loopback, regardless of its network link.
   if (manager_.running()) {
@@ -47,7 +49,7 @@ void NodeSession::start(transport::NodeCredentials credentials) {
     options.managers.insert(options.managers.begin(),
                             {state_.identity().node, own_address(addresses_.get().listen_address)});
   }
-  options.description = host_.description();
+  options.description = description();
   base::RandomIds ids;
   options.seed = ids.next().low;
   session_ = std::make_unique<agent::AgentSession>(loop_, std::move(options), session_events());
@@ -65,13 +67,38 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
   co_return Status{};
 }
 
+// A new claim comes with a new session, so the row is never older than the claim. A leader before
+// 0.8 drops it.
+Status NodeSession::data_path_granted() const {
+  const std::string& claim = addresses_.get().data_path_address;
+  if (claim.empty() || !state_.member() || !state_.member()->row) return {};
+  const model::Node& row = *state_.member()->row;
+  if (model::tunnel_address(row).str() == claim) return {};
+  if (!row.description.data_path) {
+    return fail(ErrorKind::conflict,
+                "tunnels can end at " + claim + " only once all managers run skep 0.8 or newer");
+  }
+  return fail(ErrorKind::conflict,
+              "the data path address " + claim +
+                  " belongs to another node: choose another one, or remove that node (or a "
+                  "manager is older than 0.8: upgrade it)");
+}
+
+model::NodeDescription NodeSession::description() const {
+  model::NodeDescription own = host_.description();
+  own.data_path = model::Ipv4::parse(addresses_.get().data_path_address).value_or(model::Ipv4());
+  if (const Status granted = data_path_granted(); !granted)
+    own.trouble += (own.trouble.empty() ? "" : "; ") + granted.error().message;
+  return own;
+}
+
 void NodeSession::report(std::vector<agent::TaskReport> reports) {
   if (session_) session_->report(std::move(reports));
 }
 
 // The session tells the managers only if something has changed.
 void NodeSession::update_description() {
-  if (session_) session_->describe(host_.description());
+  if (session_) session_->describe(description());
 }
 
 void NodeSession::reconnect(const std::string& why) {
@@ -139,7 +166,9 @@ agent::SessionEvents NodeSession::session_events() {
     if (tunnel_handler_) tunnel_handler_(std::move(tunnel), std::move(principal));
   };
   events.on_node = [this](const model::Node& row) {
+    const bool had_data_path = data_path_granted().has_value();
     state_.member()->row = row;
+    if (data_path_granted().has_value() != had_data_path) update_description();
     host_.agent().take_row(row);
     loops_.role.wake();
   };

@@ -32,12 +32,16 @@ class NodeSession {
   NodeSession(asio::any_io_executor loop, State& state, AddressBook& addresses,
               const Keyring& keyring, TaskHost& host, ManagerHost& manager, ReconcileLoops& loops);
 
-  // Makes the node a Member and begins to connect.
-  void start(transport::NodeCredentials credentials);
+  // Makes the node a Member and begins to connect, to `managers` or else to the known ones. It
+  // replaces an open session.
+  void start(transport::NodeCredentials credentials,
+             std::vector<agent::ManagerAddress> managers = {});
   // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
+  // Errors: conflict, if the node's row has its tunnels end elsewhere than it has asked.
+  Status data_path_granted() const;
 
   // These do nothing without an open session.
   void report(std::vector<agent::TaskReport> reports);
@@ -66,6 +70,7 @@ class NodeSession {
   void close() { session_.reset(); }
 
  private:
+  model::NodeDescription description() const;
   agent::SessionEvents session_events();
   void managers_changed(std::vector<agent::ManagerAddress> managers);
   Status generation_changed(raft::Generation generation);

@@ -52,7 +52,17 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
                        transport::parse_host_port(addresses.listen_address));
     addresses.advertise_address = transport::HostPort{host, listen.port}.str();
   }
+  // A data path address that was the advertised one stays so.
+  if (!request.data_path_address.empty() ||
+      addresses_.get().advertise_address.starts_with(addresses.data_path_address + ":")) {
+    SKEP_CO_TRY_ASSIGN(
+        addresses.data_path_address,
+        choose_data_path_address(request.data_path_address, addresses.advertise_address));
+  }
+  const bool claims_anew = addresses.data_path_address != addresses_.get().data_path_address;
   SKEP_CO_TRY(force_group_of_one(addresses));
+  addresses_.note();
+  if (claims_anew) session_.start(state_.credentials());
   // An established session also proves leadership. A concurrent leave may destroy the manager.
   SKEP_CO_TRY(co_await wait_for_own_session(kOwnSessionWait));
   co_return state_.identity().node;

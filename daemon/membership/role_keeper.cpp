@@ -61,7 +61,7 @@ asio::awaitable<Status> RoleKeeper::reconcile() {
   if (manager_.superseded()) co_return Status{};
   if (manager_.running() && !manager_.log_health().failed() && manager_->votes()) {
     if (state_.was_connected()) state_.clear_error();
-    co_return Status{};
+    co_return co_await announce_address();
   }
   const std::optional<model::Node>& row = state_.member()->row;
   if (row && row->spec.role == NodeRole::worker) co_return Status{};  // being demoted
@@ -89,7 +89,23 @@ Status RoleKeeper::choose_group_address() {
       updated.advertise_address == addresses_.get().advertise_address) {
     return {};
   }
-  return addresses_.commit(std::move(updated));
+  SKEP_TRY(addresses_.commit(std::move(updated)));
+  addresses_.note();
+  return {};
+}
+
+// The other managers have learnt a new address from this one's messages. Workers need the row.
+asio::awaitable<Status> RoleKeeper::announce_address() {
+  const std::optional<model::Node>& row = state_.member()->row;
+  const std::string& address = addresses_.get().advertise_address;
+  if (!row || !row->manager || row->manager->address == address ||
+      row->manager->raft_id != manager_->member().value || row->spec.role == NodeRole::worker) {
+    co_return Status{};
+  }
+  manager::Write move_there =
+      manager::JoinGroup{row->id, address, manager_->member(), model::kNewestFeatureLevel};
+  SKEP_CO_TRY(co_await manager_->write(std::move(move_there)));
+  co_return Status{};
 }
 
 asio::awaitable<Status> RoleKeeper::join_group() {

@@ -4,7 +4,8 @@
 // until they agree. Promotion: the session obtains a manager's certificate, the leader assigns a
 // raft id, an empty log is created, and the Manager starts and waits to become a voter. Demotion:
 // the group removes the member, the row and then the certificate change, and the Manager stops and
-// its log is deleted. The same loop restarts a Manager whose log failed (log_health.hpp).
+// its log is deleted. The same loop restarts a Manager whose log failed (log_health.hpp),
+// and writes a manager's new address into its row.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -36,6 +37,7 @@ class RoleKeeper {
 
   asio::awaitable<Status> reconcile();
   Status choose_group_address();
+  asio::awaitable<Status> announce_address();
   asio::awaitable<Status> join_group();
   Status start_on_new_log(const Admission& admission);
   asio::awaitable<Result<Admission>> ask_to_join(raft::RaftId own);

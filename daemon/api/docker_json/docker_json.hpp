@@ -129,7 +129,7 @@ Result<SigningRoot> parse_signing_root(std::string_view json);
 struct SwarmInit {
   std::string listen_address;
   std::string advertise_address;
-  std::string data_path_address;  // kept, because the client sends it; not used yet
+  std::string data_path_address;
   uint32_t data_path_port = 0;
   std::vector<std::string> address_pools;
   uint32_t subnet_size = 0;

@@ -51,10 +51,8 @@ constexpr std::array kUnsupported = {
     Unsupported{"ServiceSpec", "TaskTemplate.NetworkAttachmentSpec"},
     Unsupported{"SwarmSpec", "CAConfig.ExternalCAs"},
     Unsupported{"SwarmSpec", "Raft.KeepOldSnapshots"},
-    Unsupported{"SwarmInit", "DataPathAddr"},
     Unsupported{"SwarmInit", "Spec.CAConfig.SigningCACert"},
     Unsupported{"SwarmInit", "Spec.CAConfig.SigningCAKey"},
-    Unsupported{"SwarmJoin", "DataPathAddr"},
 };
 
 bool is_word(const Json& value, std::string_view word) {

@@ -30,6 +30,7 @@ asio::awaitable<Result<Response>> init(Context& context, const Request& request,
   manager::InitRequest wanted;
   wanted.listen_address = body.listen_address;
   wanted.advertise_address = body.advertise_address;
+  wanted.data_path_address = body.data_path_address;
   wanted.availability = body.availability;
   wanted.spec = body.spec;
   wanted.spec.auto_lock_managers |= body.auto_lock_managers;
@@ -51,6 +52,7 @@ asio::awaitable<Result<Response>> join(Context& context, const Request& request,
   manager::JoinRequest wanted;
   wanted.listen_address = body.listen_address;
   wanted.advertise_address = body.advertise_address;
+  wanted.data_path_address = body.data_path_address;
   wanted.remote_addresses = body.remote_addresses;
   wanted.token = body.token;
   wanted.availability = body.availability;

@@ -291,19 +291,32 @@ void Peers::stop() {
 }
 
 void Peers::set_addresses(std::map<raft::RaftId, PeerAddress> places) {
+  std::erase_if(moved_, [&](const auto& entry) {
+    return !places.contains(entry.first) || places.at(entry.first) != places_.at(entry.first);
+  });
   places_ = std::move(places);
   for (const auto& [member, place] : places_) learnt_.erase(member);
-  std::erase_if(links_, [this](const auto& entry) {
-    const auto place = places_.find(entry.first);
-    if (place != places_.end()) return place->second != entry.second->place;
-    return !learnt_.contains(entry.first);
-  });
+  std::erase_if(links_,
+                [this](const auto& entry) { return place_of(entry.first) != entry.second->place; });
+}
+
+PeerAddress Peers::place_of(raft::RaftId member) const {
+  PeerAddress place = places_.contains(member) ? places_.at(member) : PeerAddress();
+  if (learnt_.contains(member)) place.address = learnt_.at(member);
+  if (moved_.contains(member)) place.address = moved_.at(member);
+  return place;
 }
 
 void Peers::learn(raft::RaftId member, const std::string& address) {
   if (const auto link = links_.find(member); link != links_.end()) link->second->messages->hurry();
-  if (places_.contains(member) || address.empty() || address.size() > kLearntAddressBytesMax)
+  if (address.empty() || address.size() > kLearntAddressBytesMax) return;
+  if (const auto row = places_.find(member); row != places_.end()) {
+    const auto moved = moved_.find(member);
+    if (address == (moved != moved_.end() ? moved->second : row->second.address)) return;
+    moved_[member] = address;
+    links_.erase(member);
     return;
+  }
   if (learnt_.size() >= kLearntMax && !learnt_.contains(member)) {
     // A real member's address is learnt again from its next message.
     links_.erase(learnt_.begin()->first);
@@ -317,12 +330,7 @@ void Peers::learn(raft::RaftId member, const std::string& address) {
 
 Peers::Link* Peers::link_to(raft::RaftId member) {
   if (const auto link = links_.find(member); link != links_.end()) return link->second.get();
-  PeerAddress place;
-  if (const auto known = places_.find(member); known != places_.end()) {
-    place = known->second;
-  } else if (const auto learnt = learnt_.find(member); learnt != learnt_.end()) {
-    place.address = learnt->second;
-  }
+  const PeerAddress place = place_of(member);
   if (place.address.empty() || shared_->stopped) return nullptr;
   auto link = std::make_unique<Link>();
   link->place = place;

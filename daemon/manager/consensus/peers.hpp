@@ -45,10 +45,11 @@ class Peers {
   Peers(const Peers&) = delete;
   Peers& operator=(const Peers&) = delete;
 
-  // Sets the complete member list from the rows. These addresses take precedence over learnt ones.
+  // Sets the complete member list from the rows. A row that has changed ends a learnt address.
   void set_addresses(std::map<raft::RaftId, PeerAddress> places);
-  // Records the reply address from a member's message, in case the rows don't have it yet. The
-  // member is evidently alive, so if it was unreachable it is redialled immediately.
+  // Records the reply address from a member's message, in case the rows don't have it yet: a
+  // member that has moved may be needed to commit that. It is evidently alive, so if it was
+  // unreachable it is redialled immediately. Requires: a member with a row has sent it itself.
   void learn(raft::RaftId member, const std::string& address);
 
   // Sends on a best-effort basis. Drops the message if the member has no address.
@@ -67,11 +68,13 @@ class Peers {
   struct Shared;
   struct Link;
 
+  PeerAddress place_of(raft::RaftId member) const;
   Link* link_to(raft::RaftId member);
 
   std::shared_ptr<Shared> shared_;
   std::map<raft::RaftId, PeerAddress> places_;  // from the rows
-  std::map<raft::RaftId, std::string> learnt_;  // addresses
+  std::map<raft::RaftId, std::string> learnt_;  // addresses of members without a row
+  std::map<raft::RaftId, std::string> moved_;   // addresses that differ from the row
   std::map<raft::RaftId, std::unique_ptr<Link>> links_;
 };
 

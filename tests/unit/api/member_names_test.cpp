@@ -68,7 +68,6 @@ TEST_CASE("unimplemented features are rejected in any spelling") {
   }
   CHECK(parse_swarm_init(R"({"spec":{"caconfig":{"signingcacert":"x"}}})").error().message ==
         "not implemented yet: Spec.CAConfig.SigningCACert");
-  CHECK(parse_swarm_join(R"({"datapathaddr":"eth1"})").error().kind == ErrorKind::unimplemented);
   CHECK(parse_volume_create(R"({"clustervolumespec":{}})").error().kind ==
         ErrorKind::unimplemented);
 }
