@@ -35,6 +35,10 @@ struct NodeEntry {
   // These two are in the directory only.
   std::string public_key = {};
   uint64_t key_generation = 0;  // the cluster's; the node makes a new key when it changes
+  // It isn't down, and answers probes through that tunnel. In the directory only.
+  bool probed_clear = false;
+  bool probed_encrypted = false;
+  std::string name = {};  // its host name, if it is probed
   bool operator==(const NodeEntry&) const = default;
 };
 

@@ -288,6 +288,12 @@ Index::Entries Index::entries_of(const model::Node& node) const {
                   node.public_key};
   if (const auto cluster = view_.cluster())
     entry.key_generation = cluster->spec.network_key_generation;
+  const auto probed = [&node](model::TunnelState state) {
+    return state != model::TunnelState::unprobed && node.status.state != model::NodeState::down;
+  };
+  entry.probed_clear = probed(node.description.clear_tunnel);
+  entry.probed_encrypted = probed(node.description.encrypted_tunnel) && !node.public_key.empty();
+  if (entry.probed_clear || entry.probed_encrypted) entry.name = node.description.hostname;
   return {{kDirectory, std::move(entry)}};
 }
 

@@ -29,6 +29,7 @@
 #include "core/model/principal.hpp"
 #include "core/model/privileges.hpp"
 #include "core/model/time.hpp"
+#include "core/model/tunnel_state.hpp"
 
 namespace skep::model {
 
@@ -248,6 +249,7 @@ struct NodeDescription {
   Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
   bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
   std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
+  TunnelState clear_tunnel{}, encrypted_tunnel{};
   bool operator==(const NodeDescription&) const = default;
 };
 

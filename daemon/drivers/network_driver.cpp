@@ -29,6 +29,14 @@ void put_text(json& document, const char* member, const std::string& value) {
   if (!value.empty()) document[member] = value;
 }
 
+void put_tunnel(json& document, const std::optional<Tunnel>& tunnel,
+                const std::optional<Encryption>& encryption) {
+  if (tunnel)
+    document["tunnel"] = {{"id", tunnel->id}, {"port", tunnel->port}, {"local", tunnel->local}};
+  if (encryption)
+    document["encryption"] = {{"address", encryption->address}, {"port", encryption->port}};
+}
+
 json endpoint_document(const std::string& network, const std::string& endpoint) {
   json document = json::object();
   document["network"] = network;
@@ -70,6 +78,15 @@ NetworkListing listing(const json& document) {
     all.endpoints.push_back(
         {entry.at("network").get<std::string>(), entry.at("endpoint").get<std::string>(),
          entry.at("address").get<std::string>(), entry.at("mac").get<std::string>()});
+  }
+  return all;
+}
+
+std::vector<Reached> read_reached(const json& document) {
+  std::vector<Reached> all;
+  for (const json& entry : document.at("answers")) {
+    all.push_back({entry.at("node").get<std::string>(), entry.value("mtu", uint32_t{0})});
+    if (entry.contains("note")) all.back().note = entry.at("note").get<std::string>();
   }
   return all;
 }
@@ -147,9 +164,7 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
   if (request.mtu != 0) document["mtu"] = request.mtu;
   if (!request.options.empty()) document["options"] = request.options;
   if (request.ingress) document["ingress"] = true;
-  if (const std::optional<Tunnel>& tunnel = request.tunnel) {
-    document["tunnel"] = {{"id", tunnel->id}, {"port", tunnel->port}, {"local", tunnel->local}};
-  }
+  put_tunnel(document, request.tunnel, request.encryption);
   for (const NetworkSubnet& one : request.more_subnets) {
     document["more_subnets"].push_back({{"subnet", one.subnet}, {"gateway", one.gateway}});
   }
@@ -157,8 +172,6 @@ asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest req
     SKEP_CO_TRY(co_await need_capability(*plugin_, "several_subnets", "several subnets"));
   }
   if (request.encryption) {
-    document["encryption"] = {{"address", request.encryption->address},
-                              {"port", request.encryption->port}};
     SKEP_CO_TRY(co_await need_capability(*plugin_, "encryption", "encryption"));
   }
   if (request.internal) {
@@ -255,6 +268,15 @@ asio::awaitable<Result<NodeKey>> NetworkDriver::key(std::string name) {
   const json document = {{"name", name}};
   auto asking = ask(*plugin_, NETWORK_CALL(key), {}, to_text(document), usual(), &read_node_key);
   co_return co_await std::move(asking);
+}
+
+asio::awaitable<Result<std::vector<Reached>>> NetworkDriver::reach(ReachRequest request) {
+  json document = {{"network", request.network}, {"note", request.note}};
+  put_tunnel(document, request.tunnel, request.encryption);
+  put_text(document, "address", request.address);
+  if (!request.nodes.empty()) document["nodes"] = request.nodes;
+  return ask(*plugin_, NETWORK_CALL(reach), request.network, to_text(document), usual(),
+             &read_reached);
 }
 
 asio::awaitable<Status> NetworkDriver::restore_from(RestoreSource source) {

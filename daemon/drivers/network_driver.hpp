@@ -118,6 +118,22 @@ struct NamedAddress {
   std::string inner_address = {};  // likewise
 };
 
+struct ReachRequest {
+  std::string network;  // the beacon's id
+  std::string note;
+  std::optional<Tunnel> tunnel = {};  // none: only the note is set
+  std::optional<Encryption> encryption = {};
+  std::string address = {};  // this node's IP, as the others have it
+  std::vector<std::string> nodes = {};
+};
+
+// A node that answered a probe.
+struct Reached {
+  std::string node;
+  uint32_t mtu = 0;  // bytes; 0: a packet of full size passed
+  std::optional<std::string> note = {};
+};
+
 // In place of a network's id: the set of nodes and the rules that guard their tunnels.
 inline constexpr const char* kNodesSet = "nodes";
 
@@ -174,6 +190,8 @@ class NetworkDriver {
   virtual Reply<std::string> fabric(std::string network);  // -> JSON text, for the balancer
   // A driver without encryption has no key, and that is its obstacle.
   virtual Reply<NodeKey> key(std::string name);
+  // Takes up to a second. Errors: unimplemented for a driver that can't probe.
+  virtual Reply<std::vector<Reached>> reach(ReachRequest request);
 
   // skep.base/1: registers the source of the driver's objects and restores them, now and after each
   // driver restart (daemon/drivers/restore_plan.hpp). Sends each network's id and handle, then

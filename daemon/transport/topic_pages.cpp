@@ -18,6 +18,9 @@ void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_inner_address(node.inner_address.bits);
   out->set_public_key(node.public_key);
   out->set_key_generation(node.key_generation);
+  out->set_probed_clear(node.probed_clear);
+  out->set_probed_encrypted(node.probed_encrypted);
+  out->set_name(node.name);
 }
 
 // Each add_entry returns the number of bytes it added.
@@ -69,6 +72,9 @@ Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
   node.inner_address = {from.inner_address()};
   node.public_key = from.public_key();
   node.key_generation = from.key_generation();
+  node.probed_clear = from.probed_clear();
+  node.probed_encrypted = from.probed_encrypted();
+  node.name = from.name();
   return node;
 }
 

@@ -204,7 +204,7 @@ LOCK_SLOT(skep_runtime_files_1, write, 24);
 
 LOCK_TEXT(SKEP_NETWORK_1, "skep.network/1");
 
-LOCK_SIZE(skep_network_1, 112);
+LOCK_SIZE(skep_network_1, 120);
 LOCK_FIELD(skep_network_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_network_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_network_1, create, 8);
@@ -220,6 +220,7 @@ LOCK_SLOT(skep_network_1, nodes_apply, 80);
 LOCK_SLOT(skep_network_1, vips_apply, 88);
 LOCK_SLOT(skep_network_1, fabric, 96);
 LOCK_SLOT(skep_network_1, key, 104);
+LOCK_SLOT(skep_network_1, reach, 112);
 
 /* ---- skep/lb.h */
 

@@ -131,6 +131,7 @@ constexpr std::array kNetworkOperations{
     NETWORK(vips_apply, "network", changes, kOptional, kNetworkMs),
     NETWORK(fabric, "network", reads, kOptional, kNetworkMs),
     NETWORK(key, "", changes, kOptional, kNetworkMs),
+    NETWORK(reach, "network", changes, kOptional, kNetworkMs),
 };
 
 #define LB(field, ...) SLOT(SKEP_LB_1, skep_lb_1, field, __VA_ARGS__)

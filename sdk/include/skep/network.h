@@ -103,6 +103,16 @@ typedef struct skep_network_1 {
    * changes; the driver then makes a new one and uses it at once. An obstacle says why the node can't encrypt now, and
    * what to do. The host calls it before it creates an encrypted network, and every few seconds. */
   skep_call key;
+  /* {"network": ID, "note": TEXT, "tunnel"?: as in create, with id 0, "encryption"?: as in create, "address"?: IP,
+   *  "nodes"?: [ID..]} -> {"answers": [{"node": ID, "mtu"?: N, "note"?: TEXT}]}.
+   * Probes up to 256 nodes of nodes_apply through that tunnel, for at most a second, and lists those that answered.
+   * An answer has mtu if a packet of an overlay's default MTU was lost: the largest size that is known to pass.
+   * The call also sets up a beacon under the id in "network", which answers other nodes' probes. "address" comes with
+   * the tunnel; it is this node's, as the others have it for that tunnel. The beacon must answer while host and driver
+   * are down. While the driver runs, its answers carry the last note: up to 4096 printable ASCII characters. A third
+   * node must not be able to forge an answer. Without a tunnel the call only sets the note, or fails with
+   * SKEP_E_NOTFOUND. The beacon's id counts as a network's in check, remove and restore_done; nodes_apply repairs it. */
+  skep_call reach;
 } skep_network_1;
 
 #ifdef __cplusplus

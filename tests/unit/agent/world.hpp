@@ -119,6 +119,10 @@ class FakeNetwork : public drivers::NetworkDriver {
     co_return drift ? drift() : std::vector<std::string>();
   }
   Reply<drivers::NetworkListing> list() override;
+  Reply<std::vector<drivers::Reached>> reach(drivers::ReachRequest request) override {
+    if (!reached) co_return fail(ErrorKind::unimplemented, "it can't probe");
+    co_return reached(request);
+  }
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override {}
   Reply<void> restore_done(std::vector<std::string> ids) override;
@@ -127,6 +131,7 @@ class FakeNetwork : public drivers::NetworkDriver {
   std::set<std::string> networks;
   std::set<std::string> restored;
   std::function<Result<std::vector<std::string>>()> drift;  // unset: no drift
+  std::function<Result<std::vector<drivers::Reached>>(const drivers::ReachRequest&)> reached;
   int next_address = 2;
   int busy_joins = 0;  // before a join succeeds
 };

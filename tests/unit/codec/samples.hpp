@@ -67,6 +67,8 @@ inline model::Node node() {
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
   n.description.data_path = n.data_path = {0x0a000008};
   n.description.shares_port = true;
+  n.description.clear_tunnel = model::TunnelState::probed;
+  n.description.encrypted_tunnel = model::TunnelState::cut_off;
   n.status = {
       model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.role = model::NodeRole::manager;

@@ -285,6 +285,8 @@ TEST_CASE("the daemon's network requests match the schemas") {
   driver.ok(network.join(join));
   driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1", {4789}, 0, "0a", "241.0.0.1"}}}));
   driver.ok(network.key("node1-0"));
+  driver.ok(network.reach({"probes", ""}));
+  driver.ok(network.reach({"probes", "a note", full.tunnel, {}, "192.0.2.1", {"node2"}}));
   driver.ok(
       network.peers_apply("n1", {1, 2, {{"e2", "10.1.0.3", endpoint.mac, "192.0.2.2"}}, {"e3"}}));
   driver.ok(network.vips_apply("n1", {0, 1, {{"s1", "10.1.0.4"}}}));

@@ -112,6 +112,21 @@ struct CreatedNetwork {
   std::string device = {};
 };
 
+struct Reach {
+  std::string network = {};  // the beacon's id
+  std::string note = {};
+  std::optional<Tunnel> tunnel = std::nullopt;  // none: only the note is set
+  std::optional<Encryption> encryption = std::nullopt;
+  std::string address = {};  // this node's, as the others have it
+  std::vector<std::string> nodes = {};
+};
+
+struct Reached {
+  std::string node = {};
+  int64_t mtu = 0;  // 0: a packet of full size passed
+  std::optional<std::string> note = std::nullopt;
+};
+
 struct CreateEndpoint {
   std::string network = {};
   std::string endpoint = {};
@@ -254,6 +269,8 @@ class NetworkDriver : public BaseDriver {
   virtual int64_t vips_apply(const Apply<NamedAddress>&) { throw not_global(); }
   virtual Fabric fabric(const std::string& /*network*/) { throw not_global(); }
   virtual NodeKey key(const std::string& /*name*/) { throw not_global(); }
+  // Optional. Without it, this node counts as neither reachable nor unreachable.
+  virtual std::vector<Reached> reach(const Reach&) { throw not_global(); }
 
   template <class D>
   static const void* table_of(std::string_view id) {
@@ -280,7 +297,8 @@ class NetworkDriver : public BaseDriver {
         if_overridden<&D::nodes_apply, &Me::nodes_apply, &Me::call_nodes_apply>(),
         if_overridden<&D::vips_apply, &Me::vips_apply, &Me::call_vips_apply>(),
         if_overridden<&D::fabric, &Me::fabric, &Me::call_fabric>(),
-        if_overridden<&D::key, &Me::key, &Me::call_key>()};
+        if_overridden<&D::key, &Me::key, &Me::call_key>(),
+        if_overridden<&D::reach, &Me::reach, &Me::call_reach>()};
     return &table;
   }
 
@@ -306,6 +324,17 @@ class NetworkDriver : public BaseDriver {
     return {vip.id("service"), ipv4(vip, "address")};
   }
 
+  static std::optional<Tunnel> read_tunnel(const Members& request) {
+    if (!request.has("tunnel")) return std::nullopt;
+    const Members tunnel = request.object("tunnel");
+    return Tunnel{tunnel.integer_within("id", 0, 0xffffff), tunnel.integer_within("port", 1, 65535),
+                  ipv4(tunnel, "local")};
+  }
+  static std::optional<Encryption> read_encryption(const Members& request) {
+    if (!request.has("encryption")) return std::nullopt;
+    const Members way = request.object("encryption");
+    return Encryption{ipv4(way, "address"), way.integer_within("port", 1, 65535)};
+  }
   static NetworkSubnet read_subnet(const Members& one) {
     return {one.text("subnet"), ipv4(one, "gateway")};
   }
@@ -331,16 +360,9 @@ class NetworkDriver : public BaseDriver {
     if (members.has("mtu")) request.mtu = members.integer_within("mtu", 68, 65535);
     request.options = members.text_map("options");
     request.ingress = members.boolean("ingress", false);
-    if (members.has("tunnel")) {
-      const Members tunnel = members.object("tunnel");
-      request.tunnel = {tunnel.integer_within("id", 0, 0xffffff),
-                        tunnel.integer_within("port", 1, 65535), ipv4(tunnel, "local")};
-    }
+    request.tunnel = read_tunnel(members);
     request.more_subnets = members.objects("more_subnets", read_subnet);
-    if (members.has("encryption")) {
-      const Members way = members.object("encryption");
-      request.encryption = Encryption{ipv4(way, "address"), way.integer_within("port", 1, 65535)};
-    }
+    request.encryption = read_encryption(members);
     const CreatedNetwork created = create(request);
     return {{"handle", created.handle},
             {"subnet", created.subnet},
@@ -459,6 +481,25 @@ class NetworkDriver : public BaseDriver {
     const NodeKey own = key(Members(document).id("name"));
     json reply = {{"public_key", own.public_key}};
     if (!own.obstacle.empty()) reply["obstacle"] = own.obstacle;
+    return reply;
+  }
+  json call_reach(const json& document) {
+    check_in_service();
+    const Members members(document);
+    Reach request = {members.id("network"), members.text("note"), read_tunnel(members),
+                     read_encryption(members)};
+    if (request.tunnel) request.address = ipv4(members, "address");
+    request.nodes = members.ids("nodes");
+    if (request.note.size() > 4096 || request.nodes.size() > 256) {
+      throw Failure(SKEP_E_INVALID, "\"note\" may have 4096 characters, and \"nodes\" 256 entries");
+    }
+    json reply = {{"answers", json::array()}};
+    for (const Reached& one : reach(request)) {
+      json answer = {{"node", one.node}};
+      if (one.mtu != 0) answer["mtu"] = one.mtu;
+      if (one.note) answer["note"] = *one.note;
+      reply["answers"].push_back(std::move(answer));
+    }
     return reply;
   }
 
