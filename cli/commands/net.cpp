@@ -32,13 +32,32 @@ size_t print_findings(const Json& nodes, std::string_view state, TableRow headin
   return rows.size() - 1;
 }
 
-Result<int> net_check(const Session& session) {
+struct NetCheckOptions {
+  bool flows = false;
+};
+
+void print_flow_tables(const Json& nodes) {
+  std::vector<TableRow> rows = {TableRow{"NODE", "TABLE", "USED", "CAPACITY", "EVICTED"}};
+  for (const Json& node : nodes) {
+    for (const Json& table : array_at(node, "/tables")) {
+      rows.push_back({text_at(node, "/name"), text_at(table, "/name")});
+      for (const char* number : {"/used", "/capacity", "/evicted"}) {
+        const bool known = value_at(table, number).is_number();
+        rows.back().push_back(known ? std::to_string(integer_at(table, number)) : "-");
+      }
+    }
+  }
+  std::puts(format_table(rows).c_str());
+}
+
+Result<int> net_check(const NetCheckOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json answer, daemon.post("/skep/v1/net/check"));
   Json nodes = array_at(answer, "/nodes");
   std::sort(nodes.begin(), nodes.end(), [](const Json& a, const Json& b) {
     return natural_less(text_at(a, "/name"), text_at(b, "/name"));
   });
+  if (options.flows) print_flow_tables(nodes);
   const size_t present = print_findings(nodes, "present", {"NODE", "NETWORK", "DIFFERENCE"});
   print_findings(nodes, "repaired", {"NODE", "NETWORK", "REPAIRED", "WHEN"});
   const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
@@ -76,8 +95,11 @@ Result<int> net_trace(const Session& session, const Words& ends) {
 
 void add_net_commands(Command root, const Session& session) {
   const Command group = root.group("net", "Diagnose the cluster's networks");
-  group.command("check", "Compare the nodes' networks with the store, and repair them", {})
-      .run([&](const Words&) { return net_check(session); });
+  const Command check =
+      group.command("check", "Compare the nodes' networks with the store, and repair them", {});
+  NetCheckOptions& options = check.own<NetCheckOptions>();
+  check.flag("--flows", options.flows, "Also show how full the balancers' tables of flows are");
+  check.run([&](const Words&) { return net_check(options, session); });
   group
       .command("trace", "Say where a connection goes and where it ends",
                {.usage = "SERVICE|TASK|NODE HOST[:PORT]|PORT", .min = 2, .max = 2})

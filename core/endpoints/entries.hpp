@@ -55,8 +55,9 @@ struct ServiceEntry {
   model::ServiceId id;
   std::vector<std::string> names;  // its name, then its aliases on this network
   std::string stack;
-  model::Ipv4 virtual_ip;                // none: names resolve to its tasks
-  std::vector<model::PortConfig> ports;  // in `ingress` only
+  model::Ipv4 virtual_ip;                         // none: names resolve to its tasks
+  std::vector<model::PortConfig> ports;           // in `ingress` only
+  std::vector<std::string> allowed_clients = {};  // of those ports, as CIDRs; empty: everybody
   bool operator==(const ServiceEntry&) const = default;
 };
 
@@ -79,6 +80,7 @@ struct TaskEntry {
   // The ports in the spec of such a task, if they differ from the service's. In `ingress` only. A
   // port whose number the allocator chose has `published` 0.
   std::optional<std::vector<model::PortConfig>> own_ports = {};
+  bool limited = false;  // its service has allowed clients, so old nodes must not see `own_ports`
   bool operator==(const TaskEntry&) const = default;
 };
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/task_templates.hpp"
@@ -326,8 +327,10 @@ Index::Entries Index::entries_of(const model::Service& service) const {
   for (const model::NetworkAddress& vip : service.virtual_ips) {
     on(vip.network).virtual_ip = vip.address.address;
   }
-  if (!service.ports.empty() || with_own_ports_.contains(service.id))
+  if (!service.ports.empty() || with_own_ports_.contains(service.id)) {
     on(ingress_).ports = service.ports;
+    on(ingress_).allowed_clients = model::stored_allowed_clients(spec->labels);
+  }
   return entries;
 }
 
@@ -359,8 +362,10 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   auto ports = own_ports(*own, *present);
   if (service->ports.empty() && !ports) return entries;
   // The balancer on the backend's own node handles the last hop for a published port.
-  add(ingress_, task.status.local_address, has_balancer(view_.node(task.node))).own_ports =
-      std::move(ports);
+  TaskEntry& published =
+      add(ingress_, task.status.local_address, has_balancer(view_.node(task.node)));
+  published.limited = ports && present->labels.contains(std::string(model::kAllowLabel));
+  published.own_ports = std::move(ports);
   return entries;
 }
 

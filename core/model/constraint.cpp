@@ -243,4 +243,8 @@ bool constraint_values_differ(const Node& before, const Node& after) {
          });
 }
 
+bool is_address_block(std::string_view text) {
+  return parse_block(text).has_value();
+}
+
 }  // namespace skep::model

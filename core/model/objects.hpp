@@ -499,6 +499,8 @@ struct TaskSpec {
   // The service's host-mode ports, which are part of what a task runs. Set by the planner
   // (host_ports_of() in networks.hpp), never shown.
   std::vector<PortConfig> host_ports = {};
+  // Who may reach them (allowed_clients.hpp); empty: everybody. Set with them, never shown.
+  std::vector<std::string> allowed_clients = {};
   bool operator==(const TaskSpec&) const = default;
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
@@ -15,7 +16,7 @@ namespace {
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // skep.api only says what binds get, and binds are refused anyway.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel,
-                                        kApiLabel};
+                                        kApiLabel, kAllowLabel};
 
 }  // namespace
 

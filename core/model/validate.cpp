@@ -8,6 +8,7 @@
 #include <cctype>
 #include <string>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
 #include "core/model/duration.hpp"
@@ -29,8 +30,8 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {
-    kProgressDeadlineLabel, kDrainLabel,      kNodeLossGraceLabel, kApiLabel,
-    kDeviceLabel,           kPrivilegedLabel, kPidLabel,           kRouterLabel};
+    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel,  kDeviceLabel,
+    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -372,7 +373,9 @@ Status validate_container_spec(const ContainerSpec& container) {
 Status validate_plain_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
   TaskSpec as_service = task;  // which has no links; add_plain_network() has checked those
-  as_service.container.labels.erase(std::string(kRouterLabel));  // a service has it itself
+  for (const std::string_view own : {kRouterLabel, kAllowLabel})  // a service has them itself
+    as_service.container.labels.erase(std::string(own));
+  SKEP_TRY(validate_allowed_clients(container.labels, task));
   Status valid = validate_container(as_service.container);
   for (NetworkAttachment& network : as_service.networks) network.options.erase(kLinksOption);
   if (valid) valid = validate_task(as_service);
@@ -411,6 +414,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
+  SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
   const auto api = spec.labels.find(std::string(kApiLabel));
   if (api != spec.labels.end() && api->second != "host" && api->second != "read") {
     return refuse("Labels",

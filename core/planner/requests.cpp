@@ -10,6 +10,7 @@
 #include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
+#include "core/model/allowed_clients.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
@@ -102,6 +103,14 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
+// A task's node serves its host-mode ports from the template alone.
+void copy_host_ports(model::ServiceSpec& spec) {
+  spec.task.host_ports = model::host_ports_of(spec);
+  spec.task.allowed_clients.clear();
+  if (!spec.task.host_ports.empty())
+    spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -120,7 +129,7 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids) {
   if (spec.name.empty()) spec.name = made_up_name(draft, ids);
-  spec.task.host_ports = model::host_ports_of(spec);
+  copy_host_ports(spec);
   SKEP_TRY(acceptable(spec));
   if (draft.service_by_name(spec.name)) {
     return fail(ErrorKind::conflict,
@@ -177,7 +186,7 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
-  spec.task.host_ports = model::host_ports_of(spec);
+  copy_host_ports(spec);
   SKEP_TRY(acceptable(spec));
   const store::Row<model::ServiceSpec> present = draft.spec_of(*service);
   if (spec.name != present->name) {

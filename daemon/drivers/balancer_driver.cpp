@@ -36,10 +36,48 @@ json service_document(const BalancedService& service) {
     if (backend.draining) backends.back()["state"] = "draining";
     if (!backend.targets.empty()) backends.back()["targets"] = ports_document(backend.targets);
   }
-  return {{"service", service.service},
-          {"vips", service.vips},
-          {"ports", ports_document(service.ports)},
-          {"backends", std::move(backends)}};
+  json document = {{"service", service.service},
+                   {"vips", service.vips},
+                   {"ports", ports_document(service.ports)},
+                   {"backends", std::move(backends)}};
+  if (!service.closed_ports.empty())
+    document["closed_ports"] = ports_document(service.closed_ports);
+  if (!service.allow.empty()) document["allow"] = service.allow;
+  return document;
+}
+
+std::vector<FlowTable> flow_tables_in(const json& reply) {
+  std::vector<FlowTable> tables;
+  for (const json& one : reply.value("tables", json::array())) {
+    FlowTable table{one.at("name").get<std::string>(), one.at("used").get<int64_t>()};
+    if (one.contains("capacity")) table.capacity = one.at("capacity").get<int64_t>();
+    if (one.contains("evicted")) table.evicted = one.at("evicted").get<int64_t>();
+    tables.push_back(std::move(table));
+  }
+  return tables;
+}
+
+asio::awaitable<Result<bool>> ask_balancer_capability(Plugin& plugin, bool (*read)(const json&)) {
+  const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
+  CallOptions options;
+  options.deadline_ms = operation.deadline_ms;
+  return ask<bool>(plugin, operation, {}, "{}", std::move(options), read);
+}
+
+template <class T>
+asio::awaitable<Result<T>> ask_about_scope(Plugin& plugin, const host::Operation& operation,
+                                           const std::string& scope, T (*read)(const json&)) {
+  CallOptions options;
+  options.deadline_ms = operation.deadline_ms;
+  return ask<T>(plugin, operation, scope, to_text({{"scope", scope}}), std::move(options), read);
+}
+
+bool has_allow_lists(const json& capabilities) {
+  return capabilities.value("allow_lists", false);
+}
+
+std::vector<std::string> balancer_drift_in(const json& reply) {
+  return reply.at("drift").get<std::vector<std::string>>();
 }
 
 bool has_address(const BalancedService& service) {
@@ -77,17 +115,37 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
     SKEP_CO_TRY_ASSIGN(const bool honoured, co_await has_port_addresses());
     if (!honoured) co_return fail(ErrorKind::unimplemented, kNoPortAddresses);
   }
+  if (scope == kIngressScope) SKEP_CO_TRY(co_await close_unchecked_ports(change));
   auto applying = apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
                                   as_documents(std::move(change), &service_document));
   co_return co_await std::move(applying);
 }
 
+asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
+    NumberedChange<BalancedService>& change) {
+  const auto is_limited = [](const BalancedService& service) { return !service.allow.empty(); };
+  bool can_check = true;
+  if (std::ranges::any_of(change.upsert, is_limited)) {
+    SKEP_CO_TRY_ASSIGN(can_check, co_await ask_balancer_capability(*plugin_, &has_allow_lists));
+  }
+  if (change.base_generation == 0) kept_closed_.clear();
+  for (const std::string& id : change.remove) kept_closed_.erase(id);
+  for (BalancedService& service : change.upsert) {
+    kept_closed_.erase(service.service);
+    if (can_check || !is_limited(service)) continue;
+    for (BalancedService::Port& port : service.ports) {
+      kept_closed_.emplace(service.service, std::to_string(port.published) + "/" + port.protocol);
+      service.closed_ports.push_back(std::move(port));
+    }
+    service.ports.clear();
+    service.allow.clear();
+  }
+  co_return Status();
+}
+
 asio::awaitable<Result<bool>> BalancerDriver::has_port_addresses() {
-  const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
-  CallOptions options;
-  options.deadline_ms = operation.deadline_ms;
-  return ask<bool>(*plugin_, operation, {}, "{}", std::move(options),
-                   [](const json& reply) { return reply.value("port_addresses", false); });
+  return ask_balancer_capability(
+      *plugin_, [](const json& reply) { return reply.value("port_addresses", false); });
 }
 
 asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {
@@ -99,12 +157,18 @@ asio::awaitable<Status> BalancerDriver::release(std::string scope) {
 }
 
 asio::awaitable<Result<std::vector<std::string>>> BalancerDriver::check(std::string scope) {
-  const host::Operation& operation = BALANCER_CALL(check);
-  CallOptions options;
-  options.deadline_ms = operation.deadline_ms;
-  return ask<std::vector<std::string>>(
-      *plugin_, operation, scope, to_text({{"scope", scope}}), std::move(options),
-      [](const json& reply) { return reply.at("drift").get<std::vector<std::string>>(); });
+  auto checking = ask_about_scope(*plugin_, BALANCER_CALL(check), scope, &balancer_drift_in);
+  SKEP_CO_TRY_ASSIGN(std::vector<std::string> drift, co_await std::move(checking));
+  if (scope != kIngressScope) co_return drift;
+  for (const auto& closed : kept_closed_) {
+    drift.push_back("port " + closed.second +
+                    " stays closed: this node's balancer can't enforce skep.publish.allow");
+  }
+  co_return drift;
+}
+
+asio::awaitable<Result<std::vector<FlowTable>>> BalancerDriver::flow_tables(std::string scope) {
+  return ask_about_scope(*plugin_, BALANCER_CALL(stats), scope, &flow_tables_in);
 }
 
 asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {

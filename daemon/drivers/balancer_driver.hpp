@@ -8,6 +8,8 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <cstdint>
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -55,6 +57,16 @@ struct BalancedService {
   std::vector<std::string> vips;
   std::vector<Port> ports;  // empty with vips: every port
   std::vector<Backend> backends;
+  std::vector<Port> closed_ports = {};  // this node's backends serve them for other nodes only
+  std::vector<std::string> allow = {};  // IPv4 CIDRs of the only clients of its ports; empty: all
+};
+
+// A table in which a balancer remembers flows.
+struct FlowTable {
+  std::string name;
+  int64_t used = 0;
+  std::optional<int64_t> capacity = {};  // none: no limit
+  std::optional<int64_t> evicted = {};   // none: not counted
 };
 
 class BalancerDriver {
@@ -73,12 +85,15 @@ class BalancerDriver {
   // Whether apply() honours a port's address. A driver without that would open it on all.
   virtual Reply<bool> has_port_addresses();
   // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
-  // port has an address.
+  // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
+  // as closed ones, and check() names them.
   virtual Reply<int64_t> apply(std::string scope, NumberedChange<BalancedService> change);
   virtual Reply<void> cut(std::string scope, std::string task);
   virtual Reply<void> release(std::string scope);
   // One message for each difference between the kernel and the applied state.
   virtual Reply<std::vector<std::string>> check(std::string scope);
+  // Scopes that share a table report the same name.
+  virtual Reply<std::vector<FlowTable>> flow_tables(std::string scope);
   // `fabric` comes from NetworkDriver::fabric. Also succeeds if the driver doesn't need it.
   virtual Reply<void> fabric_set(std::string scope, std::string fabric);
 
@@ -91,7 +106,10 @@ class BalancerDriver {
   BalancerDriver() = default;  // for a test's fake, which overrides every operation
 
  private:
+  Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);
+
   Plugin* plugin_ = nullptr;
+  std::map<std::string, std::string> kept_closed_;  // a port of each such service
 };
 
 }  // namespace skep::drivers

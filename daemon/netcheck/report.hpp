@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -34,11 +35,20 @@ struct Finding {
 // A digest for each topic of the endpoint feed.
 using ViewDigests = std::map<model::NetworkId, uint64_t>;
 
+// The use of a table in which a node's balancer remembers flows, in entries.
+struct TableUse {
+  int64_t used = 0;
+  std::optional<int64_t> capacity = {};  // none: no limit
+  std::optional<int64_t> evicted = {};   // for lack of room; none: not counted
+};
+using TableUses = std::map<std::string, TableUse>;  // by name
+
 struct NodeReport {
   model::NodeId node;
   std::string name;  // the node's hostname
   std::vector<Finding> findings;
   ViewDigests views;  // empty on a node that has no cluster networks
+  TableUses tables = {};
 };
 
 using Reports = std::vector<NodeReport>;

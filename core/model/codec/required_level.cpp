@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
@@ -62,6 +63,8 @@ constexpr NewSetting kNewSettings[] = {
     // An old node would name a pinned task after slot 0, but it runs a replicated job as it is.
     {"a global mode", FeatureLevel::stacks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return model::is_global(s.mode); }},
+    {"the label skep.publish.allow", FeatureLevel::networks, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAllowLabel)); }},
     {"a job", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) { return model::is_job(s.mode); }},
 };

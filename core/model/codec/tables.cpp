@@ -417,6 +417,7 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_NEW_FIELD(maps_docker_paths, stacks, "a bind of Docker's socket or data folder");
   SKEP_NEW_FIELD(reads_api_only, operations, "the label skep.api=read");
   SKEP_FIELD(host_ports);
+  SKEP_NEW_FIELD(allowed_clients, networks, "the label skep.publish.allow");
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {

@@ -46,6 +46,9 @@ class Balancers final : public drivers::BalancerDriver {
   Reply<std::vector<std::string>> check(std::string scope) override {
     return chosen()->check(std::move(scope));
   }
+  Reply<std::vector<drivers::FlowTable>> flow_tables(std::string scope) override {
+    return chosen()->flow_tables(std::move(scope));
+  }
   Reply<bool> has_port_addresses() override { return chosen()->has_port_addresses(); }
   Reply<void> restore_done(std::vector<std::string> ids) override;
 

@@ -172,13 +172,14 @@ std::set<model::Port> ClusterNetworks::ingress_ports() const {
 
 asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
     model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
-    std::set<model::Port> listening) {
+    std::set<model::Port> listening, std::vector<std::string> allowed_clients) {
   SKEP_CO_TRY(plane_.usable());
   if (!ingress_) {
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   }
   SKEP_CO_TRY_ASSIGN(HostPorts::List ports, host_ports_.claim(task, address, std::move(wanted),
                                                               listening, ingress_ports()));
+  host_ports_.allow(task, std::move(allowed_clients));
   ClusterNetwork& ingress = networks_.at(ingress_);
   ingress.host_ports_changed(task);
   ingress.hold(task);  // keeps the object alive during the wait
@@ -193,9 +194,11 @@ void ClusterNetworks::expect_host_ports(model::TaskId task) {
   if (ingress_) networks_.at(ingress_).wake();
 }
 
-void ClusterNetworks::restore_host_ports(model::TaskId task, const model::TaskStatus& status) {
+void ClusterNetworks::restore_host_ports(model::TaskId task, const model::TaskStatus& status,
+                                         const model::TaskSpec& spec) {
   if (status.host_ports.empty()) return;
   host_ports_.restore(task, status.local_address, status.host_ports);
+  host_ports_.allow(task, spec.allowed_clients);
   host_ports_changed(task);
 }
 

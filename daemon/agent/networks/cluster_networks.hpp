@@ -70,13 +70,13 @@ class ClusterNetworks {
 
   // Opens host-mode ports for the task at `address`, and waits for the balancer. Processes hold
   // `listening`. Errors: those of HostPorts::claim(); unavailable, with the reason.
-  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task,
-                                                                  model::Ipv4 address,
-                                                                  HostPorts::List wanted,
-                                                                  std::set<model::Port> listening);
+  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(
+      model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
+      std::set<model::Port> listening, std::vector<std::string> allowed_clients);
   // As in HostPorts. The balancer follows; this doesn't wait for it.
   void expect_host_ports(model::TaskId task);
-  void restore_host_ports(model::TaskId task, const model::TaskStatus& status);
+  void restore_host_ports(model::TaskId task, const model::TaskStatus& status,
+                          const model::TaskSpec& spec);
   void close_host_ports(model::TaskId task);
   void remove_host_ports(model::TaskId task);
 

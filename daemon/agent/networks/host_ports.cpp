@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
 
 namespace skep::agent {
@@ -95,7 +96,10 @@ std::vector<drivers::BalancedService> HostPorts::services(
                                                port.published, port.target};
       drivers::BalancedService& service = by_port[port.on_node()];
       service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
-      if (service.ports.empty() || !holder.closed) addresses[port.on_node()] = port.address;
+      if (service.ports.empty() || !holder.closed) {
+        addresses[port.on_node()] = port.address;
+        service.allow = model::allowed_ipv4(holder.allowed_clients);
+      }
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(
           {task.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});

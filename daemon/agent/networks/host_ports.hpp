@@ -37,6 +37,10 @@ class HostPorts {
                      const std::set<model::Port>& published);
   // Records what claim() returned before skepd restarted.
   void restore(model::TaskId task, model::Ipv4 address, List ports);
+  // Limits the clients of a known task's ports (model::TaskSpec::allowed_clients).
+  void allow(model::TaskId task, std::vector<std::string> clients) {
+    tasks_.at(task).allowed_clients = std::move(clients);
+  }
   // The task's process has exited, so its ports are free. Returns whether that changed anything.
   bool close(model::TaskId task);
   // Forgets the task. Returns whether it was known.
@@ -57,6 +61,7 @@ class HostPorts {
     model::Ipv4 address;  // on the bridge
     List ports;
     bool closed = false;
+    std::vector<std::string> allowed_clients = {};
   };
 
   std::map<model::TaskId, Holder> tasks_;

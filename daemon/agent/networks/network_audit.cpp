@@ -74,8 +74,10 @@ asio::awaitable<void> NetworkAudit::run() {
     if (requests == requests_served_ && idle()) continue;
     if (tasks_.bridge().take_restored()) warn_of_repair(co_await tasks_.repair_bridge());
     co_await audit();
-    if (std::exchange(requests_served_, requests) != requests) {
+    if (requests_served_ != requests) {
+      tables_ = co_await table_uses();
       answer_ = log_.findings(base::mono_now());
+      requests_served_ = requests;
       served_.notify();
       log_.hurry();
     }
@@ -94,6 +96,7 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
     co_await served_.changed_within(deadline - base::mono_now());
   }
   netcheck::NodeReport report{cluster_.plane().self(), options_.hostname, answer_};
+  report.tables = tables_;
   if (requests_served_ < request) {
     report.findings = {{"", "the node's drivers didn't answer in time", Finding::State::unchecked}};
   }
@@ -103,6 +106,23 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
     report.views[id] = netcheck::digest_of(network.table());
   }
   co_return report;
+}
+
+// A balancer that fails here has failed the audit's check too, which reports that.
+asio::awaitable<netcheck::TableUses> NetworkAudit::table_uses() {
+  std::vector<std::string> scopes;
+  for (const auto& [id, network] : cluster_.all()) {
+    if (network.wanted()) scopes.push_back(network.scope());
+  }
+  netcheck::TableUses uses;
+  for (const std::string& scope : scopes) {
+    if (!cluster_.plane().balancer()) break;
+    const auto tables = co_await cluster_.plane().balancer()->flow_tables(scope);
+    if (!tables) continue;
+    for (const drivers::FlowTable& one : *tables)
+      uses[one.name] = {one.used, one.capacity, one.evicted};
+  }
+  co_return uses;
 }
 
 ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {

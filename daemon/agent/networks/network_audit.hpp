@@ -36,6 +36,7 @@ class NetworkAudit {
   boost::asio::awaitable<Findings> check_all();
   boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
   boost::asio::awaitable<void> repair(std::set<std::string> names);
+  boost::asio::awaitable<netcheck::TableUses> table_uses();
   // Null unless the network should exist here. Valid until the next suspension.
   ClusterNetwork* wanted(model::NetworkId id);
   bool has_wanted_network() const;
@@ -48,6 +49,7 @@ class NetworkAudit {
   uint64_t requests_ = 0;
   uint64_t requests_served_ = 0;
   std::vector<netcheck::Finding> answer_;  // their result, before the repair
+  netcheck::TableUses tables_;             // at that time
   async::Signal requested_;
   async::Signal served_;
 };

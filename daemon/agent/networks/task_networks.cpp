@@ -59,7 +59,7 @@ asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks
     if (endpoints.empty()) continue;
     add_reservation(task.assigned, endpoints).attached = has_interfaces(task.status.state);
     if (!tasks_.at(task.assigned.task.id).on_host())
-      cluster_.restore_host_ports(task.assigned.task.id, task.status);
+      cluster_.restore_host_ports(task.assigned.task.id, task.status, *task.assigned.spec);
   }
   std::function<LocalNetwork::KnownEndpoints()> known = [this] { return bridge_endpoints(); };
   co_await bridge_.restore(std::move(known));
@@ -81,7 +81,7 @@ asio::awaitable<void> TaskNetworks::adopt_existing(std::vector<AssignedTask> tas
     const StoredEndpoint planned = reserve(task).front();
     kept.push_back(planned.endpoint);
     tasks_.at(id).attached = has_interfaces(task.task.status.state);
-    if (!task.task.ended()) cluster_.restore_host_ports(id, task.task.status);
+    if (!task.task.ended()) cluster_.restore_host_ports(id, task.task.status, *task.spec);
     Result<StoredEndpoint> adopted = has.map([&](const auto&) { return planned; });
     if (has) adopted = co_await bridge_.adopt(planned, std::move(has->cidr), std::move(has->mac));
     if (adopted) {
@@ -222,7 +222,7 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   // Nothing waits between this choice and the claim, so two containers never choose the same number.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,
-                                              std::move(listening));
+                                              std::move(listening), task.spec->allowed_clients);
 }
 
 // The next skepd can't decide this again, because the node's name servers may have changed.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 
@@ -168,11 +169,13 @@ std::optional<drivers::BalancedService> balanced_service(
     const std::set<model::Port>& ports_in_use) {
   drivers::BalancedService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
-  std::vector<model::PortConfig> ports = published_ports(service, table);
-  std::erase_if(ports, [&](const auto& port) { return ports_in_use.contains(published_as(port)); });
-  for (const model::PortConfig& port : ports)
-    balanced.ports.push_back(balanced_port(port, port.target));
-  if (balanced.vips.empty() && balanced.ports.empty()) return std::nullopt;
+  const std::vector<model::PortConfig> ports = published_ports(service, table);
+  if (balanced.vips.empty() && ports.empty()) return std::nullopt;
+  for (const model::PortConfig& port : ports) {
+    const bool closed = ports_in_use.contains(published_as(port));
+    (closed ? balanced.closed_ports : balanced.ports).push_back(balanced_port(port, port.target));
+  }
+  balanced.allow = model::allowed_ipv4(service.allowed_clients);
   const std::vector<const TaskEntry*> tasks = table.tasks_of(service.id);
   const bool served = std::ranges::any_of(tasks, [](const auto* task) { return task->serves; });
   for (const TaskEntry* task : tasks) {

@@ -28,7 +28,7 @@ std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry
 std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& service,
                                                const endpoints::Table& table);
 
-// Omits `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
+// Closes `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
 // draining backend: it keeps its connections and gets no new ones. While no task serves, those that
 // are starting stand in. Each task gets a port's connections at the target in its own spec.
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
@@ -461,9 +462,13 @@ Status apply_links(const Json& host, AskedContainer& asked, const Path& path) {
 Status apply_shared_network(AskedContainer& asked) {
   model::TaskSpec& task = asked.spec.task;
   const std::pair<const char*, bool> settings[] = {
-      {"Hostname", !task.container.hostname.empty()}, {"Dns", asked.dns != model::DnsConfig()},
-      {"ExtraHosts", !asked.extra_hosts.empty()},     {"Links", !asked.links.empty()},
-      {"NetworkingConfig", task.networks.size() > 1}, {"PortBindings", !task.host_ports.empty()},
+      {"Hostname", !task.container.hostname.empty()},
+      {"Dns", asked.dns != model::DnsConfig()},
+      {"ExtraHosts", !asked.extra_hosts.empty()},
+      {"Links", !asked.links.empty()},
+      {"NetworkingConfig", task.networks.size() > 1},
+      {"PortBindings", !task.host_ports.empty()},
+      {"the label skep.publish.allow", task.container.labels.contains("skep.publish.allow")},
       {"PublishAllPorts", asked.publish_all}};
   for (const auto& [key, is_set] : settings) {
     if (is_set)
@@ -483,6 +488,7 @@ Status apply_rest(AskedContainer& asked) {
     return not_honoured("HostConfig.PidMode " + asked.pid_mode);
   container.host_pid = asked.pid_mode == "host";
   SKEP_TRY(model::apply_router_label(container.labels, container));
+  SKEP_TRY_ASSIGN(asked.spec.task.allowed_clients, model::allowed_clients(container.labels));
   for (const std::string& option : asked.security)
     SKEP_TRY(apply_security_option(option, container.privileges));
   for (const std::string& host : asked.extra_hosts) {

@@ -50,6 +50,7 @@ std::set<endpoints::Topic> topics_of_tasks(const store::View& store, model::Node
 Status read_report(const std::string& text, netcheck::NodeReport& into) {
   std::vector<Finding> findings;
   netcheck::ViewDigests views;
+  netcheck::TableUses tables;
   try {
     const nlohmann::json json = nlohmann::json::parse(text);
     for (const nlohmann::json& one : json.at("findings")) {
@@ -64,11 +65,18 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
         if (topic) views[*topic] = view.value().get<uint64_t>();
       }
     }
+    for (const nlohmann::json& one : json.value("tables", nlohmann::json::array())) {
+      netcheck::TableUse& table = tables[model::printable(one.at("name").get<std::string>())];
+      table.used = one.at("used").get<int64_t>();
+      if (one.contains("capacity")) table.capacity = one.at("capacity").get<int64_t>();
+      if (one.contains("evicted")) table.evicted = one.at("evicted").get<int64_t>();
+    }
   } catch (const nlohmann::json::exception&) {
     return fail(ErrorKind::invalid, "the node's report can't be read");
   }
   into.findings = std::move(findings);
   into.views = std::move(views);
+  into.tables = std::move(tables);
   return {};
 }
 
@@ -144,6 +152,12 @@ std::string report_to_json(const netcheck::NodeReport& report) {
                                 {"age_ms", one.age.count()}});
   }
   for (const auto& [topic, digest] : report.views) json["views"][topic.str()] = digest;
+  for (const auto& [name, table] : report.tables) {
+    nlohmann::json entry = {{"name", name}, {"used", table.used}};
+    if (table.capacity) entry["capacity"] = *table.capacity;
+    if (table.evicted) entry["evicted"] = *table.evicted;
+    json["tables"].push_back(std::move(entry));
+  }
   return json_text(json);
 }
 

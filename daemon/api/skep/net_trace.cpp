@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/networks/translate.hpp"
@@ -123,6 +124,8 @@ class Tracer {
 
   Outcome from_node(model::NodeId node) {
     if (!enter(node)) return Outcome::fails;
+    const auto* entry = directory().find<endpoints::NodeEntry>(node.bits);
+    if (entry) source_ = entry->address;
     if (to_.host.empty()) return to_node(node);
     const auto address = model::Ipv4::parse(to_.host == "localhost" ? "127.0.0.1" : to_.host);
     return address ? to_address(*address) : to_name();
@@ -210,6 +213,7 @@ class Tracer {
 
   Outcome to_address(model::Ipv4 address) {
     if (kLoopbackNet.contains(address)) {
+      source_ = {kLoopbackNet.address.bits + 1};
       if (!task_) return to_node(here_);
       say("{} is the task's own loopback address.", address.str());
       return Outcome::arrives;
@@ -278,6 +282,7 @@ class Tracer {
     if (const store::Row<model::Task> task = host_port_holder(node)) {
       say("Port {} is a host-mode port of task {}.{}.", port_text(*to_.port), task->service_name,
           task->slot.str());
+      if (!admits(store_.spec_of(*task)->task.allowed_clients)) return Outcome::fails;
       trace_.networks.insert({"ingress", "bridge"});
       return Outcome::arrives;
     }
@@ -314,8 +319,23 @@ class Tracer {
       say("A process of {} holds that port and gets the connection instead.", hostname(here_));
       return Outcome::fails;
     }
+    if (!admits(service.allowed_clients)) return Outcome::fails;
     trace_.networks.insert({"ingress", "bridge"});
     return balance(ingress, service);
+  }
+
+  // Whether the port on this node lets the client in.
+  bool admits(const std::vector<std::string>& allowed) {
+    if (allowed.empty()) return true;
+    if (store_.node(here_)->description.feature_level < model::FeatureLevel::networks) {
+      say("Node {} is older than 0.8, so it keeps ports with the label {} closed.", hostname(here_),
+          model::kAllowLabel);
+      return false;
+    }
+    const bool listed = model::is_allowed(allowed, source_);
+    say("The client comes from {}, which the label {} {}.", source_.str(), model::kAllowLabel,
+        listed ? "allows" : "doesn't allow");
+    return listed;
   }
 
   Outcome balance(const Network& network, const endpoints::ServiceEntry& service) {
@@ -381,6 +401,7 @@ class Tracer {
   Destination to_;
   store::Row<model::Task> task_;  // the client; null for a host process
   model::NodeId here_;            // the connection's current node
+  model::Ipv4 source_;            // the client's address, as a published port sees it
   Trace trace_;
 };
 

@@ -87,6 +87,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
     if (!scopes.contains(scope)) co_return fail(ErrorKind::not_found, "no such scope");
     co_return std::vector<std::string>();
   }
+  Reply<std::vector<drivers::FlowTable>> flow_tables(std::string) override { co_return tables; }
   Reply<void> fabric_set(std::string, std::string) override { co_return Status(); }
   Reply<void> restore_from(drivers::RestoreSource from) override {
     source = std::move(from);
@@ -102,6 +103,7 @@ struct FakeBalancer final : drivers::BalancerDriver {
   std::map<std::string, FakeSet<Service, &Service::service>> scopes;
   std::set<std::string> attached;
   std::set<std::string> cuts;
+  std::vector<drivers::FlowTable> tables;
   std::string refusal;  // of services; empty: accepted
   std::function<Status()> before_release;
   drivers::RestoreSource source;

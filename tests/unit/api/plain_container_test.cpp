@@ -124,6 +124,19 @@ TEST_CASE("a service's labels name its devices, and what its nodes must grant") 
   CHECK_FALSE(model::apply_host_labels({{"skep.device", "/dev/a:x"}}, container));
 }
 
+TEST_CASE("a label lists the clients of a plain container's ports") {
+  const auto created = [](const std::string& value, const std::string& network) {
+    return docker_json::parse_container_create(
+        R"({"Image":"app","Labels":{"skep.publish.allow":")" + value +
+        R"("},"HostConfig":{"NetworkMode":")" + network + "\"}}");
+  };
+  const model::TaskSpec task = created("192.0.2.7", "bridge").value().spec.task;
+  CHECK(task.allowed_clients == std::vector<std::string>(1, "192.0.2.7/32"));
+  CHECK(model::validate_plain_task(task));
+  CHECK_FALSE(created("office", "bridge"));
+  CHECK_FALSE(created("192.0.2.7", "container:other"));
+}
+
 TEST_CASE("a label makes a service or a plain container a router, which only an admin may create") {
   const auto labelled = [](const std::string& value) {
     return docker_json::parse_container_create(R"({"Image":"app","Labels":{"skep.router":")" +

@@ -53,6 +53,17 @@ TEST_CASE("the exit code of net check distinguishes differences, repairs and sil
         "n1        -         x          3 seconds ago\n\nNo differences on 1 node.\n");
 }
 
+TEST_CASE("net check shows the balancers' tables on request") {
+  FakeDaemon daemon;
+  daemon.answer("POST /skep/v1/net/check", 200, R"({"nodes":[{"name":"n1","tables":[
+      {"name":"connections","used":7,"capacity":1024,"evicted":0},{"name":"other","used":1}]}]})");
+  CHECK(run_skep(daemon, "net check") == "No differences on 1 node.\n");
+  CHECK(run_skep(daemon, "net check --flows") ==
+        "NODE      TABLE         USED      CAPACITY   EVICTED\n"
+        "n1        connections   7         1024       0\n"
+        "n1        other         1         -          -\n\nNo differences on 1 node.\n");
+}
+
 TEST_CASE("pruning networks asks first") {
   FakeDaemon daemon;
   daemon.answer("POST /networks/prune", 200, R"({"NetworksDeleted":["a","b"]})");

@@ -83,7 +83,8 @@ struct TracedCluster {
   uint64_t index = 0;
 };
 
-TEST_CASE_METHOD(TracedCluster, "a trace follows a name through a virtual IP and a balancer to the backends") {
+TEST_CASE_METHOD(TracedCluster,
+                 "a trace follows a name through a virtual IP and a balancer to the backends") {
   CHECK(trace_connection(rows, {"web", "web:80"}).value().steps ==
         std::vector<std::string>{
             "The client is task web.1 on n1.", "The resolver answers web with 10.0.1.2.",
@@ -111,6 +112,24 @@ TEST_CASE_METHOD(TracedCluster,
   node.status.state = model::NodeState::down;
   put(node);
   ends({"n1", "n2:8080"}, Outcome::fails, "Node n2 is down");
+}
+
+TEST_CASE_METHOD(TracedCluster, "a trace says whether a port's label allows the client") {
+  model::Service web = *rows.service_by_name("web");
+  model::ServiceSpec spec = *rows.spec({web.id, 1});
+  spec.labels["skep.publish.allow"] = "192.0.2.1";
+  web.spec_version = 2;
+  store::Draft draft(rows);
+  draft.put_spec({web.id, 2}, spec);
+  draft.put(web);
+  rows.apply(++index, draft.transaction({1}));
+  ends({"n1", "n2:8080"}, Outcome::fails, "Node n2 is older than 0.8");
+  model::Node node = *rows.node(n2);
+  node.description.feature_level = model::FeatureLevel::networks;
+  put(node);
+  ends({"n1", "n2:8080"}, Outcome::arrives, "on the same node");
+  ends({"web.2", "8080"}, Outcome::fails, "comes from 192.0.2.2, which the label");
+  ends({"n2", "localhost:8080"}, Outcome::fails, "comes from 127.0.0.1");
 }
 
 TEST_CASE_METHOD(TracedCluster, "a trace says why a connection reaches no task") {

@@ -144,5 +144,16 @@ TEST_CASE("a port at one address doesn't open on all while its predecessor drain
   CHECK(ports.services({1}, {}).at(0).ports.at(0).address == "127.0.0.1");
 }
 
+TEST_CASE("a host-mode port has the allowed clients of the task that holds it now") {
+  agent::HostPorts ports;
+  const model::PortConfig port{.target = 80, .published = 8080};
+  const model::TaskId old{{0, 1}}, next{{0, 2}};
+  ports.restore(old, {2}, {port});
+  ports.close(old);
+  ports.restore(next, {3}, {port});
+  ports.allow(next, std::vector<std::string>(1, "192.0.2.0/24"));
+  CHECK(ports.services({1}, {}).at(0).allow == std::vector<std::string>(1, "192.0.2.0/24"));
+}
+
 }  // namespace
 }  // namespace skep::test

@@ -6,8 +6,10 @@
 #include <catch2/catch.hpp>
 
 #include "core/endpoints/index.hpp"
+#include "core/model/allowed_clients.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/dns/name_table.hpp"
+#include "daemon/transport/endpoints.pb.h"
 #include "daemon/transport/topic_pages.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
@@ -187,6 +189,72 @@ TEST_CASE_METHOD(RoutedService, "a port that an update removes is served until t
     follow();
     CHECK_FALSE(routes().contains("8080/tcp old:80"));
   }
+}
+
+TEST_CASE_METHOD(RoutedService, "a list of clients reaches the balancer, and replaces no task") {
+  const auto allowed_by = [&](const char* list) {
+    spec.labels["skep.publish.allow"] = list;
+    update();
+    const endpoints::Table& table = tables[index.ingress()];
+    const auto* entry = table.find<endpoints::ServiceEntry>(web.bits);
+    const std::vector<std::string> allow = agent::balanced_service(*entry, table, {}).value().allow;
+    return Texts(allow.begin(), allow.end());
+  };
+  report(old, TaskState::running);
+  CHECK(allowed_by("192.0.2.7, 10.0.0.0/8,2001:db8::/32") == Texts{"10.0.0.0/8", "192.0.2.7/32"});
+  CHECK(allowed_by("::1") == Texts{"0.0.0.0/32"});
+  CHECK(routes() == Texts{"8080/tcp old:80"});
+  CHECK(newest() == old);
+}
+
+TEST_CASE_METHOD(RoutedService,
+                 "a node before 0.8 sees no port of a service that lists its clients") {
+  spec.labels["skep.publish.allow"] = "192.0.2.0/24";
+  update_image([&] { spec.endpoint->ports[0].published = 8081; });
+  CHECK(routes().contains("8080/tcp old:80"));
+  rpc::TopicPage page;
+  REQUIRE(page.ParseFromString(transport::encode_pages(index.full(index.ingress()), 1).at(0)));
+  REQUIRE(page.services_size() == 1);
+  REQUIRE(page.tasks_size() == 1);
+  CHECK(page.services(0).ports_size() == 0);
+  CHECK(page.tasks(0).own_ports_size() == 0);
+}
+
+TEST_CASE_METHOD(RoutedService, "the tasks of a host-mode port carry its list of clients") {
+  spec.endpoint->ports[0].mode = model::PublishMode::host;
+  spec.labels["skep.publish.allow"] = "192.0.2.0/24";
+  update();
+  const store::Row<model::ServiceSpec> stored = world.store().spec_of(*world.store().service(web));
+  CHECK(stored->task.allowed_clients == std::vector<std::string>(1, "192.0.2.0/24"));
+}
+
+TEST_CASE("a wrong list of clients is refused with what to write instead") {
+  const auto refusal = [](const char* list, const char* network = "bridge") {
+    model::Labels labels;
+    labels["skep.publish.allow"] = list;
+    model::TaskSpec task;
+    task.networks.emplace_back().target = network;
+    const Status valid = model::validate_allowed_clients(labels, task);
+    return valid ? std::string() : valid.error().message;
+  };
+  CHECK(refusal("0.0.0.0/0").empty());
+  CHECK(refusal("10.1.2.3/8") ==
+        "Labels: label 'skep.publish.allow' has '10.1.2.3/8'; write 10.0.0.0/8 for the range, or "
+        "10.1.2.3 for one client");
+  for (const char* list : {"", "10.0.0.0/8,", "10.0.0.0/33", "010.0.0.1", "::g", "::/129", "lan"})
+    CHECK(refusal(list).ends_with("such as 192.0.2.0/24, with commas"));
+  CHECK(refusal("10.0.0.0/8", "host").ends_with("use the node's firewall"));
+}
+
+TEST_CASE("a port that a process holds is closed here, and still served for other nodes") {
+  const endpoints::ServiceEntry service{.id = {{1, 1}},
+                                        .ports = {{.target = 90, .published = 9090}}};
+  const endpoints::Table table;
+  std::set<model::Port> in_use;
+  in_use.insert(service.ports[0].on_node());
+  const drivers::BalancedService balanced = agent::balanced_service(service, table, in_use).value();
+  CHECK(balanced.ports.empty());
+  CHECK(balanced.closed_ports.at(0).target == 90);
 }
 
 TEST_CASE("a port that an update adds leads to the new tasks, once there is one") {

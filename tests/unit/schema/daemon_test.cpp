@@ -332,6 +332,23 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   CHECK(driver.check().contains("skep.lb/1 fabric_set"));
 }
 
+TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {
+  Recording driver;
+  skep::drivers::BalancerDriver balancer(driver.plugin());
+  skep::drivers::BalancedService service{"s1", {}, {{"tcp", 8080, 80}}, {}};
+  service.allow.push_back("192.0.2.0/24");
+  driver.ok(balancer.apply("ingress", {0, 1, {service}}));
+  const nlohmann::json sent = driver.requests(SKEP_LB_1).at(0).at("upsert").at(0);
+  CHECK(sent.at("ports").empty());
+  CHECK(sent.at("closed_ports").at(0).at("published") == 8080);
+  CHECK_FALSE(sent.contains("allow"));
+  CHECK(driver.outcome(balancer.check("ingress")).value().at(0).starts_with("port 8080/tcp stays"));
+  driver.ok(balancer.apply("ingress", {1, 2, {}, {"s1"}}));
+  CHECK(driver.outcome(balancer.check("ingress")).value().empty());
+  CHECK(driver.outcome(balancer.flow_tables("ingress")).value().empty());
+  CHECK(driver.check().contains("skep.lb/1 stats"));
+}
+
 TEST_CASE("an oversized full set is paged, and an oversized diff is refused") {
   Recording driver;
   NetworkDriver network(driver.plugin());

@@ -1,0 +1,36 @@
+// The label that limits who may reach the published ports of a service or a plain container.
+//
+//   skep.publish.allow=192.0.2.0/24,198.51.100.7,2001:db8::/32
+//
+// Without the label every client may, and the list is empty. With it only the listed ones may, so a
+// list of IPv4 ranges admits no IPv6 client. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::model {
+
+inline constexpr std::string_view kAllowLabel = "skep.publish.allow";
+
+// The label's ranges as "ADDRESS/PREFIX", sorted. Errors: invalid.
+Result<std::vector<std::string>> allowed_clients(const Labels& labels);
+
+// Checks the label, and that `task` isn't on the host network, where no balancer could enforce it.
+Status validate_allowed_clients(const Labels& labels, const TaskSpec& task);
+
+// The same ranges for labels that were validated. If they are invalid all the same, nobody is allowed.
+std::vector<std::string> stored_allowed_clients(const Labels& labels);
+
+// Whether a list from these functions admits the client.
+bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
+
+// The list for a balancer, which knows only IPv4. It is empty only if `allowed` is.
+std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed);
+
+}  // namespace skep::model
