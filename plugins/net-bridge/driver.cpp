@@ -30,6 +30,7 @@
 
 #include "address_pool.hpp"
 #include "firewall.hpp"
+#include "host_firewalls.hpp"
 #include "networks.hpp"
 #include "rollback.hpp"
 #include "sdk/net/sysctl.hpp"
@@ -87,6 +88,11 @@ std::string short_name(const char* prefix, const std::string& id) {
 
 std::string port_name(const std::string& endpoint) {
   return short_name("skv", endpoint);
+}
+
+// Of the plugin's nftables table, and of its chain in iptables.
+std::string table_name(const std::string& plugin) {
+  return "skep_bridge_" + std::to_string(link_group(plugin).number);
 }
 
 // The alias of a network's bridge.
@@ -232,11 +238,12 @@ class BridgeDriver : public sdk::Driver {
     explicit Node(const Config& settings)
         : config(settings),
           netlink(link_group(settings.plugin)),
-          firewall("skep_bridge_" + std::to_string(link_group(settings.plugin).number),
-                   Forwarding(settings.run_dir)) {}
+          firewall(table_name(settings.plugin), Forwarding(settings.run_dir)),
+          host_firewalls(table_name(settings.plugin), settings.bridge) {}
     Config config;
     Netlink netlink;
     Firewall firewall;
+    HostFirewalls host_firewalls;
     net::Nftables nftables;
   };
 
@@ -250,6 +257,7 @@ class BridgeDriver : public sdk::Driver {
   static json network_reply(const NetworkEntry& entry);
   void apply_firewall();                       // under shape_
   void remove_bridge(const LinkInfo& bridge);  // under shape_
+  void change_host_firewalls(HostFirewalls::Goal goal);
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
   void remove_port(const std::string& name);
@@ -347,6 +355,13 @@ void BridgeDriver::apply_firewall() {
     rules.push_back({to_text(network.subnet), network.device});
   }
   node().firewall.apply(rules);
+  change_host_firewalls(rules.empty() ? HostFirewalls::Goal::close : HostFirewalls::Goal::open);
+}
+
+// Containers that need no forwarding still work, so a closed firewall fails no call.
+void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
+  for (const std::string& sentence : node().host_firewalls.visit(goal))
+    log(SKEP_LOG_WARNING, sentence);
 }
 
 json BridgeDriver::make_network(const json& request) {
@@ -511,6 +526,8 @@ json BridgeDriver::join(const json& request) {
   net::connect_pair(node().netlink, pair);
   net::add_entry(node().netlink, neighbour_of(endpoint));
   joined_.remember(pair);
+  // A node without tasks doesn't check, and may have missed a firewall's start or reload.
+  if (node().host_firewalls.unwatched()) change_host_firewalls(HostFirewalls::Goal::open);
   json reply = json::object();
   reply["interface"] = interface;
   return reply;
@@ -552,6 +569,11 @@ json BridgeDriver::check(const json& request) {
   }
   if (!node().firewall.intact())
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
+  // The openings serve all networks, so they are checked only once in each round.
+  if (network.device == node().config.bridge && endpoint.empty()) {
+    for (std::string& sentence : node().host_firewalls.visit(HostFirewalls::Goal::check))
+      drift.push_back(std::move(sentence));
+  }
   return {{"drift", drift}};
 }
 

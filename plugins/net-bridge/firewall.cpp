@@ -67,6 +67,9 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
     chain += "iifname \"" + rule.bridge + "\" accept\n";
     chain += "oifname \"" + rule.bridge + "\" drop\n";
   }
+  // A dockerd that starts later finds forwarding on, and relies on it.
+  for (const char* const name : {"docker*", "br-*"})
+    chain += std::string("iifname \"") + name + "\" meta iifkind \"bridge\" accept\n";
   return chain + "}\n";
 }
 

@@ -1,10 +1,10 @@
 // Outbound, packets from our subnets are masqueraded to the node's address unless they leave by their own bridge.
 // Inbound, the bridges are closed except for replies and published ports. If forwarding was off before the driver
-// started, the node forwards no other traffic either (forwarding.hpp). A confined endpoint may only reply,
+// started, it forwards nothing else but Docker's (forwarding.hpp). A confined endpoint may only reply,
 // both to the node and through it. It is known by its MAC's prefix, which its port's filter enforces.
 //
 // Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
-// of networks changes; nothing else in the rule set is touched. Existing flows are unaffected,
+// of networks changes; other tables are left to host_firewalls.hpp. Existing flows are unaffected,
 // because the kernel's connection table remembers their translation. Throws sdk::Failure.
 // Only dump() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0

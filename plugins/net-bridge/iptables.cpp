@@ -1,0 +1,136 @@
+// The rules are written exactly as `iptables -S` prints them, so they are compared as text.
+// SPDX-License-Identifier: Apache-2.0
+#include "iptables.hpp"
+
+#include <spawn.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <map>
+#include <sstream>
+#include <system_error>
+
+#include "sdk/os/descriptor.hpp"
+#include "skep/cpp/driver.hpp"
+
+namespace skep::net_bridge {
+namespace {
+
+// Each chain's rules, without "-A CHAIN ".
+using RulesByChain = std::map<std::string, std::vector<std::string>>;
+
+// Drops what goes to any bridge of Docker. Before version 28 only the policy does that otherwise.
+constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
+
+RulesByChain parse_listing(const std::string& listing) {
+  RulesByChain chains;
+  std::istringstream lines(listing);
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream words(line);
+    std::string command, chain, rule;
+    words >> command >> chain >> std::ws;
+    if (command == "-N") chains.try_emplace(chain);
+    if (command == "-A" && std::getline(words, rule)) chains[chain].push_back(rule);
+  }
+  return chains;
+}
+
+// Whether the rule has no condition, and refuses all that nothing else has decided. The kernel
+// allows no loop among chains.
+bool is_default_rule(const RulesByChain& chains, std::string rule) {
+  if (rule.starts_with("-m comment ") && rule.find(" -m ") == std::string::npos) {
+    rule.erase(0, rule.rfind(" -j ") + 1);
+  }
+  if (!rule.starts_with("-j ") && !rule.starts_with("-g ")) return false;
+  const std::string target = rule.substr(3, rule.find(' ', 3) - 3);
+  // ufw would log our packets as blocked.
+  if (target == "DROP" || target == "REJECT" || target == "ufw-after-logging-forward") return true;
+  const auto chain = chains.find(target);
+  if (chain == chains.end()) return false;
+  return std::ranges::any_of(chain->second,
+                             [&](const std::string& one) { return is_default_rule(chains, one); });
+}
+
+// The driver's own table (firewall.hpp) sees the same packets, and its drops are final.
+std::vector<std::string> opening_rules(const RulesByChain& chains,
+                                       const std::vector<std::string>& links) {
+  std::vector<std::string> rules;
+  for (const std::string& link : links) {
+    rules.push_back("-o " + link + " -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT");
+    if (chains.contains(kDockerIsolation))
+      rules.push_back("-i " + link + " -j " + kDockerIsolation);
+    rules.push_back("-i " + link + " -j ACCEPT");
+  }
+  return rules;
+}
+
+[[noreturn]] void fail_to_run(const std::string& program, int error) {
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, program + ": " + std::generic_category().message(error));
+}
+
+}  // namespace
+
+std::string iptables_changes(const std::string& listing, const std::string& chain,
+                             const std::vector<std::string>& links) {
+  RulesByChain chains = parse_listing(listing);
+  const std::string jump = "-j " + chain;
+  const std::vector<std::string>& forward = chains["FORWARD"];
+  const auto end = std::ranges::find_if(
+      forward, [&](const std::string& rule) { return is_default_rule(chains, rule); });
+  const bool closed = end != forward.end() || listing.find("-P FORWARD DROP") != std::string::npos;
+  // An existing chain stays while the firewall is open, as it is for a moment in each reload.
+  if (!chains.contains(chain) && (links.empty() || !closed)) return "";
+
+  const std::vector<std::string> rules = opening_rules(chains, links);
+  const auto jumps = std::ranges::count(forward, jump);
+  const auto own = std::find(forward.begin(), end, jump);
+  // Another plugin of this driver wants the same place.
+  const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
+  const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
+  if (placed && !links.empty() && chains[chain] == rules) return "";
+
+  std::string changes = "*filter\n:" + chain + " - [0:0]\n";  // creates or empties it
+  for (auto left = jumps; left > 0; --left) changes += "-D FORWARD " + jump + "\n";
+  if (links.empty()) return changes + "-X " + chain + "\nCOMMIT\n";
+  for (const std::string& rule : rules) changes += "-A " + chain + " " + rule + "\n";
+  const auto before = (end - forward.begin()) - std::count(forward.begin(), end, jump);
+  return changes + "-I FORWARD " + std::to_string(before + 1) + " " + jump + "\nCOMMIT\n";
+}
+
+// Input and output are files in memory, so neither side can block the other.
+std::string run_iptables(const std::string& program, const char* option, const std::string& input) {
+  const Descriptor in(memfd_create("input", MFD_CLOEXEC));
+  const Descriptor out(memfd_create("output", MFD_CLOEXEC));
+  if (!in || !out || pwrite(in.get(), input.data(), input.size(), 0) < 0)
+    fail_to_run(program, errno);
+  posix_spawn_file_actions_t files;
+  posix_spawn_file_actions_init(&files);
+  posix_spawn_file_actions_adddup2(&files, in.get(), STDIN_FILENO);
+  posix_spawn_file_actions_adddup2(&files, out.get(), STDOUT_FILENO);
+  posix_spawn_file_actions_adddup2(&files, out.get(), STDERR_FILENO);
+  posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+  const char* words[] = {program.c_str(), "--wait=2", option, nullptr};
+  pid_t child = 0;
+  const int error =
+      posix_spawnp(&child, words[0], &files, nullptr, const_cast<char**>(words), environ);
+  posix_spawn_file_actions_destroy(&files);
+  if (error != 0) fail_to_run(program, error);
+  int status = 0;
+  while (waitpid(child, &status, 0) < 0) {
+    if (errno != EINTR) fail_to_run(program, errno);
+  }
+  std::string output(static_cast<size_t>(lseek(out.get(), 0, SEEK_END)), '\0');
+  if (pread(out.get(), output.data(), output.size(), 0) < 0) fail_to_run(program, errno);
+  if (status == 0) return output;
+  // The reason follows what was listed until then.
+  std::istringstream lines(output);
+  std::string reason;
+  while (std::getline(lines, reason) && (reason.starts_with('-') || reason.starts_with('#'))) {
+  }
+  throw sdk::Failure(SKEP_E_UNAVAILABLE, program + " failed: " + reason);
+}
+
+}  // namespace skep::net_bridge
