@@ -7,7 +7,7 @@
 # need_packages FOLDER...: skips the test unless these are in out/.
 need_packages() {
   local folder
-  for folder; do [[ -d $tree/out/$folder/usr ]] || skip "out/$folder is missing; ./dev test --all unpacks it"; done
+  for folder; do [[ -d $tree/out/$folder/usr ]] || skip "out/$folder is missing; ./dev test or ./dev test --all unpacks it"; done
 }
 
 # lay_packages NODE nft|legacy: the second word chooses what `iptables` is.
@@ -16,9 +16,10 @@ lay_packages() {
     mkdir -p /run/packages/{usr/sbin,etc,work} && cd /run/packages
     layers() { find "$1"/firewalls/*/ "$1"/dockerd/ -maxdepth 1 -name "$2" -printf %p: 2>/dev/null || true; }
     for name in ip{,6}tables{,-restore,-save}; do ln -s "xtables-$2-multi" "usr/sbin/$name"; done
-    ln -s "$1/firewalls/ufw" ufw
-    mkdir usr/lib && cp -r ufw/lib/ufw usr/lib/
-    mkdir etc/ufw && cp ufw/usr/share/ufw/{ufw.conf,iptables/*} etc/ufw/
+    if [[ -d $1/firewalls/ufw ]]; then
+      mkdir usr/lib && cp -r "$1/firewalls/ufw/lib/ufw" usr/lib/
+      mkdir etc/ufw && cp "$1"/firewalls/ufw/usr/share/ufw/{ufw.conf,iptables/*} etc/ufw/
+    fi
     cp /etc/{hosts,hostname,resolv.conf} etc/
     mount -t overlay -o "lowerdir=$(layers "$1" etc)/etc,upperdir=etc,workdir=work" overlay /etc
     mount -t overlay -o "lowerdir=usr:$(layers "$1" usr)/usr" overlay /usr
@@ -28,12 +29,10 @@ lay_packages() {
 # ufw NODE ARGUMENTS...
 ufw() { on "$1" /usr/bin/python3 /usr/sbin/ufw "${@:2}" >/dev/null; }
 
-# Only the ports that Swarm's manual names, and the one after the overlays' (docs/networks.md).
-swarm_ports=(2377/tcp 7946/tcp 7946/udp 4789/udp 4790/udp)
-
+# With the ports that Swarm's manual names, and no others.
 start_ufw() {
-  local port
-  for port in "${swarm_ports[@]}"; do ufw "$1" allow "$port"; done
+  ufw "$1" allow 2377,7946/tcp
+  ufw "$1" allow 4789,7946/udp
   ufw "$1" --force enable
 }
 
@@ -49,10 +48,12 @@ stop_background() {
   wait_until 20 on "$1" sh -c '! test -e "/proc/$(cat "/run/$0.id")"' "$2"
 }
 
-# The bus has no policy and starts no service.
+# The same ports. The node gets a bus of its own, which allows everything.
 start_firewalld() {
-  on "$1" test -S /run/dbus/system_bus_socket || on "$1" sh -c \
-    'mkdir /run/dbus && dbus-daemon --session --fork --address unix:path=/run/dbus/system_bus_socket' >/dev/null 2>&1
+  if on "$1" mkdir /run/dbus 2>/dev/null; then
+    on "$1" dbus-daemon --session --fork --address unix:path=/run/dbus/system_bus_socket >/dev/null 2>&1
+    on "$1" firewall-offline-cmd -q --add-port={2377,7946}/tcp --add-port={4789,7946}/udp
+  fi
   in_background "$1" firewalld /usr/sbin/firewalld --nofork --nopid
   wait_until 30 on "$1" firewall-cmd --state
 }
@@ -68,4 +69,35 @@ start_dockerd() {
     --data-root "$folder/docker" --storage-driver overlay2 --config-file "$folder/daemon.json" \
     --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/skep/$SKEP_PLAYGROUND_PREFIX$1"
   wait_until 30 dockerd "$1" version
+}
+
+# Serves /etc on port 9999 of the nodes' gateway, until the playground ends.
+start_outside() {
+  ip netns exec skep-net setsid -f busybox httpd -f -p 9999 -h /etc </dev/null >/dev/null 2>&1
+  wait_until 5 web 10.77.0.1:9999/passwd
+}
+
+# start_pair NODE: the containers `client` and `server` on a bridge, and `stranger` on another.
+start_pair() {
+  local one
+  at "$1" network create app >/dev/null
+  at "$1" network create other >/dev/null
+  for one in client:app server:app stranger:other; do
+    at "$1" run -d --name "${one%:*}" --network "${one#*:}" busybox:1.28.3 httpd -f -h /etc >/dev/null
+  done
+}
+
+# gets NODE CONTAINER HOST[:PORT]
+gets() { at "$1" exec "$2" timeout 1 wget -qO /dev/null "http://$3/passwd"; }
+
+# Whether start_pair's containers reach the outside and each other.
+forwards() { gets "$1" client 10.77.0.1:9999 && gets "$1" client server; }
+
+# Neither the other network nor a neighbour with a route reaches the server.
+expect_isolation() {
+  local address
+  address=$(at "$1" exec server hostname -i)
+  expect_failure gets "$1" stranger "$address"
+  ip -n skep-net route replace "$address" via "10.77.0.1$1"
+  expect_failure ip netns exec skep-net curl -s --max-time 0.5 "http://$address/passwd"
 }

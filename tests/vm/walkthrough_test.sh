@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# The steps of the walkthrough that need a balancer, with lb-ipvs on every node. Needs a kernel with IPVS.
+# The steps of the walkthrough that need a balancer, with lb-ipvs on every node, behind a FORWARD policy of DROP.
+# Needs a kernel with IPVS.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
+source "$tree/tests/integration/firewalls.sh"
+need_packages firewalls/iptables
 
 program=skep
 command_folder=$(dirname "$SKEP")
@@ -10,6 +13,8 @@ source "$tree/tests/integration/walkthrough_body.sh"
 
 playground_up --no-cluster >/dev/null
 for node in 1 2 3; do
+  lay_packages $node nft
+  on $node iptables -P FORWARD DROP
   sed -i 's/^balancers = .*/balancers = ["ipvs"]/' "$SKEP_PLAYGROUND_DIR/$prefix$node/skepd.toml"
   expect 'lb-ipvs is the balancer in use' type $node plugin reload
 done

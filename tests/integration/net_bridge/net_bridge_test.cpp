@@ -403,6 +403,23 @@ TEST_CASE("removing the network leaves nothing") {
   CHECK(std::count(links.begin(), links.end(), '\n') == 1);  // lo
 }
 
+TEST_CASE("the opening in iptables goes away with the last network") {
+  const std::string programs = SKEP_TEST_IPTABLES "/usr/sbin";
+  if (access(programs.c_str(), F_OK) != 0) skep::testing::skip("iptables isn't unpacked");
+  setenv("PATH", (programs + ":" + std::getenv("PATH")).c_str(), /*overwrite=*/1);
+  setenv("XTABLES_LIBDIR", SKEP_TEST_IPTABLES SKEP_TEST_LIBRARIES "/xtables", /*overwrite=*/1);
+  NamedNamespace node("node");
+  const Inside inside(node);
+  std::string before, after;
+  REQUIRE(node.run("iptables-nft -P FORWARD DROP && iptables-nft -S", &before));
+  Host host(kUsualConfig);
+  host.create();
+  CHECK(node.run("iptables-nft -S FORWARD | grep -q skep_bridge"));
+  CHECK(host.run(host.driver().remove("net1")).has_value());
+  CHECK(node.run("iptables-nft -S", &after));
+  CHECK(after == before);
+}
+
 TEST_CASE("twenty concurrent joins succeed") {
   NamedNamespace node("node");
   const Inside inside(node);

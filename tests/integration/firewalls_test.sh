@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Containers work behind a firewall that drops forwarded packets, or `net check` says what to do. Issue 26: they reached
+# neither the outside nor each other, and it found no difference. tests/endurance has the real ufw, firewalld and dockerd.
+# SPDX-License-Identifier: Apache-2.0
+source "$(dirname "$0")/lib.sh"
+source "$tree/tests/integration/firewalls.sh"
+need_packages firewalls/{iptables,libip4tc2,libip6tc2}
+
+playground_up --nodes 1 --no-cluster >/dev/null
+on 1 sysctl -qew net.bridge.bridge-nf-call-iptables=1
+start_outside
+start_pair 1
+
+# A table that was written by hand is its author's.
+on 1 nft 'add table inet mine; add chain inet mine forward { type filter hook forward priority 0; policy drop; }'
+expect_match 'inet mine forward drops .*: add the rules `iifname "sk\*" accept` and `oifname "sk\*" accept`' at 1 net check
+on 1 nft 'add rule inet mine forward iifname "sk*" accept; add rule inet mine forward oifname "sk*" accept'
+wait_until 10 at 1 net check
+forwards 1 || fail "the advice didn't help"
+
+lay_packages 1 nft
+on 1 iptables-nft -P FORWARD DROP
+on 1 iptables-legacy -A FORWARD -p tcp --dport 8888 -j DROP
+on 1 iptables-legacy -A FORWARD -j REJECT
+wait_until 10 at 1 net check
+forwards 1 || fail "the firewalls stay closed"
+expect_isolation 1
+# Behind the operator's rules, and before the default.
+expect 'DROP skep REJECT' on 1 sh -c 'iptables-legacy -S FORWARD | grep -Eo "DROP|skep|REJECT " | xargs'
+
+# A reload, and a program that fails.
+on 1 mount --bind /bin/false /usr/sbin/xtables-legacy-multi
+on 1 iptables-nft -F
+wait_until 10 expect_match "can't change iptables-legacy \(.*\): install the package iptables" at 1 net check
+on 1 umount /usr/sbin/xtables-legacy-multi
+wait_until 10 at 1 net check
+forwards 1 || fail "the opening wasn't repaired"
+echo "firewalls: ok"
