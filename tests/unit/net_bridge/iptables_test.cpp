@@ -30,9 +30,9 @@ TEST_CASE("a firewall that forwards by default gets no rules") {
 TEST_CASE("the opening comes after the rules of others, and before their default") {
   const std::string rule = "-A FORWARD -d 169.254.169.254/32 -j DROP\n";
   CHECK(opening(kDropPolicy + rule) == kEmptied + rules_at(2));
-  for (const char* const last : {"-j REJECT --reject-with icmp-host-prohibited",
-                                 "-m comment --comment \"drop all\" -j DROP", "-g refuse",
-                                 "-j ufw-after-logging-forward"}) {
+  for (const char* const last :
+       {"-j REJECT --reject-with icmp-host-prohibited", "-m comment --comment \"drop all\" -j DROP",
+        "-g refuse", "-j ufw-after-logging-forward"}) {
     INFO(last);
     CHECK(opening("-N refuse\n-A refuse -j LOG\n-A refuse -j REJECT\n" + rule + "-A FORWARD " +
                   last + "\n-A FORWARD -j LOG\n") == kEmptied + rules_at(2));
