@@ -1,0 +1,275 @@
+"""Attacks on the networks of two real nodes. docs/security.md names these tests; `attacks.py NAME...` runs some.
+
+    node 1   far (overlay a, port 8053/udp), router (b)
+    node 2   web (a, ports 8080 and 8054/udp), both (a and b), thief (b), and plain containers:
+             loose and other (the node's bridge), inner, peer and gate (a bridge of their own), shut (an internal one)
+
+Each attack runs with bridge-nf-call-iptables at 0 and at 1. It sends from inside a namespace, as root with NET_RAW can, and
+lists the ways on which a datagram arrived. Some ways must arrive, to show that the test would see a leak.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import json
+import select
+import socket
+import struct
+import subprocess
+import sys
+import time
+
+from playground import NODES, PREFIX, engine, pid_of, wait_until
+from traffic import (LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, create, differs, expect, get, inside,
+                     namespace_of, skep, socket_in)
+
+TUNNEL_PORT = 4789
+NOBODY = 65534
+BROADCAST = b"\xff" * 6
+ATTACKS = []
+attack = ATTACKS.append
+
+
+def run_in(namespace, command):
+    return subprocess.check_output(["nsenter", f"--net={namespace}", *command.split()], text=True)
+
+
+class Link:
+    """An interface in a namespace, with its MAC as bytes."""
+
+    def __init__(self, namespace, name):
+        (shown,) = json.loads(run_in(namespace, f"ip -j address show {name}"))
+        self.namespace, self.name, self.peer = namespace, name, shown.get("link_index")
+        self.mac, self.address = bytes.fromhex(shown["address"].replace(":", "")), shown["addr_info"][0]["local"]
+
+    def send(self, to_mac, kind, payload, mac=None):
+        with inside(self.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+            with contextlib.suppress(BlockingIOError):
+                raw.sendto(to_mac + (mac or self.mac) + bytes.fromhex(kind) + payload, (self.name, 0))
+
+    def claim(self, address, victim, mac=None):
+        """Tells `victim` by ARP that `address` has this link's MAC, or `mac`."""
+        self.send(victim.mac, "0806", bytes.fromhex("0001080006040001") + (mac or self.mac) + socket.inet_aton(address) +
+                  bytes(6) + socket.inet_aton(victim.address))
+
+
+def datagram(source, destination, port, text, source_port=4000):
+    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
+    header = struct.pack("!2B3H2BH", 0x45, 0, 28 + len(text), 0, 0, 64, 17, 0) + addresses
+    checksum = -sum(struct.unpack("!10H", header)) % 0xffff
+    return header[:10] + struct.pack("!H", checksum) + addresses + struct.pack("!4H", source_port, port, 8 + len(text), 0) + text
+
+
+# A way is a function that sends a text to a port.
+
+def frame(link, via, destination=None, source=None, mac=None, kind="0800", source_port=4000):
+    """From `link` to `via`, which is a link or a MAC. What isn't given is true."""
+    return lambda port, text: link.send(getattr(via, "mac", via), kind, datagram(
+        source or link.address, destination or via.address, port, text, source_port), mac)
+
+
+def plainly(namespace, destination, source_port=0, user=0):
+    """From an ordinary socket."""
+    def send(port, text):
+        with inside(namespace):
+            LIBC.setfsuid(user)  # the owner of a new socket
+            sender = socket.socket(type=socket.SOCK_DGRAM)
+            LIBC.setfsuid(0)
+        with sender, contextlib.suppress(PermissionError):
+            sender.bind(("0.0.0.0", source_port))
+            sender.sendto(text, (destination, port))
+    return send
+
+
+def to_port(published, way):
+    return lambda _, text: way(published, text)
+
+
+def tunnelled(way, victim):
+    """As a VXLAN packet for overlay a."""
+    header = struct.pack("!2I", 0x08000000, tunnel_id << 8) + victim.mac + web.overlay.mac + b"\x08\x00"
+    return lambda port, text: way(TUNNEL_PORT, header + datagram(web.overlay.address, victim.address, port, text))
+
+
+def expect_arrivals(namespace, wanted, ways):
+    """Sends each way's name to UDP port 53 of `namespace`. Exactly the `wanted` ones must arrive."""
+    arrived = set()
+    with socket_in(namespace, socket.SOCK_DGRAM) as listener:
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind(("0.0.0.0", 53))
+        for name, way in ways.items():
+            way(53, name.encode())
+        # No event says that a packet was dropped. One that passes is no slower than the wanted ones.
+        while select.select([listener], [], [], 0.05 if arrived >= wanted else 2)[0]:
+            arrived.add(listener.recv(100).decode())
+    expect("the ways that arrive", sorted(arrived), sorted(wanted))
+
+
+def neighbour(link, address):
+    return run_in(link.namespace, f"ip neighbour show {address} dev {link.name}").split()[2:3]
+
+
+def task(name):
+    """The service's one replica, with its links `bridge` and `overlay`."""
+    (replica,) = converged(name)
+    replica.bridge, replica.overlay = Link(replica.namespace, "eth0"), Link(replica.namespace, "eth1")
+    return replica
+
+
+def plain(name, options=""):
+    """Starts a container on node 2, and returns its eth0."""
+    skep(f"run -d --name {name} {options} busybox:1.28.3 sleep 600", node=2)
+    pid = engine(2).get(f"/containers/{name}/json")["State"]["Pid"]
+    return Link(f"/proc/{pid_of(2, 'init')}/root/proc/{pid}/ns/net", "eth0")
+
+
+def gateway_of(link):
+    """The node's end of a user-defined bridge."""
+    links = json.loads(run_in(NODE, "ip -j link"))
+    return Link(NODE, next(one["master"] for one in links if one["ifindex"] == link.peer))
+
+
+NODE = namespace_of(2)
+skep("network create -d overlay a")
+skep("network create -d overlay b")
+for service, node, more in (("far", 1, "--network a -p 8053:53/udp"), ("web", 2, "--network a -p 8080:80 -p 8054:53/udp"),
+                            ("both", 2, "--network a --network b --sysctl net.ipv4.ip_forward=1"),
+                            ("thief", 2, "--network b"), ("router", 1, "--network b --label skep.router=true")):
+    create(service, f"--constraint node.hostname=={PREFIX}{node} {more}")
+skep("network create own", node=2)
+skep("network create --internal closed", node=2)
+loose, other = plain("loose"), plain("other")
+inner, peer = plain("inner", "--network own"), plain("peer", "--network own")
+gate, shut = plain("gate", "--network own --label skep.router=true"), plain("shut", "--network closed")
+far, web, both, thief, router = map(task, ("far", "web", "both", "thief", "router"))
+both.second = Link(both.namespace, "eth2")
+bridge, own_bridge = Link(NODE, "skep0"), gateway_of(inner)
+tunnel_id = int(engine().get("/networks/a")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
+for number in NODES:
+    wait_until(10, "the port", lambda: differs(get(address_of(number), 8080), web.hostname))
+
+
+@attack
+def a_container_sends_only_as_itself():
+    for sender, receiver, victim in ((loose, other, web.bridge), (inner, peer, gate), (both.overlay, far.overlay, web.overlay),
+                                     (both.overlay, web.overlay, far.overlay)):
+        expect_arrivals(receiver.namespace, {"itself"}, {
+            "address": frame(sender, receiver, source=victim.address),
+            "MAC": frame(sender, receiver, mac=victim.mac),
+            "VLAN 0": frame(sender, receiver, kind="810000000800"),
+            "two VLANs": frame(sender, receiver, source=victim.address, kind="88a80000810000000800"),
+            "itself": frame(sender, receiver)})
+
+
+@attack
+def a_container_takes_no_traffic_from_another():
+    """CVE-2020-13401 by ARP instead of IPv6"""
+    for sender, fooled, victim in ((thief.bridge, bridge, web.bridge), (loose, bridge, web.bridge), (loose, other, bridge),
+                                   (inner, peer, gate), (both.overlay, web.overlay, far.overlay)):
+        plainly(fooled.namespace, victim.address)(9, b"")
+        wait_until(2, "an honest entry", lambda: differs(neighbour(fooled, victim.address), [victim.mac.hex(":")]))
+        run_in(fooled.namespace, f"sysctl net.ipv4.neigh.{fooled.name}.locktime=0")
+        sender.claim(victim.address, fooled)
+        sender.send(BROADCAST, "0800", bytes(20), victim.mac)  # for the bridge to learn
+        expect_arrivals(victim.namespace, {"its own"}, {"its own": plainly(fooled.namespace, victim.address)})
+    expect("the published port", get(address_of(2), 8080), web.hostname)
+
+
+@attack
+def the_bridge_leads_into_no_other_network():
+    hidden = Link(inner.namespace, "gw0")
+    ports = [bytes.fromhex(one["address"].replace(":", "")) for one in json.loads(run_in(NODE, "ip -j link show master skep0"))
+             if one]
+    for victim in (web.bridge, hidden):
+        ways = {"the node": plainly(NODE, victim.address)}
+        for name, sender in (("task", thief.bridge), ("container", loose)):
+            ways |= {f"{name}, directly": frame(sender, victim),
+                     f"{name}, by broadcast": frame(sender, BROADCAST, "255.255.255.255"),
+                     f"{name}, through the gateway": frame(sender, bridge, victim.address),
+                     f"{name}, through a port's MAC": frame(sender, ports[0], victim.address)}
+        expect_arrivals(victim.namespace, {"the node"}, ways)
+    expect_arrivals(other.namespace, {"directly"}, {
+        "a task": frame(thief.bridge, other),
+        "a task, through the gateway": frame(thief.bridge, bridge, other.address),
+        "through the gateway": frame(loose, bridge, other.address),
+        "from another bridge": frame(inner, own_bridge, other.address),
+        "directly": frame(loose, other)})
+
+
+@attack
+def a_task_is_no_way_into_its_other_networks():
+    expect("ip_forward", [run_in(one.namespace, "sysctl -n net.ipv4.ip_forward") for one in (web, both)], ["0\n", "1\n"])
+    expect_arrivals(web.namespace, {"its own"}, {
+        "over the bridge": frame(loose, web.bridge, web.overlay.address),
+        "forwarded": frame(thief.overlay, both.second, web.overlay.address),
+        "its own": frame(both.overlay, web.overlay)})
+    expect_arrivals(both.namespace, {"its address on b"}, {
+        "its address on a": frame(thief.overlay, both.second, both.overlay.address),
+        "from another node": frame(router.overlay, both.second, both.overlay.address),
+        "its address on b": frame(router.overlay, both.second)})
+
+
+@attack
+def nothing_enters_a_tunnel():
+    senders = {"a task": thief.namespace, "a container": loose.namespace, "on its own bridge": inner.namespace,
+               "a neighbour": OUTSIDE}
+    ways = {name: plainly(namespace, address_of(1)) for name, namespace in senders.items()}
+    ways |= {"as its node": frame(loose, bridge, address_of(1), source=address_of(2)),
+             "a router as its node": frame(gate, own_bridge, address_of(1), source=address_of(2)),
+             "a user": plainly(NODE, address_of(1), user=NOBODY),
+             "root": plainly(NODE, address_of(1))}
+    expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
+    ways = {"as another node": frame(loose, bridge, address_of(2), source=address_of(1)),
+            "a router as another node": frame(gate, own_bridge, address_of(2), source=address_of(1)),
+            "a user": plainly(NODE, address_of(2), user=NOBODY),
+            "root": plainly(namespace_of(1), address_of(2))}
+    expect_arrivals(both.namespace, {"root"}, {name: tunnelled(way, both.overlay) for name, way in ways.items()})
+
+
+@attack
+def no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback():
+    """CVE-2020-8558. The request never arrives, so there is nothing to reply to."""
+    expect_arrivals(far.namespace, {"honest", "a user"}, {
+        "from the tunnel's port": to_port(8053, plainly(thief.namespace, address_of(1), TUNNEL_PORT)),
+        "honest": to_port(8053, plainly(thief.namespace, address_of(1))),
+        "a user": to_port(8053, plainly(NODE, "127.0.0.1", user=NOBODY))})
+    ways = {"honest": frame(loose, bridge, address_of(2))}
+    for source in (address_of(1), "127.0.0.1"):
+        for name, sender, via in (("container", loose, bridge), ("task", thief.bridge, bridge), ("router", gate, own_bridge)):
+            ways[f"{name} as {source}"] = frame(sender, via, address_of(2), source, source_port=TUNNEL_PORT)
+    expect_arrivals(web.namespace, {"honest"}, {name: to_port(8054, way) for name, way in ways.items()})
+
+
+@attack
+def a_router_forges_only_within_its_networks():
+    for sender, receiver in ((gate, peer), (router.overlay, thief.overlay)):
+        expect_arrivals(receiver.namespace, {"address"}, {"MAC": frame(sender, receiver, mac=loose.mac),
+                                                          "address": frame(sender, receiver, source="192.0.2.7")})
+        run_in(sender.namespace, "ip address replace 192.0.2.7 dev lo")
+        expect_arrivals(sender.namespace, {"for others"}, {"for others": frame(receiver, sender, "192.0.2.7")})
+    hidden = Link(gate.namespace, "gw0")
+    expect_arrivals(NODE, {"itself"}, {"on its bridge": frame(gate, own_bridge, source="192.0.2.7"),
+                                       "on the node's": frame(hidden, bridge, source=loose.address),
+                                       "itself": frame(gate, own_bridge)})
+
+
+@attack
+def a_container_on_an_internal_bridge_begins_nothing():
+    via = gateway_of(shut)
+    expect_arrivals(NODE, {"another"}, {"its gateway": frame(shut, via), "the node": frame(shut, via, address_of(2)),
+                                        "another": frame(inner, own_bridge)})
+    expect_arrivals(OUTSIDE, {"another"}, {"out": frame(shut, via, OUTSIDE_ADDRESS),
+                                           "another": plainly(inner.namespace, OUTSIDE_ADDRESS)})
+    expect_arrivals(web.namespace, {"another"}, {"published": to_port(8054, frame(shut, via, address_of(2))),
+                                                 "another": to_port(8054, plainly(inner.namespace, address_of(2)))})
+
+
+for bridged in (0, 1):
+    for number in NODES:
+        run_in(namespace_of(number), f"sysctl -e net.bridge.bridge-nf-call-iptables={bridged}")
+    for run in ATTACKS:
+        if sys.argv[1:] and run.__name__ not in sys.argv:
+            continue
+        begun = time.monotonic()
+        run()
+        print(f"ok, {time.monotonic() - begun:.1f} s, {bridged}: {run.__name__.replace('_', ' ')}", flush=True)
+expect("drift", "No differences" in skep("net check"), True)
