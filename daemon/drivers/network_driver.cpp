@@ -208,6 +208,7 @@ asio::awaitable<Result<std::string>> NetworkDriver::join(JoinRequest request) {
   if (!request.default_route) document["default_route"] = false;
   if (request.isolated) document["isolated"] = true;
   if (request.router) document["router"] = true;
+  if (request.peers_only) document["peers_only"] = true;
   if (request.confined) {
     document["confined"] = true;
     SKEP_CO_TRY(co_await need_capability(*plugin_, "confinement", "internal networks"));

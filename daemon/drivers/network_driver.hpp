@@ -91,9 +91,10 @@ struct JoinRequest {
   std::string interface = "eth0";  // wanted name
   bool default_route = true;
   bool isolated = false;
-  bool confined = false;  // requires a MAC that begins with kConfinedMacPrefix
-  bool sealed = false;    // it sends to the node only
-  bool router = false;    // it may use others' addresses within the network
+  bool confined = false;    // requires a MAC that begins with kConfinedMacPrefix
+  bool sealed = false;      // it sends to the node only
+  bool router = false;      // it may use others' addresses within the network
+  bool peers_only = false;  // it sends nothing to the node
   bool operator==(const JoinRequest&) const = default;
 };
 

@@ -189,7 +189,8 @@ void restrict_pair(const NetworkEntry& network, const json& join, net::VethPair&
       .router = flag_of(join, "router", /*fallback=*/false) && network.internal,
       .gateway = to_text(network.gateway),
       .gateway_mac = mac_of(network.gateway),
-      .apart = flag_of(join, "sealed", /*fallback=*/false) || isolated || confined};
+      .apart = flag_of(join, "sealed", /*fallback=*/false) || isolated || confined,
+      .peers_only = flag_of(join, "peers_only", /*fallback=*/false)};
   pair.port.ingress = net::filter_from_task(rules);
   pair.port.egress = net::filter_to_task(rules);
   pair.port.mac_behind = rules.mac;

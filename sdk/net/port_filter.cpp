@@ -122,6 +122,10 @@ FrameFilter filter_from_task(const PortRules& rules) {
   FilterRules filter;
   filter.require_mac(kSourceMacAt, rules.mac);
   if (rules.apart) filter.require_mac(kDestinationMacAt, rules.gateway_mac);
+  if (rules.peers_only) {  // the node also takes frames for the MAC of any port
+    filter.add(kDropFrame, {kIsIp, !mac_begins(kDestinationMacAt, rules.gateway_mac)});
+    filter.add(kDropFrame, {kIsIp, mac_ends(kDestinationMacAt, rules.gateway_mac)});
+  }
   if (!rules.gateway.empty()) {
     filter.add(kDropFrame, {in_subnet_of(kIpDestinationAt, rules.address),
                             !is_address(kIpDestinationAt, rules.gateway), kIsIp,

@@ -26,6 +26,8 @@ struct PortRules {
   std::string gateway = {};
   std::string gateway_mac = {};
   bool apart = false;  // it exchanges frames with that gateway only, and can't broadcast
+  // It sends no IPv4 to that gateway or to a group. Its peers' MACs must begin like the gateway's.
+  bool peers_only = false;
 };
 
 // Passes IPv4 and ARP from the endpoint's MAC and address.

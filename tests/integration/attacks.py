@@ -2,7 +2,7 @@
 
     node 1   far (overlay a, port 8053/udp), router (b)
     node 2   web (a, ports 8080 and 8054/udp), both (a and b), thief (b), and plain containers:
-             loose and other (the node's bridge), inner, peer and gate (a bridge of their own), shut (an internal one)
+             loose and other (the node's bridge), inner, peer and gate (a bridge of their own), shut and shut_peer (an internal one)
 
 Each attack runs with bridge-nf-call-iptables at 0 and at 1. It sends from inside a namespace, as root with NET_RAW can, and
 lists the ways on which a datagram arrived. Some ways must arrive, to show that the test would see a leak.
@@ -122,10 +122,10 @@ def plain(name, options=""):
     return Link(f"/proc/{pid_of(2, 'init')}/root/proc/{pid}/ns/net", "eth0")
 
 
-def gateway_of(link):
-    """The node's end of a user-defined bridge."""
-    links = json.loads(run_in(NODE, "ip -j link"))
-    return Link(NODE, next(one["master"] for one in links if one["ifindex"] == link.peer))
+def port_of(link):
+    """The MAC of the link's port on node 2, and the name of its bridge."""
+    (port,) = [one for one in json.loads(run_in(NODE, "ip -j link")) if one["ifindex"] == link.peer]
+    return bytes.fromhex(port["address"].replace(":", "")), port["master"]
 
 
 NODE = namespace_of(2)
@@ -139,10 +139,11 @@ skep("network create own", node=2)
 skep("network create --internal closed", node=2)
 loose, other = plain("loose"), plain("other")
 inner, peer = plain("inner", "--network own"), plain("peer", "--network own")
-gate, shut = plain("gate", "--network own --label skep.router=true"), plain("shut", "--network closed")
+gate = plain("gate", "--network own --label skep.router=true")
+shut, shut_peer = plain("shut", "--network closed"), plain("shut_peer", "--network closed")
 far, web, both, thief, router = map(task, ("far", "web", "both", "thief", "router"))
 both.second = Link(both.namespace, "eth2")
-bridge, own_bridge = Link(NODE, "skep0"), gateway_of(inner)
+bridge, own_bridge = Link(NODE, "skep0"), Link(NODE, port_of(inner)[1])
 tunnel_id = int(engine().get("/networks/a")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
 for number in NODES:
     wait_until(10, "the port", lambda: differs(get(address_of(number), 8080), web.hostname))
@@ -162,7 +163,6 @@ def a_container_sends_only_as_itself():
 
 @attack
 def a_container_takes_no_traffic_from_another():
-    """CVE-2020-13401 by ARP instead of IPv6"""
     for sender, fooled, victim in ((thief.bridge, bridge, web.bridge), (loose, bridge, web.bridge), (loose, other, bridge),
                                    (inner, peer, gate), (both.overlay, web.overlay, far.overlay)):
         plainly(fooled.namespace, victim.address)(9, b"")
@@ -177,15 +177,13 @@ def a_container_takes_no_traffic_from_another():
 @attack
 def the_bridge_leads_into_no_other_network():
     hidden = Link(inner.namespace, "gw0")
-    ports = [bytes.fromhex(one["address"].replace(":", "")) for one in json.loads(run_in(NODE, "ip -j link show master skep0"))
-             if one]
     for victim in (web.bridge, hidden):
         ways = {"the node": plainly(NODE, victim.address)}
         for name, sender in (("task", thief.bridge), ("container", loose)):
             ways |= {f"{name}, directly": frame(sender, victim),
                      f"{name}, by broadcast": frame(sender, BROADCAST, "255.255.255.255"),
                      f"{name}, through the gateway": frame(sender, bridge, victim.address),
-                     f"{name}, through a port's MAC": frame(sender, ports[0], victim.address)}
+                     f"{name}, through a port's MAC": frame(sender, port_of(sender)[0], victim.address)}
         expect_arrivals(victim.namespace, {"the node"}, ways)
     expect_arrivals(other.namespace, {"directly"}, {
         "a task": frame(thief.bridge, other),
@@ -254,8 +252,11 @@ def a_router_forges_only_within_its_networks():
 
 @attack
 def a_container_on_an_internal_bridge_begins_nothing():
-    via = gateway_of(shut)
+    via = Link(NODE, port_of(shut)[1])
+    expect_arrivals(shut.namespace, {"its peer"}, {"its peer": plainly(shut_peer.namespace, shut.address)})
     expect_arrivals(NODE, {"another"}, {"its gateway": frame(shut, via), "the node": frame(shut, via, address_of(2)),
+                                        "broadcast": frame(shut, BROADCAST, "255.255.255.255"),
+                                        "its port's MAC": frame(shut, port_of(shut)[0], via.address),
                                         "another": frame(inner, own_bridge)})
     expect_arrivals(OUTSIDE, {"another"}, {"out": frame(shut, via, OUTSIDE_ADDRESS),
                                            "another": plainly(inner.namespace, OUTSIDE_ADDRESS)})

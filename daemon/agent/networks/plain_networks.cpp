@@ -212,7 +212,8 @@ asio::awaitable<Status> TaskNetworks::join_user_bridge(Reservation& task, size_t
                                   .netns = task.client.netns,
                                   .interface = task.interfaces[number].name,
                                   .default_route = false,
-                                  .router = task.spec->container.router};
+                                  .router = task.spec->container.router,
+                                  .peers_only = task.client.confined};
   SKEP_CO_TRY_ASSIGN(endpoint, co_await user_bridges_.attach(endpoint, join));
   name_on_bridge(task, endpoint);
   co_return co_await namespaces_.set_sysctls(task.client.task, task.interfaces[number].sysctls);

@@ -58,12 +58,13 @@ typedef struct skep_network_1 {
   /* {"network", "endpoint"} -> {}. Frees the address. Succeeds if the endpoint is unknown. */
   skep_call endpoint_remove;
   /* {"network", "endpoint", "netns": PATH, "interface": "eth0", "default_route"?: BOOL (true), "isolated"?: BOOL,
-   *  "confined"?: BOOL, "sealed"?: BOOL, "router"?: BOOL}
+   *  "confined"?: BOOL, "sealed"?: BOOL, "peers_only"?: BOOL, "router"?: BOOL}
    * -> {"interface": NAME}. The interface is up and has its address; with default_route, that route leads to the
    * gateway. Isolated endpoints of a local network don't reach each other. Idempotent by (endpoint, netns).
    * A confined endpoint of a local network only answers connections that come from or through the node, whatever
    * packets it sends. The host gives it a MAC that begins with 02:43, and it can't send from another MAC or
    * address. A sealed endpoint of a local network sends to the node only, and only from its own MAC and address.
+   * With peers_only, an endpoint of an internal local network sends nothing to the node.
    * A driver may keep an isolated endpoint from all others. It should let every endpoint use only its own MAC and
    * address; a router may use any address towards the endpoints of its network. */
   skep_call join;

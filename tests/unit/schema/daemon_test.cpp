@@ -281,7 +281,7 @@ TEST_CASE("the daemon's network requests match the schemas") {
   join.netns = "/run/skep/netns/t";
   driver.ok(network.join(join));
   join.default_route = false;
-  join.isolated = join.router = true;
+  join.isolated = join.router = join.peers_only = true;
   driver.ok(network.join(join));
   driver.ok(network.nodes_apply({0, 1, {{"node1", "192.0.2.1", {4789}, 0, "0a", "241.0.0.1"}}}));
   driver.ok(network.key("node1-0"));
