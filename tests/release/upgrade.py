@@ -79,6 +79,11 @@ def steady_is_there():
     return tolerant(lambda: unless(len(steady_processes()) == STEADY, "not all run"))
 
 
+def unfiltered_ports(node):
+    return playground("exec", node, "--", "sh", "-c", """for port in $(ip link | grep -o 'skv[0-9a-f]*'); do
+        tc filter show dev $port ingress | grep -q bytecode || echo $port; done""")
+
+
 def stop_gracefully(node):
     """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
     os.kill(pid_of(node, "skepd"), signal.SIGTERM)
@@ -160,6 +165,8 @@ def main():
         for task in engine(1).get('/tasks?filters={"service":["steady"]}'):
             print(task["ID"], task["Slot"], task["NodeID"], task["DesiredState"], task["Status"])
         sys.exit(f"FAIL: the steady service had {steady}, and has {steady_processes()}")
+    for node in NODES:
+        wait_until(20, f"filters for the old containers of node {node}", lambda: unfiltered_ports(node))
     status, answer = promote(WORKER)
     if status != 200:
         sys.exit(f"FAIL: promoting the upgraded node: {status} {answer}")
