@@ -53,8 +53,9 @@ in_background 1 private busybox httpd -f -p 6000 -h /etc
 wait_until 5 on 1 curl -sSf http://10.77.0.11:6000/passwd
 expect_failure web 10.77.0.11:6000/passwd
 expect_failure gets 1 client 10.77.0.11:6000
-ufw 1 route deny to 10.77.0.1 port 9999 from "$(at 1 exec stranger hostname -i)"
-expect_failure gets 1 stranger 10.77.0.1:9999
+ufw 1 route deny to 10.77.0.1
+expect_failure gets 1 client 10.77.0.1:9999
+ufw 1 route delete deny to 10.77.0.1
 
 ufw 1 reload
 ufw 2 default reject routed
