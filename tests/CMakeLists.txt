@@ -17,6 +17,7 @@ add_library(skep_test_main STATIC unit/main.cpp unit/runner.cpp)
 target_include_directories(skep_test_main PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(skep_test_main PUBLIC Catch2::Catch2)
 add_custom_target(skep_unit_tests)
+pkg_check_modules(SKEP_LDNS REQUIRED IMPORTED_TARGET ldns)  # reads what skep-dns writes
 
 # skep_isolated_test(name timeout_s command...): a test that uses machine-wide names, and still runs beside others
 # (see isolated.sh). Exit status 77 means that it can't run here, and has printed why.

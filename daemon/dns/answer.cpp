@@ -1,82 +1,137 @@
-// Parsing and building messages with libldns, which no other file of the program includes.
+// The wire format of RFC 1035 and RFC 6891. A reply is the query's header and question, copied, and
+// records that point to that question. So its cost doesn't depend on how the name is made.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/answer.hpp"
 
-// Without this ldns defines `bool` as a macro.
-#define HAVE_STDBOOL_H 1
-#include <ldns/ldns.h>
-
 #include <algorithm>
-#include <cstdlib>
-#include <memory>
-
-#include "core/model/result.hpp"
+#include <initializer_list>
+#include <optional>
+#include <utility>
 
 namespace skep::dns {
 namespace {
 
+using namespace std::string_view_literals;
+
 constexpr size_t kPlainUdpBytes = 512;  // RFC 1035
 constexpr size_t kEdnsUdpBytes = 4096;  // replies cross loopback only, so nothing is fragmented
 constexpr size_t kTcpBytes = 65535;
-constexpr size_t kAddressRecordBytes = 16;  // with a compressed owner name
-constexpr uint8_t kBadVersion = 1;          // the upper bits of BADVERS (RFC 6891)
+constexpr size_t kHeaderBytes = 12;
+constexpr size_t kLabelBytesMax = 63;
+constexpr size_t kNameBytesMax = 255;
+constexpr size_t kAddressRecordBytes = 16;
+constexpr size_t kEdnsRecordBytes = 11;  // without options
 
-using Packet = std::unique_ptr<ldns_pkt, decltype(&ldns_pkt_free)>;
-using Field = std::unique_ptr<ldns_rdf, decltype(&ldns_rdf_deep_free)>;
+// Offsets in the header, and the bits of its flags.
+constexpr size_t kFlagsAt = 2, kCountsAt = 4, kAdditionalCountAt = 10;
+constexpr size_t kResponse = 0x8000, kOpcodeBits = 0x7800, kAuthoritative = 0x0400;
+constexpr size_t kTruncated = 0x0200, kRecursionDesired = 0x0100, kRecursionAvailable = 0x0080;
+constexpr size_t kCodeBits = 0x000f;
 
-template <class T>
-T* allocated(T* pointer) {
-  SKEP_ASSERT(pointer != nullptr, "out of memory");
-  return pointer;
+constexpr size_t kNoError = 0, kFormatError = 1, kServerFailure = 2, kNoSuchName = 3;
+constexpr size_t kNotImplemented = 4, kRefused = 5;
+constexpr size_t kTypeA = 1, kTypePtr = 12, kTypeAny = 255, kClassInternet = 1;
+constexpr size_t kQuestionPointer = 0xc000 | kHeaderBytes;
+constexpr std::string_view kEdnsStart = "\0\0\x29"sv;  // the root's name, and the type OPT
+
+struct Query {
+  std::string_view message;
+  std::string_view question;  // as it is in the message
+  std::string name;  // in lower case and without the final dot; a dot inside a label is escaped
+  size_t type = 0;
+  size_t record_class = 0;
+  std::string_view edns;  // the start of that record; empty if there is none
+
+  bool asks_for(size_t wanted) const { return type == wanted || type == kTypeAny; }
+  bool has_other_edns_version() const { return !edns.empty() && edns[6] != 0; }
+};
+
+// Requires: both bytes exist.
+size_t word_at(std::string_view bytes, size_t at) {
+  return size_t{static_cast<uint8_t>(bytes[at])} << 8 | static_cast<uint8_t>(bytes[at + 1]);
 }
 
-const uint8_t* octets(std::string_view message) {
-  return reinterpret_cast<const uint8_t*>(message.data());
+// Each number as 16 bits.
+std::string wire_words(std::initializer_list<size_t> numbers) {
+  std::string bytes;
+  for (const size_t number : numbers) {
+    bytes += static_cast<char>(number >> 8);
+    bytes += static_cast<char>(number);
+  }
+  return bytes;
 }
 
-std::string to_wire(const Packet& packet) {
-  uint8_t* data = nullptr;
-  size_t size = 0;
-  std::string wire;
-  if (ldns_pkt2wire(&data, packet.get(), &size) == LDNS_STATUS_OK) wire.assign(data, data + size);
-  std::free(data);
-  return wire;
+// One question, and at most one more record. The first name of a message is never compressed.
+// Requires: the message has a header.
+std::optional<Query> parse_query(std::string_view message) {
+  if (message.size() > kQueryBytesMax || message.substr(kCountsAt, 6) != wire_words({1, 0, 0}))
+    return std::nullopt;
+  Query query{.message = message};
+  size_t at = kHeaderBytes;
+  while (at < message.size() && message[at] != 0) {
+    const size_t length = static_cast<uint8_t>(message[at]);
+    if (length > kLabelBytesMax) return std::nullopt;
+    if (at > kHeaderBytes) query.name += '.';
+    for (const char letter : message.substr(at + 1, length)) {
+      if (letter == '.' || letter == '\\') query.name += '\\';
+      query.name += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+    }
+    at += 1 + length;
+  }
+  const size_t end = at + 5;  // the last, empty label, type and class
+  if (end > message.size() || at + 1 - kHeaderBytes > kNameBytesMax) return std::nullopt;
+  query.question = message.substr(kHeaderBytes, end - kHeaderBytes);
+  query.type = word_at(message, at + 1);
+  query.record_class = word_at(message, at + 3);
+  const size_t additional = word_at(message, kAdditionalCountAt);
+  if (additional == 0) return query;
+  const std::string_view record = message.substr(end, kEdnsRecordBytes);
+  if (additional > 1 || record.size() < kEdnsRecordBytes) return std::nullopt;
+  if (record.starts_with(kEdnsStart)) query.edns = record;  // else a signature, for an upstream
+  return query;
 }
 
-Packet reply_header(const uint8_t* query) {
-  Packet reply(allocated(ldns_pkt_new()), ldns_pkt_free);
-  ldns_pkt_set_id(reply.get(), LDNS_ID_WIRE(query));
-  ldns_pkt_set_rd(reply.get(), LDNS_RD_WIRE(query) != 0);
-  ldns_pkt_set_qr(reply.get(), true);
-  ldns_pkt_set_ra(reply.get(), true);
-  return reply;
+// The id and the flags. `flags` includes the code.
+std::string reply_start(std::string_view message, size_t flags) {
+  const size_t kept = word_at(message, kFlagsAt) & (kOpcodeBits | kRecursionDesired);
+  return wire_words({word_at(message, 0), kResponse | kRecursionAvailable | kept | flags});
 }
 
-Decision reply_with(const Packet& reply, ldns_pkt_rcode code) {
-  ldns_pkt_set_rcode(reply.get(), static_cast<uint8_t>(code));
-  return {Decision::Action::reply, to_wire(reply)};
+// An error in a bare header, for a message that wasn't parsed.
+Decision reject(std::string_view message, size_t code) {
+  return {Decision::Action::reply, reply_start(message, code) + wire_words({0, 0, 0, 0})};
 }
 
-// An error in a bare header, for a message that wasn't parsed. ldns can't represent all opcodes.
-Decision reject(std::string_view query, ldns_pkt_rcode code) {
-  constexpr size_t kIdAndFlagsBytes = 3;
-  std::string header(query.substr(0, kIdAndFlagsBytes));
-  header.resize(LDNS_HEADER_SIZE);
-  auto* wire = reinterpret_cast<uint8_t*>(header.data());
-  LDNS_QR_SET(wire);
-  LDNS_RCODE_SET(wire, code);
-  return {Decision::Action::reply, header};
+// `answers` has `count` records.
+Decision reply_with(const Query& query, size_t flags, const std::string& answers = "",
+                    size_t count = 0) {
+  const size_t additional = query.edns.empty() ? 0 : 1;
+  std::string reply = reply_start(query.message, flags) + wire_words({1, count, 0, additional});
+  reply += query.question;
+  reply += answers;
+  if (additional != 0) {
+    const size_t code = query.has_other_edns_version() ? 0x0100 : 0;  // BADVERS
+    reply += kEdnsStart;
+    reply += wire_words({kEdnsUdpBytes, code, 0, 0});
+  }
+  return {Decision::Action::reply, std::move(reply)};
 }
 
-// In lower case and without the final dot. A dot inside a label is escaped.
-std::string name_in(const ldns_rr* question) {
-  const Field owner(allocated(ldns_rdf_clone(ldns_rr_owner(question))), ldns_rdf_deep_free);
-  ldns_dname2canonical(owner.get());
-  char* text = ldns_rdf2str(owner.get());
-  std::string name = text != nullptr ? text : "";
-  std::free(text);
-  if (name.ends_with('.')) name.pop_back();
-  return name;
+std::string answer_record(size_t type, const std::string& data) {
+  return wire_words({kQuestionPointer, type, kClassInternet, 0, kTtlSeconds, data.size()}) + data;
+}
+
+// Empty if DNS can't represent the name.
+std::string wire_name(std::string_view name) {
+  std::string bytes;
+  while (!name.empty()) {
+    const std::string_view label = name.substr(0, name.find('.'));
+    if (label.empty() || label.size() > kLabelBytesMax) return "";
+    bytes += static_cast<char>(label.size());
+    bytes += label;
+    name.remove_prefix(std::min(name.size(), label.size() + 1));
+  }
+  return bytes.size() < kNameBytesMax ? bytes + '\0' : std::string();
 }
 
 // 10.0.1.5 for "5.1.0.10.in-addr.arpa".
@@ -89,98 +144,69 @@ std::optional<model::Ipv4> reverse_address(std::string_view name) {
   return model::Ipv4{__builtin_bswap32(reversed->bits)};
 }
 
-bool asks_for(const ldns_rr* question, ldns_rr_type type) {
-  return ldns_rr_get_type(question) == type || ldns_rr_get_type(question) == LDNS_RR_TYPE_ANY;
-}
-
-size_t reply_bytes_max(const Packet& query, Transport transport) {
+size_t reply_bytes_max(const Query& query, Transport transport) {
   if (transport == Transport::tcp) return kTcpBytes;
-  return std::clamp<size_t>(ldns_pkt_edns_udp_size(query.get()), kPlainUdpBytes, kEdnsUdpBytes);
+  if (query.edns.empty()) return kPlainUdpBytes;
+  return std::clamp(word_at(query.edns, kEdnsStart.size()), kPlainUdpBytes, kEdnsUdpBytes);
 }
 
-// The reply takes ownership of `data`.
-void add_record(const Packet& reply, const ldns_rr* question, ldns_rr_type type, ldns_rdf* data) {
-  ldns_rr* record = allocated(ldns_rr_new());
-  ldns_rr_set_owner(record, allocated(ldns_rdf_clone(ldns_rr_owner(question))));
-  ldns_rr_set_type(record, type);
-  ldns_rr_set_ttl(record, kTtlSeconds);
-  ldns_rr_push_rdf(record, data);
-  ldns_pkt_push_rr(reply.get(), LDNS_SECTION_ANSWER, record);
-}
-
-void add_addresses(const Packet& reply, const ldns_rr* question, std::vector<model::Ipv4> addresses,
-                   size_t bytes_max) {
-  const size_t fitting = (bytes_max - to_wire(reply).size()) / kAddressRecordBytes;
-  if (addresses.size() > fitting) {
-    addresses.resize(fitting);
-    ldns_pkt_set_tc(reply.get(), bytes_max < kTcpBytes);  // TC means "ask again over TCP"
+Decision reply_with_addresses(const Query& query, Transport transport,
+                              const std::vector<model::Ipv4>& addresses) {
+  const size_t room =
+      reply_bytes_max(query, transport) - kHeaderBytes - query.question.size() - query.edns.size();
+  const size_t count = std::min(addresses.size(), room / kAddressRecordBytes);
+  std::string answers;
+  for (size_t index = 0; index < count; ++index) {
+    const size_t bits = addresses[index].bits;
+    answers += answer_record(kTypeA, wire_words({bits >> 16, bits}));
   }
-  for (const model::Ipv4 address : addresses) {
-    add_record(reply, question, LDNS_RR_TYPE_A,
-               allocated(ldns_native2rdf_int32(LDNS_RDF_TYPE_A, address.bits)));
-  }
+  // TC means "ask again over TCP".
+  const bool truncated = count < addresses.size() && transport == Transport::udp;
+  return reply_with(query, kAuthoritative | (truncated ? kTruncated : 0), answers, count);
 }
 
 }  // namespace
 
-Decision decide(std::string_view query, Transport transport, const NameTable& names,
+Decision decide(std::string_view message, Transport transport, const NameTable& names,
                 const Client& client, std::minstd_rand& random) {
-  const uint8_t* wire = octets(query);
   // Answering a response could start a loop between two servers.
-  if (query.size() < LDNS_HEADER_SIZE || LDNS_QR_WIRE(wire)) return {};
-  if (LDNS_OPCODE_WIRE(wire) != LDNS_PACKET_QUERY) return reject(query, LDNS_RCODE_NOTIMPL);
-  ldns_pkt* parsed = nullptr;
-  // Checking the counts first keeps hostile input away from most of the parser. The additional record is EDNS.
-  if (query.size() > kQueryBytesMax || LDNS_QDCOUNT(wire) != 1 || LDNS_ANCOUNT(wire) != 0 ||
-      LDNS_NSCOUNT(wire) != 0 || LDNS_ARCOUNT(wire) > 1 ||
-      ldns_wire2pkt(&parsed, wire, query.size()) != LDNS_STATUS_OK) {
-    return reject(query, LDNS_RCODE_FORMERR);
-  }
-  const Packet request(parsed, ldns_pkt_free);
-  const ldns_rr* question = ldns_rr_list_rr(ldns_pkt_question(parsed), 0);
+  if (message.size() < kHeaderBytes || (word_at(message, kFlagsAt) & kResponse) != 0) return {};
+  if ((word_at(message, kFlagsAt) & kOpcodeBits) != 0) return reject(message, kNotImplemented);
+  const std::optional<Query> parsed = parse_query(message);
+  if (!parsed) return reject(message, kFormatError);
+  const Query& query = *parsed;
+  if (query.has_other_edns_version()) return reply_with(query, kNoError);
+  if (query.record_class != kClassInternet) return reply_with(query, kRefused);
 
-  const Packet reply = reply_header(wire);
-  ldns_pkt_push_rr(reply.get(), LDNS_SECTION_QUESTION, allocated(ldns_rr_clone(question)));
-  if (ldns_pkt_edns(parsed)) ldns_pkt_set_edns_udp_size(reply.get(), kEdnsUdpBytes);
-  if (ldns_pkt_edns_version(parsed) != 0) {
-    ldns_pkt_set_edns_extended_rcode(reply.get(), kBadVersion);
-    return reply_with(reply, LDNS_RCODE_NOERROR);
-  }
-  if (ldns_rr_get_class(question) != LDNS_RR_CLASS_IN) return reply_with(reply, LDNS_RCODE_REFUSED);
-
-  const std::string name = name_in(question);
-  std::vector<model::Ipv4> addresses = names.addresses(client, name);
-  const std::optional<model::Ipv4> reverse = reverse_address(name);
+  std::vector<model::Ipv4> addresses = names.addresses(client, query.name);
+  const std::optional<model::Ipv4> reverse = reverse_address(query.name);
   const std::optional<std::string> host = reverse ? names.name_of(client, *reverse) : std::nullopt;
-  const bool absent = addresses.empty() && !host;
-  if (absent && !names.knows(client, name)) {
+  if (addresses.empty() && !host) {
+    if (names.knows(client, query.name)) return reply_with(query, kAuthoritative | kNoSuchName);
+    Decision failure = reply_with(query, kServerFailure);
     // A query would carry data out. The client's own servers are asked from its own namespace.
-    if (client.confined && client.upstreams.empty()) return reply_with(reply, LDNS_RCODE_SERVFAIL);
-    return {Decision::Action::forward, reply_with(reply, LDNS_RCODE_SERVFAIL).reply};
+    if (!client.confined || !client.upstreams.empty()) failure.action = Decision::Action::forward;
+    return failure;
   }
-
-  ldns_pkt_set_aa(reply.get(), true);
-  if (absent) return reply_with(reply, LDNS_RCODE_NXDOMAIN);
-  if (host && asks_for(question, LDNS_RR_TYPE_PTR)) {
-    // A name that is too long for DNS leaves the answer empty.
-    if (ldns_rdf* target = ldns_dname_new_frm_str(host->c_str())) {
-      add_record(reply, question, LDNS_RR_TYPE_PTR, target);
-    }
-  } else if (asks_for(question, LDNS_RR_TYPE_A)) {
+  if (host && query.asks_for(kTypePtr)) {
+    const std::string target = wire_name(*host);
+    if (!target.empty())
+      return reply_with(query, kAuthoritative, answer_record(kTypePtr, target), 1);
+  } else if (query.asks_for(kTypeA)) {
     std::shuffle(addresses.begin(), addresses.end(), random);
-    add_addresses(reply, question, std::move(addresses), reply_bytes_max(request, transport));
+    return reply_with_addresses(query, transport, addresses);
   }
-  return reply_with(reply, LDNS_RCODE_NOERROR);
+  return reply_with(query, kAuthoritative);
 }
 
 bool is_reply_to(std::string_view query, std::string_view reply) {
-  return reply.size() >= LDNS_HEADER_SIZE && LDNS_QR_WIRE(octets(reply)) &&
+  return reply.size() >= kHeaderBytes && (word_at(reply, kFlagsAt) & kResponse) != 0 &&
          reply.substr(0, 2) == query.substr(0, 2);
 }
 
 bool is_server_failure(std::string_view reply) {
-  const unsigned code = LDNS_RCODE_WIRE(octets(reply));
-  return code == LDNS_RCODE_SERVFAIL || code == LDNS_RCODE_REFUSED;
+  const size_t code = word_at(reply, kFlagsAt) & kCodeBits;
+  return code == kServerFailure || code == kRefused;
 }
 
 }  // namespace skep::dns

@@ -31,7 +31,7 @@ struct Decision {
 };
 
 // Addresses are shuffled with `random`. A UDP reply that doesn't fit carries as many as do, and TC.
-Decision decide(std::string_view query, Transport transport, const NameTable& names,
+Decision decide(std::string_view message, Transport transport, const NameTable& names,
                 const Client& client, std::minstd_rand& random);
 
 // Whether an upstream's message is a response with the query's id.

@@ -3,6 +3,7 @@
 #include "daemon/dns/answer.hpp"
 
 #include <catch2/catch.hpp>
+#include <ctime>
 
 #include "daemon/dns/control.hpp"
 #include "tests/unit/dns/messages.hpp"
@@ -153,6 +154,23 @@ TEST_CASE_METHOD(TwoNetworks, "anything but an ordinary query gets an error or n
   CHECK(code_with(5, 2) == LDNS_RCODE_FORMERR);     // two questions
   CHECK(code_with(20, 3) == LDNS_RCODE_REFUSED);    // class CH
   CHECK(code_with(27, 1) == 16);                    // EDNS version 1: BADVERS
+}
+
+TEST_CASE_METHOD(TwoNetworks, "a name that is too long, cut off or compressed is refused") {
+  const std::string query = query_for(longest_name());
+  CHECK(decision(query).action == Decision::Action::forward);
+  CHECK(Reply(decision(std::string(query).replace(12, 1, "\2b")).reply).code == LDNS_RCODE_FORMERR);
+  CHECK(Reply(decision(query.substr(0, query.size() - 1)).reply).code == LDNS_RCODE_FORMERR);
+  CHECK(Reply(decision(std::string(query).replace(14, 2, "\xc0\x0c")).reply).code ==
+        LDNS_RCODE_FORMERR);
+}
+
+// Finding 9 of the audit: each took 18 ms.
+TEST_CASE_METHOD(TwoNetworks, "a name of 127 labels costs little") {
+  const std::string query = query_for(longest_name());
+  const std::clock_t start = std::clock();
+  for (int count = 0; count < 200; ++count) REQUIRE(decision(query).reply.size() == query.size());
+  CHECK(std::clock() - start < CLOCKS_PER_SEC / 2);
 }
 
 TEST_CASE("a command of another version may have more or fewer fields, but no unknown verb") {
