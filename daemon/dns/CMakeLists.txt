@@ -2,17 +2,16 @@
 find_package(Boost 1.81 REQUIRED)
 find_package(fmt REQUIRED)
 find_package(nlohmann_json REQUIRED)
-pkg_check_modules(SKEP_LDNS REQUIRED IMPORTED_TARGET GLOBAL ldns)
 pkg_check_modules(SKEP_DNS_NFTABLES REQUIRED IMPORTED_TARGET libnftables)
 
 skep_library(skep_dns_names SOURCES control.cpp name_table.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
-skep_library(skep_dns_answer SOURCES answer.cpp LINK skep_dns_names PkgConfig::SKEP_LDNS)
+skep_library(skep_dns_answer SOURCES answer.cpp LINK skep_dns_names)
 skep_library(skep_dns_client SOURCES process_link.cpp resolver.cpp
   LINK skep_model Boost::headers Threads::Threads PRIVATE_LINK skep_dns_names skep_base)
 
-add_executable(skep-dns main.cpp task_namespace.cpp task_server.cpp upstream.cpp)
-target_link_libraries(skep-dns PRIVATE skep_dns_answer Boost::headers Threads::Threads fmt::fmt
+add_executable(skep-dns main.cpp root_process.cpp sandbox.cpp task_namespace.cpp task_server.cpp upstream.cpp)
+target_link_libraries(skep-dns PRIVATE skep_dns_answer skep_base Boost::headers Threads::Threads fmt::fmt
   PkgConfig::SKEP_DNS_NFTABLES)
 target_link_options(skep-dns PRIVATE -Wl,--as-needed)
 skep_warnings(skep-dns)

@@ -1,7 +1,7 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
-// skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread
-// and no state on disk. It never has to be stopped. It exits after a few seconds without a
+// skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread,
+// no rights (sandbox.hpp) and no state on disk. It never has to be stopped. It exits after a few seconds without a
 // connected skepd, if it has no tasks left or the control socket's path no longer refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
@@ -22,6 +22,7 @@
 #include <map>
 
 #include "daemon/dns/control.hpp"
+#include "daemon/dns/sandbox.hpp"
 #include "daemon/dns/task_server.hpp"
 
 namespace skep::dns {
@@ -29,6 +30,7 @@ namespace {
 
 namespace asio = boost::asio;
 using ControlSocket = asio::local::stream_protocol::socket;
+using RootVerb = RootProcess::Request::Verb;
 
 // How often to reread resolv.conf and check whether the process is still needed.
 constexpr std::chrono::seconds kTick{1};
@@ -37,17 +39,19 @@ constexpr int kUnneededTicksMax = 5;
 
 class NodeServer {
  public:
-  explicit NodeServer(std::string socket_path)
-      : socket_path_(std::move(socket_path)),
-        socket_identity_(file_identity(socket_path_)),
+  explicit NodeServer(RootProcess root)
+      : sources_{std::move(root)},
+        socket_identity_(control_identity()),
         control_(loop_, asio::local::stream_protocol(), kControlDescriptor) {
     sources_.random.seed(std::random_device()());
   }
 
-  void run() {
+  Status run() {
+    SKEP_TRY(enter_sandbox());
     spawn(tick_while_needed());
     spawn(accept_daemons());
     loop_.run();
+    return {};
   }
 
  private:
@@ -57,13 +61,19 @@ class NodeServer {
     });
   }
 
+  std::string control_identity() const { return sources_.root.text({RootVerb::control_identity}); }
+
+  void read_machine_servers() {
+    sources_.machine_servers = servers_in(sources_.root.text({RootVerb::resolv_conf}));
+  }
+
   bool needed() const {
-    return connected_ || (!tasks_.empty() && file_identity(socket_path_) == socket_identity_);
+    return connected_ || (!tasks_.empty() && control_identity() == socket_identity_);
   }
 
   asio::awaitable<void> tick_while_needed() {
     for (int unneeded = 0; unneeded < kUnneededTicksMax; unneeded = needed() ? 0 : unneeded + 1) {
-      sources_.machine_servers = read_machine_servers();
+      read_machine_servers();
       co_await elapsed(kTick);
     }
     loop_.stop();
@@ -85,7 +95,7 @@ class NodeServer {
     boost::system::error_code error;
     auto token = asio::redirect_error(asio::use_awaitable, error);
     std::string received;
-    std::string reply = file_identity("/proc/self/exe") + "\n";
+    std::string reply = program_identity_ + "\n";
     while (true) {
       // Keep reading after a failed write: commands that skepd sent before disconnecting still
       // apply.
@@ -150,9 +160,9 @@ class NodeServer {
     return fail(ErrorKind::internal, "its names differ from the node's");
   }
 
-  std::string socket_path_;
-  std::string socket_identity_;
   Sources sources_;
+  std::string socket_identity_;
+  std::string program_identity_ = file_identity("/proc/self/exe");
   asio::io_context loop_{1};
   asio::local::stream_protocol::acceptor control_;
   std::map<std::string, std::shared_ptr<TaskServer>> tasks_;
@@ -173,6 +183,11 @@ bool become_daemon() {
   return daemon(/*nochdir=*/0, /*noclose=*/1) == 0;
 }
 
+Status serve_node(const std::string& socket_path) {
+  SKEP_TRY_ASSIGN(RootProcess root, RootProcess::start(socket_path));
+  return NodeServer(std::move(root)).run();
+}
+
 }  // namespace
 }  // namespace skep::dns
 
@@ -186,5 +201,7 @@ int main(int argc, char** argv) {
     std::perror("skep-dns");
     return 1;
   }
-  skep::dns::NodeServer(socket_path).run();
+  const skep::Status served = skep::dns::serve_node(socket_path);
+  if (!served) std::fprintf(stderr, "skep-dns: %s\n", served.error().message.c_str());
+  return served ? 0 : 1;
 }

@@ -38,7 +38,7 @@ struct ZoneChange {
 // A task that sends queries.
 struct Client {
   std::string task;
-  std::string netns;                   // path of its network namespace
+  std::string netns;                   // path of its network namespace, in RUN_DIR/netns
   std::vector<std::string> zones;      // it sees these and no others, searched in this order
   std::string stack;                   // on a name clash, this stack's records win
   std::vector<std::string> upstreams;  // IPs for all other queries; empty: the machine's

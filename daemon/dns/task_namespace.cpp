@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <memory>
 
 #include "daemon/dns/control.hpp"
 
@@ -39,9 +40,8 @@ Result<RuleWriter> write_rules(const std::string& rules) {
                                                              nft_ctx_free);
   if (!context) return fail(ErrorKind::internal, "nftables can't be used");
   nft_ctx_buffer_error(context.get());
-  if (nft_run_cmd_from_buffer(context.get(), rules.c_str()) == 0) {
-    return RuleWriter(fdopen(dup(STDIN_FILENO), "r"), fclose);
-  }
+  if (nft_run_cmd_from_buffer(context.get(), rules.c_str()) == 0)
+    return RuleWriter(dup(STDIN_FILENO));
   const std::string reason = nft_ctx_get_error_buffer(context.get());
   return fail(ErrorKind::internal, "redirecting port 53: " + reason.substr(0, reason.find('\n')));
 }
@@ -89,6 +89,9 @@ ifreq loopback_flags(int socket) {
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
+  // A task on the host network has such a path. There a socket of root's could send into the tunnels.
+  if (file_identity(path) == file_identity("/proc/thread-self/ns/net"))
+    return fail(ErrorKind::denied, path + " is the node's network namespace");
   const int home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
   if (home < 0) return fail(system_failure("opening the node's network namespace", errno));
   const int target = open(path.c_str(), O_RDONLY | O_CLOEXEC);
@@ -105,8 +108,7 @@ Status in_namespace(const std::string& path, const std::function<Status()>& work
   return status;
 }
 
-// libnftables waits with select(), and aborts on a descriptor from 1024 up. So its socket temporarily uses descriptor 0
-// (standard input).
+// libnftables doesn't tell which descriptor its socket has. So it gets the lowest, that of standard input, for a moment.
 Result<RuleWriter> redirect_to(ResolverPorts ports) {
   const int input = dup(STDIN_FILENO);
   if (input < 0) return fail(system_failure("redirecting port 53", errno));
@@ -119,7 +121,7 @@ Result<RuleWriter> redirect_to(ResolverPorts ports) {
 }
 
 Result<std::string> read_rules(const RuleWriter& writer) {
-  if (writer) return dump_rules(fileno(writer.get()));
+  if (writer) return dump_rules(writer.get());
   const int netlink = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
   if (netlink < 0) return fail(system_failure("reading the rules", errno));
   Result<std::string> rules = dump_rules(netlink);

@@ -1,7 +1,7 @@
-// skep-dns's access to a task's network namespace.
+// skep-dns's access to a task's network namespace. All but loopback_is_up() needs root (root_process.hpp).
 //
-// A socket stays in the namespace where it was created. So the process's only thread enters the
-// namespace, opens a socket and leaves again, and one loop serves all tasks.
+// A socket stays in the namespace where it was created. So a process enters the namespace, opens a
+// socket and leaves again, and one loop serves all tasks.
 //
 // The sockets don't use port 53, which a container's own DNS server may want to bind on 0.0.0.0.
 // They get any free port, and nftables rules in the namespace rewrite the port in both directions.
@@ -12,18 +12,17 @@
 #pragma once
 
 #include <cstdint>
-#include <cstdio>
 #include <functional>
-#include <memory>
 #include <string>
 
 #include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::dns {
 
 inline constexpr const char* kResolverAddress = "127.0.0.11";
 
-// Runs `work` in the namespace at `path`. `work` must not throw.
+// Runs `work` in the namespace at `path`, which must not be the process's own. `work` must not throw.
 Status in_namespace(const std::string& path, const std::function<Status()>& work);
 
 struct ResolverPorts {
@@ -33,13 +32,13 @@ struct ResolverPorts {
 
 // The connection to nftables that wrote the rules. They stay when it is closed. Closing it right
 // after a change blocks for an RCU grace period, many times the cost of the change; later it's free.
-using RuleWriter = std::unique_ptr<FILE, int (*)(FILE*)>;
+using RuleWriter = Descriptor;
 
 // Redirects port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
 // single-threaded process that doesn't read its standard input.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
-// Those rules in the kernel's encoding, for comparison only. Uses `writer` unless it is null.
+// Those rules in the kernel's encoding, for comparison only. Uses `writer` unless it is empty.
 // Requires: called within in_namespace().
 Result<std::string> read_rules(const RuleWriter& writer);
 

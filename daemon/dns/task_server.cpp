@@ -4,12 +4,12 @@
 
 #include <malloc.h>
 
+#include <algorithm>
 #include <array>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/use_awaitable.hpp>
-#include <optional>
 
 #include "daemon/dns/control.hpp"
 
@@ -20,6 +20,7 @@ namespace asio = boost::asio;
 using asio::ip::tcp;
 using asio::ip::udp;
 using asio::experimental::awaitable_operators::operator||;
+using RootVerb = RootProcess::Request::Verb;
 
 // Each holds a descriptor. Over the limit a query gets SERVFAIL and a connection is closed.
 constexpr size_t kForwardsMax = 256;
@@ -32,6 +33,13 @@ constexpr std::chrono::seconds kExchangeLimit{10};
 constexpr std::chrono::milliseconds kPauseAfterError{100};
 // See RuleWriter.
 constexpr std::chrono::milliseconds kRuleWriterLife{200};
+// The work that a task may cause at once after it has been quiet.
+constexpr std::chrono::milliseconds kBurst{2};
+// Estimates of the work that isn't measured: a query's system calls, and those of forwarding it.
+constexpr std::chrono::microseconds kQueryCost{10};
+constexpr std::chrono::microseconds kForwardCost{100};
+// Anything longer was a stall of the machine, which the task doesn't pay for.
+constexpr std::chrono::milliseconds kCostMax{20};
 
 asio::awaitable<void> close_later(RuleWriter writer) {
   co_await elapsed(kRuleWriterLife);
@@ -44,28 +52,27 @@ asio::awaitable<void> close_later(RuleWriter writer) {
 TaskServer::TaskServer(const asio::any_io_executor& loop, Sources& sources, Client client)
     : sources_(sources),
       client_(std::move(client)),
-      netns_identity_(file_identity(client_.netns)),
+      netns_identity_(sources.root.text({RootVerb::identity, client_.netns})),
       datagrams_(loop),
       acceptor_(loop),
       stopped_(loop, asio::steady_timer::time_point::max()) {}
 
 Status TaskServer::start() {
-  std::optional<RuleWriter> writer;
-  SKEP_TRY(in_namespace(client_.netns, [&]() -> Status {
-    SKEP_TRY(raise_loopback());
-    SKEP_TRY_ASSIGN(const ResolverPorts ports, open_sockets());
-    SKEP_TRY_ASSIGN(writer, redirect_to(ports));
-    SKEP_TRY_ASSIGN(rules_, read_rules(*writer));
-    return {};
-  }));
-  spawn(close_later(std::move(*writer)));
+  SKEP_TRY(sources_.root.ask({RootVerb::raise_loopback, client_.netns}));
+  SKEP_TRY_ASSIGN(const ResolverPorts ports, open_sockets());
+  Result<base::LinkMessage> written =
+      sources_.root.ask({RootVerb::redirect, client_.netns, ports.udp, ports.tcp});
+  if (!written) return fail(written.error());
+  rules_ = written->text;
+  spawn(close_later(std::move(written->socket)));
   spawn(serve_datagrams());
   spawn(accept_connections());
   return {};
 }
 
 bool TaskServer::update(const Client& client) {
-  if (file_identity(client.netns) != netns_identity_ || !check()) return false;
+  if (sources_.root.text({RootVerb::identity, client.netns}) != netns_identity_ || !check())
+    return false;
   client_ = client;
   return true;
 }
@@ -79,11 +86,10 @@ Status TaskServer::check() {
     return fail(ErrorKind::internal, "a socket of the resolver was closed");
   }
   if (!loopback_is_up(datagrams_.native_handle())) return fail(ErrorKind::internal, "lo is down");
-  return in_namespace(client_.netns, [&]() -> Status {
-    SKEP_TRY_ASSIGN(const std::string rules, read_rules(RuleWriter(nullptr, fclose)));
-    if (rules == rules_) return {};
-    return fail(ErrorKind::internal, "the rules for port 53 are missing or changed");
-  });
+  const Result<base::LinkMessage> rules = sources_.root.ask({RootVerb::rules, client_.netns});
+  if (!rules) return fail(rules.error());
+  if (rules->text == rules_) return {};
+  return fail(ErrorKind::internal, "the rules for port 53 are missing or changed");
 }
 
 void TaskServer::stop() {
@@ -91,12 +97,12 @@ void TaskServer::stop() {
 }
 
 Result<ResolverPorts> TaskServer::open_sockets() {
+  SKEP_TRY(open_in(sources_.root, client_.netns, datagrams_, udp::v4()));
+  SKEP_TRY(open_in(sources_.root, client_.netns, acceptor_, tcp::v4()));
   try {
     const asio::ip::address address = asio::ip::make_address(kResolverAddress);
-    datagrams_.open(udp::v4());
     datagrams_.non_blocking(true);
     datagrams_.bind({address, 0});
-    acceptor_.open(tcp::v4());
     acceptor_.set_option(tcp::socket::send_buffer_size(kSendBufferBytes));
     acceptor_.set_option(tcp::no_delay(true));
     acceptor_.bind({address, 0});
@@ -124,7 +130,18 @@ asio::awaitable<void> TaskServer::until_stopped(asio::awaitable<void> work) {
 // naming one must not give a task access to the node's loopback.
 Upstreams TaskServer::upstreams() const {
   if (client_.upstreams.empty()) return {.servers = sources_.machine_servers};
-  return {.servers = client_.upstreams, .netns = client_.netns};
+  return {.servers = client_.upstreams, .netns = client_.netns, .root = &sources_.root};
+}
+
+asio::awaitable<Decision> TaskServer::decide_in_turn(std::string_view query, Transport transport) {
+  while (base::mono_time() < pause_end_) co_await elapsed(pause_end_ - base::mono_time());
+  const base::MonoTime start = base::mono_time();
+  Decision decision = decide(query, transport, sources_.names, client_, sources_.random);
+  const std::chrono::nanoseconds cost =
+      std::min<std::chrono::nanoseconds>(base::mono_time() - start, kCostMax) +
+      (decision.action == Decision::Action::forward ? kForwardCost : kQueryCost);
+  pause_end_ = std::max<base::MonoTime>(pause_end_, start - kBurst) + 2 * cost;
+  co_return decision;
 }
 
 void TaskServer::send_datagram(const std::string& reply, const udp::endpoint& peer) {
@@ -143,7 +160,7 @@ asio::awaitable<void> TaskServer::serve_datagrams() {
       continue;
     }
     const std::string_view query(buffer.data(), size);
-    Decision decision = decide(query, Transport::udp, sources_.names, client_, sources_.random);
+    Decision decision = co_await decide_in_turn(query, Transport::udp);
     if (decision.action == Decision::Action::forward && forwards_ < kForwardsMax) {
       ++forwards_;
       spawn(forward_datagram(std::string(query), std::move(decision.reply), peer));
@@ -184,7 +201,7 @@ asio::awaitable<void> TaskServer::serve_connection(tcp::socket socket) {
 asio::awaitable<bool> TaskServer::serve_query(tcp::socket& socket) {
   const Message query = co_await read_message(socket, kQueryBytesMax);
   if (!query) co_return false;
-  Decision decision = decide(*query, Transport::tcp, sources_.names, client_, sources_.random);
+  Decision decision = co_await decide_in_turn(*query, Transport::tcp);
   if (decision.action == Decision::Action::drop) co_return false;
   if (decision.action == Decision::Action::forward) {
     Message reply = co_await forward_query(*query, Transport::tcp, upstreams());

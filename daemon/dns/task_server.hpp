@@ -1,8 +1,8 @@
 // The DNS server of one task: a UDP and a TCP socket in its namespace.
 //
 // The socket that a query arrives on identifies the client, so a container can't pose as another.
-// Every limit is per task, and each socket yields to the loop after one message. Processor time is
-// not shared out by task, so costly queries on many sockets can still slow the others down.
+// Every limit is per task, and so is processor time: a task that has kept the loop busy must pause as
+// long again, on all its sockets. So a flood delays another task's query by a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,6 +13,7 @@
 #include <memory>
 #include <random>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/dns/task_namespace.hpp"
 #include "daemon/dns/upstream.hpp"
 
@@ -20,6 +21,7 @@ namespace skep::dns {
 
 // The data used to answer all of a node's tasks.
 struct Sources {
+  RootProcess root;
   NameTable names;
   std::vector<std::string> machine_servers;
   std::minstd_rand random;
@@ -44,6 +46,8 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   Result<ResolverPorts> open_sockets();
   void spawn(boost::asio::awaitable<void> work);
   Upstreams upstreams() const;
+  // decide(), once the task's pause has ended. Charges the task for the time.
+  boost::asio::awaitable<Decision> decide_in_turn(std::string_view query, Transport transport);
   void send_datagram(const std::string& reply, const boost::asio::ip::udp::endpoint& peer);
 
   boost::asio::awaitable<void> until_stopped(boost::asio::awaitable<void> work);
@@ -61,6 +65,7 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
   boost::asio::ip::udp::socket datagrams_;
   boost::asio::ip::tcp::acceptor acceptor_;
   boost::asio::steady_timer stopped_;  // expires at stop()
+  base::MonoTime pause_end_;
   size_t forwards_ = 0;
   size_t connections_ = 0;
 };

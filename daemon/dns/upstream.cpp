@@ -11,10 +11,8 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
-#include <fstream>
 #include <sstream>
 
-#include "daemon/dns/control.hpp"
 #include "daemon/dns/task_namespace.hpp"
 
 namespace skep::dns {
@@ -29,30 +27,32 @@ constexpr uint16_t kDnsPort = 53;
 constexpr size_t kServersMax = 3;  // as in libc
 // Divided among the servers. It is below libc's 5 s, so that a client gets SERVFAIL, not silence.
 constexpr std::chrono::milliseconds kForwardLimit{4000};
+// A task's own server could otherwise keep the loop busy with messages that answer nothing.
+constexpr int kMessagesMax = 3;
 
 template <class Socket>
-asio::awaitable<bool> connect_from(const std::string& netns, Socket& socket,
+asio::awaitable<bool> connect_from(const Upstreams& from, Socket& socket,
                                    asio::ip::address server) {
   const typename Socket::endpoint_type peer(server, kDnsPort);
   boost::system::error_code error;
-  const auto open = [&]() -> Status {
+  if (from.netns.empty()) {
     socket.open(peer.protocol(), error);
-    if (error) return fail(system_failure("socket", error.value()));
-    return {};
-  };
-  if (!(netns.empty() ? open() : in_namespace(netns, open))) co_return false;
+    if (error) co_return false;
+  } else if (!open_in(*from.root, from.netns, socket, peer.protocol())) {
+    co_return false;
+  }
   co_await socket.async_connect(peer, asio::redirect_error(asio::use_awaitable, error));
   co_return !error;
 }
 
 asio::awaitable<Message> ask_over_udp(const std::string& query, asio::ip::address server,
-                                      const std::string& netns) {
+                                      const Upstreams& from) {
   udp::socket socket(co_await asio::this_coro::executor);
-  if (!co_await connect_from(netns, socket, server)) co_return std::nullopt;
+  if (!co_await connect_from(from, socket, server)) co_return std::nullopt;
   boost::system::error_code error;
   auto token = asio::redirect_error(asio::use_awaitable, error);
   co_await socket.async_send(asio::buffer(query), token);
-  while (!error) {
+  for (int count = 0; count < kMessagesMax && !error; ++count) {
     // Peeking for the size spares each waiting query a buffer of 64 KiB.
     std::string reply(1, '\0');
     const size_t size =
@@ -66,9 +66,9 @@ asio::awaitable<Message> ask_over_udp(const std::string& query, asio::ip::addres
 }
 
 asio::awaitable<Message> ask_over_tcp(const std::string& query, asio::ip::address server,
-                                      const std::string& netns) {
+                                      const Upstreams& from) {
   tcp::socket socket(co_await asio::this_coro::executor);
-  if (!co_await connect_from(netns, socket, server)) co_return std::nullopt;
+  if (!co_await connect_from(from, socket, server)) co_return std::nullopt;
   // Closing with a reset avoids TIME_WAIT, which would let one task use up the node's ports.
   // Asio would undo its own linger option in the destructor.
   const linger reset{.l_onoff = 1};
@@ -94,9 +94,9 @@ std::vector<asio::ip::address> usable_servers(const Upstreams& upstreams) {
 
 }  // namespace
 
-std::vector<std::string> read_machine_servers() {
+std::vector<std::string> servers_in(const std::string& resolv_conf) {
   std::vector<std::string> servers;
-  std::ifstream file("/etc/resolv.conf");
+  std::istringstream file(resolv_conf);
   for (std::string line; std::getline(file, line);) {
     std::istringstream words(line);
     std::string keyword, address;
@@ -112,7 +112,7 @@ asio::awaitable<Message> forward_query(std::string query, Transport transport,
   Message last;
   for (const asio::ip::address& server : servers) {
     auto outcome =
-        co_await (ask(query, server, upstreams.netns) || elapsed(kForwardLimit / servers.size()));
+        co_await (ask(query, server, upstreams) || elapsed(kForwardLimit / servers.size()));
     Message* reply = std::get_if<Message>(&outcome);
     if (reply == nullptr || !*reply) continue;
     last = std::move(*reply);
@@ -143,7 +143,7 @@ asio::awaitable<bool> write_message(tcp::socket& socket, std::string message) {
   co_return !error;
 }
 
-asio::awaitable<void> elapsed(std::chrono::milliseconds time) {
+asio::awaitable<void> elapsed(std::chrono::nanoseconds time) {
   asio::steady_timer timer(co_await asio::this_coro::executor, time);
   co_await timer.async_wait(asio::as_tuple(asio::use_awaitable));
 }

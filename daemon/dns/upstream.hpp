@@ -15,6 +15,8 @@
 #include <vector>
 
 #include "daemon/dns/answer.hpp"
+#include "daemon/dns/control.hpp"
+#include "daemon/dns/root_process.hpp"
 
 namespace skep::dns {
 
@@ -22,12 +24,29 @@ namespace skep::dns {
 using Message = std::optional<std::string>;
 
 struct Upstreams {
-  std::vector<std::string> servers;  // IPs, tried in this order
-  std::string netns;                 // path of the namespace to ask from; empty: the node's
+  std::vector<std::string> servers;   // IPs, tried in this order
+  std::string netns;                  // path of the namespace to ask from; empty: the node's
+  const RootProcess* root = nullptr;  // makes the sockets there
 };
 
-// The name servers in /etc/resolv.conf. Blocks.
-std::vector<std::string> read_machine_servers();
+// The name servers in the text of a resolv.conf.
+std::vector<std::string> servers_in(const std::string& resolv_conf);
+
+// Opens an Asio socket or acceptor in the namespace at `netns`. Errors: the system's reason.
+template <class Socket>
+Status open_in(const RootProcess& root, const std::string& netns, Socket& socket,
+               const typename Socket::protocol_type& protocol) {
+  using Verb = RootProcess::Request::Verb;
+  const Verb verb = protocol.type() == SOCK_DGRAM ? Verb::udp_socket : Verb::tcp_socket;
+  Result<base::LinkMessage> made =
+      root.ask({verb, netns, static_cast<uint16_t>(protocol.family())});
+  if (!made) return fail(made.error());
+  boost::system::error_code error;
+  socket.assign(protocol, made->socket.get(), error);
+  if (error) return fail(system_failure("socket", error.value()));
+  made->socket.release();
+  return {};
+}
 
 // The first useful reply, else the last refusal, else none.
 boost::asio::awaitable<Message> forward_query(std::string query, Transport transport,
@@ -40,6 +59,6 @@ boost::asio::awaitable<bool> write_message(boost::asio::ip::tcp::socket& socket,
                                            std::string message);
 
 // Completes after `time`, or when cancelled. `work || elapsed(time)` gives work a deadline.
-boost::asio::awaitable<void> elapsed(std::chrono::milliseconds time);
+boost::asio::awaitable<void> elapsed(std::chrono::nanoseconds time);
 
 }  // namespace skep::dns

@@ -15,6 +15,7 @@
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
 #include <catch2/catch.hpp>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <list>
@@ -92,20 +93,39 @@ Reply lookup(const NamedNamespace& task, const std::string& name, int type = SOC
   return Reply(client.receive());
 }
 
-// Our children, zombies included: every skep-dns.
-std::vector<pid_t> processes() {
+std::string proc_file(pid_t pid, const std::string& name) {
+  std::string text;
+  std::ifstream file("/proc/" + std::to_string(pid) + "/" + name);
+  std::getline(file, text, '\0');
+  return text;
+}
+
+// Those with this name, zombies included.
+std::vector<pid_t> processes(const std::string& name = "skep-dns") {
   std::vector<pid_t> found;
   for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
-    if (const pid_t pid = std::atoi(entry.path().filename().c_str()); pid > 1) found.push_back(pid);
+    const pid_t pid = std::atoi(entry.path().filename().c_str());
+    if (pid > 1 && proc_file(pid, "comm") == name + "\n") found.push_back(pid);
   }
   return found;
 }
 
+// We inherit the second kind from the first.
 void end_processes() {
-  for (const pid_t pid : processes()) {
-    kill(pid, SIGKILL);
-    waitpid(pid, nullptr, 0);
+  for (const char* const name : {"skep-dns", "skep-dns-root"}) {
+    for (const pid_t pid : processes(name)) {
+      kill(pid, SIGKILL);
+      waitpid(pid, nullptr, 0);
+    }
   }
+}
+
+// The processor time that it has used.
+std::chrono::nanoseconds time_used(pid_t pid) {
+  clockid_t clock_id = 0;
+  timespec used{};
+  REQUIRE((clock_getcpuclockid(pid, &clock_id) == 0 && clock_gettime(clock_id, &used) == 0));
+  return std::chrono::seconds(used.tv_sec) + std::chrono::nanoseconds(used.tv_nsec);
 }
 
 int open_sockets(const NamedNamespace& task) {
@@ -278,6 +298,57 @@ TEST_CASE_METHOD(NodeWithTasks, "a task is attached while others hold over a tho
   }
   CHECK(attach(one));
   CHECK(processes() == before);
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "the process that reads queries has no rights") {
+  REQUIRE(attach(one));
+  const std::string status = proc_file(processes().at(0), "status");
+  for (const char* const line : {"Uid:\t65053\t65053\t65053", "Gid:\t65053\t65053\t65053",
+                                 "CapPrm:\t0000000000000000", "NoNewPrivs:\t1", "Seccomp:\t2"}) {
+    INFO(line);
+    CHECK(status.find(line) != std::string::npos);
+  }
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "the root process makes no socket in the node's namespace") {
+  REQUIRE(std::system(("mount --bind /proc/1/ns/net " + two.path()).c_str()) == 0);
+  CHECK_FALSE(attach(two));
+  REQUIRE(std::system(("umount " + two.path()).c_str()) == 0);
+}
+
+TEST_CASE_METHOD(NodeWithTasks, "both processes are replaced when the root process ends") {
+  REQUIRE(attach(one));
+  const pid_t server = processes().at(0);
+  kill(processes("skep-dns-root").at(0), SIGKILL);
+  run_until([&] { return waitpid(server, nullptr, WNOHANG) == server; });
+  run_until([&] { return open_sockets(one) == 2; });
+  REQUIRE(attach(one));
+  CHECK(lookup(one, "web").answers == kWeb);
+}
+
+// Finding 9 of the audit. Each query here has 4 000 addresses to choose from.
+TEST_CASE_METHOD(NodeWithTasks, "a task with costly queries on many sockets gets half the time") {
+  ZoneChange many{.zone = "z", .name = "net"};
+  for (int host = 0; host < 4000; ++host) {
+    const std::string address =
+        "10.1." + std::to_string(host / 250) + "." + std::to_string(host % 250);
+    many.upsert.push_back(record(address, {"many"}));
+  }
+  resolver->change(many);
+  REQUIRE((attach(one) && attach(two)));
+  const pid_t server = processes().at(0);
+  const std::string query = query_for("many");
+  std::list<Port53> flood;
+  for (int count = 0; count < 30; ++count) flood.emplace_back(one, SOCK_STREAM);
+  Port53 last(one, SOCK_DGRAM);
+  const auto used_before = time_used(server);
+  const auto start = std::chrono::steady_clock::now();
+  for (Port53& connection : flood) connection.send(query);
+  for (int count = 0; count < 100; ++count) last.send(query);
+  CHECK(lookup(two, "web").answers == kWeb);
+  for (int count = 0; count < 100; ++count) REQUIRE_FALSE(last.receive().empty());
+  const auto used = time_used(server) - used_before;
+  CHECK((used * 4).count() < ((std::chrono::steady_clock::now() - start) * 3).count());
 }
 
 TEST_CASE_METHOD(NodeWithTasks, "a killed process is replaced, also for a client's old socket") {

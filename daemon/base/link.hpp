@@ -1,0 +1,24 @@
+// Messages between two of skep's processes, on a Unix socket of type SOCK_SEQPACKET.
+//
+// A message is 1 byte to 16 KiB of text, with at most one descriptor. What it means is up to the two.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::base {
+
+struct LinkMessage {
+  std::string text;
+  Descriptor socket;
+};
+
+// Both block for 5 s at most. After a failure the link is of no more use. [any thread]
+// `socket` stays the caller's; a negative number attaches none.
+bool send_on_link(int link, std::string text, int socket = -1);
+std::optional<LinkMessage> receive_on_link(int link);
+
+}  // namespace skep::base

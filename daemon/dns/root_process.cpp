@@ -1,0 +1,134 @@
+// A request is the text "VERB FIRST SECOND NAME". An answer begins with + or, for an error, with -.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/dns/root_process.hpp"
+
+#include <fmt/format.h>
+#include <malloc.h>
+#include <poll.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <sstream>
+
+#include "daemon/dns/control.hpp"
+#include "daemon/dns/task_namespace.hpp"
+
+namespace skep::dns {
+namespace {
+
+using RootVerb = RootProcess::Request::Verb;
+
+// Fits a message of the link. Our rules and a resolv.conf are far shorter.
+constexpr size_t kAnswerBytesMax = 8192;
+
+Status make_socket(uint16_t family, int type, base::LinkMessage& answer) {
+  if (family != AF_INET && family != AF_INET6) return fail(system_failure("socket", EAFNOSUPPORT));
+  answer.socket = Descriptor(socket(family, type | SOCK_CLOEXEC, 0));
+  if (!answer.socket) return fail(system_failure("socket", errno));
+  return {};
+}
+
+Status redirect_and_read(ResolverPorts ports, base::LinkMessage& answer) {
+  SKEP_TRY_ASSIGN(answer.socket, redirect_to(ports));
+  malloc_trim(0);
+  SKEP_TRY_ASSIGN(answer.text, read_rules(answer.socket));
+  return {};
+}
+
+Status carry_out(const std::string& line, const std::filesystem::path& control,
+                 base::LinkMessage& answer) {
+  std::istringstream words(line);
+  int verb = -1;
+  uint16_t first = 0, second = 0;
+  std::string name;
+  words >> verb >> first >> second >> name;
+  const std::string netns =
+      control.parent_path() / "netns" / std::filesystem::path(name).filename();
+  switch (static_cast<RootVerb>(verb)) {
+    case RootVerb::resolv_conf: {
+      std::ifstream file("/etc/resolv.conf");
+      std::getline(file, answer.text, '\0');
+      return {};
+    }
+    case RootVerb::control_identity:
+      answer.text = file_identity(control);
+      return {};
+    case RootVerb::identity:
+      answer.text = file_identity(netns);
+      return {};
+    case RootVerb::udp_socket:
+      return in_namespace(netns, [&] { return make_socket(first, SOCK_DGRAM, answer); });
+    case RootVerb::tcp_socket:
+      return in_namespace(netns, [&] { return make_socket(first, SOCK_STREAM, answer); });
+    case RootVerb::raise_loopback:
+      return in_namespace(netns, raise_loopback);
+    case RootVerb::redirect:
+      return in_namespace(netns, [&] { return redirect_and_read({first, second}, answer); });
+    case RootVerb::rules:
+      return in_namespace(netns, [&]() -> Status {
+        SKEP_TRY_ASSIGN(answer.text, read_rules(Descriptor()));
+        return {};
+      });
+  }
+  return fail(ErrorKind::invalid, "unknown request");
+}
+
+[[noreturn]] void serve_as_root(int link, const std::filesystem::path& control) {
+  prctl(PR_SET_NAME, "skep-dns-root");
+  close(kControlDescriptor);
+  while (true) {
+    pollfd wait{link, POLLIN, 0};
+    if (poll(&wait, 1, -1) < 0 && errno == EINTR) continue;
+    const std::optional<base::LinkMessage> request = base::receive_on_link(link);
+    if (!request) break;
+    base::LinkMessage answer;
+    const Status done = carry_out(request->text, control, answer);
+    const std::string text = done ? "+" + answer.text : "-" + done.error().message;
+    if (!base::send_on_link(link, text.substr(0, kAnswerBytesMax), answer.socket.get())) break;
+  }
+  std::_Exit(0);
+}
+
+}  // namespace
+
+Result<RootProcess> RootProcess::start(const std::string& control_path) {
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
+    return fail(system_failure("socketpair", errno));
+  Descriptor own(ends[0]);
+  const Descriptor other(ends[1]);
+  const pid_t child = fork();
+  if (child < 0) return fail(system_failure("fork", errno));
+  if (child > 0) return RootProcess(std::move(own));
+  own.reset();
+  serve_as_root(other.get(), control_path);
+}
+
+Result<base::LinkMessage> RootProcess::ask(const Request& request) const {
+  const std::string line =
+      fmt::format("{} {} {} {}", static_cast<int>(request.verb), request.first, request.second,
+                  request.netns.substr(request.netns.rfind('/') + 1));
+  std::optional<base::LinkMessage> answer;
+  if (base::send_on_link(link_.get(), line)) answer = base::receive_on_link(link_.get());
+  if (!answer) {
+    std::fputs("skep-dns: its process skep-dns-root doesn't answer\n", stderr);
+    std::_Exit(1);
+  }
+  const bool failed = answer->text.starts_with('-');
+  answer->text.erase(0, 1);
+  if (failed) return fail(ErrorKind::internal, answer->text);
+  return std::move(*answer);
+}
+
+std::string RootProcess::text(const Request& request) const {
+  const Result<base::LinkMessage> answer = ask(request);
+  return answer ? answer->text : std::string();
+}
+
+}  // namespace skep::dns
