@@ -39,8 +39,9 @@ std::string SharedPort::rules(const std::string& table) const {
   const std::string shared = "udp dport " + std::to_string(port_);
   const std::string own = "udp dport " + std::to_string(port_ + 1);
   std::string commands = "table " + table + " {\nset sharing { type ipv4_addr; }\n";
-  commands += "chain output {\n" + own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
-  commands += "chain shared_port {\ntype filter hook input priority 400\n";
+  commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
+  commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
+  commands += "chain from_shared_port {\ntype filter hook input priority 400\n";
   commands += shared + " @th,120,8 1" + readdress(port_ + 1, 0);
   commands += shared + " @th,96,32 0 drop\n}\n}\n";  // the idle VXLAN's id
   commands += "flush set " + table + " sharing\n";

@@ -24,8 +24,8 @@ class SharedPort {
 
   // Takes the cluster's nodes, by id.
   void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
-  // The commands that add the rules to `table`, whose chains have been flushed. Its chain `output`
-  // must run before the filters, and keep connection tracking away.
+  // The commands that add the rules to `table`, whose chains have been flushed. That table must
+  // keep connection tracking away from both ports.
   std::string rules(const std::string& table) const;
   // Creates, corrects or removes the idle VXLAN. Call it once the rules are in force.
   void listen();

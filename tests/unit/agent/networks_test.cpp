@@ -141,6 +141,24 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(backends().at(0).address == "10.0.1.9");
 }
 
+TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its local address") {
+  skep::testing::need_root();
+  model::Ipv4 local = ip("172.16.0.5");
+  world.local_address = [&local](model::Ipv4) { return local; };
+  start();
+  const auto listed = [&] { return overlay.nodes.entries.at(self.id.str()).address; };
+  CHECK(listed() == "172.16.0.5");
+  const endpoints::TaskEntry own{task.task.id, service.id, "web.1", self, ip("10.0.1.3"), true};
+  remote.node.address = local;  // its task must not pass for a local one
+  tell({net, true, {service, own, remote}});
+  REQUIRE(
+      world.until([&] { return backends().size() == 1 && backends()[0].address == "10.0.1.3"; }));
+  CHECK(backends()[0].node_address == "172.16.0.5");
+  local = ip("172.16.0.6");
+  CHECK(world.until([&] { return listed() == "172.16.0.6" && backends().size() == 2; }));
+  world.stop_agent();
+}
+
 model::PortConfig in_host_mode(uint16_t published) {
   return {.protocol = model::PortProtocol::udp,
           .target = 53,

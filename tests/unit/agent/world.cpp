@@ -346,6 +346,7 @@ void World::start_agent() {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
+  options.local_address = local_address;
   options.audit_period = audit_period;
   options.sweep_period = sweep_period;
   options.pull_silence_max = pull_silence_max;

@@ -172,6 +172,7 @@ class World {
   FakeVolumeDriver nfs{loop, "/volumes/nfs"};
   bool nfs_configured = true;
   std::chrono::milliseconds sweep_period{60'000};
+  std::function<model::Ipv4(model::Ipv4)> local_address;
   std::chrono::milliseconds audit_period{60'000};
   std::vector<TaskReport> reports;
   std::vector<NodeEvent> events;

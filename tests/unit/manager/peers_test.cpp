@@ -100,3 +100,22 @@ TEST_CASE("a peer is reachable only if the expected node answers at its address 
   peers.stop();
   far.server.stop();
 }
+
+TEST_CASE("a member that has moved is called at its new address before its row says so") {
+  World world;
+  Far far(world);
+  const raft::RaftId member{2};
+  const PeerAddress old{far.place().node, "127.0.0.1:1"};
+  Peers peers(world.loop.get_executor(), near(world), nullptr);
+  peers.set_addresses({{member, old}});
+  peers.probe(member);
+  peers.learn(member, far.place().address);
+  peers.set_addresses({{member, old}});  // another manager's row has changed
+  peers.probe(member);
+  CHECK(reaches(
+      world, [&] { return peers.reachable(member); }, kLongWait));
+  peers.set_addresses({{member, {old.node, "127.0.0.1:2"}}});
+  CHECK_FALSE(peers.reachable(member));
+  peers.stop();
+  far.server.stop();
+}

@@ -1,0 +1,89 @@
+// Who gets a data path address that several nodes want.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/model/networks.hpp"
+#include "tests/unit/planner/world.hpp"
+
+using namespace skep;
+
+namespace {
+
+// Node 0 is the manager. Node N connects from 10.0.0.N unless a test says otherwise.
+struct Claimants {
+  void connect(size_t node, const char* claim, std::string from = "") {
+    if (from.empty()) from = "10.0.0." + std::to_string(node);
+    model::NodeDescription description;
+    description.data_path = model::Ipv4::parse(claim).value_or(model::Ipv4());
+    const Status ready = world.ask([&](store::Draft& draft) {
+      return planner::node_ready(draft, world.node(node), description, from);
+    });
+    REQUIRE(ready);
+  }
+  void set_level(model::FeatureLevel level) {
+    world.ask([&](store::Draft& draft) {
+      model::Cluster cluster = *draft.cluster();
+      cluster.feature_level = level;
+      draft.put(std::move(cluster));
+      return 0;
+    });
+  }
+  std::string tunnel_of(size_t node) const {
+    return model::tunnel_address(*world.store().node(world.node(node))).str();
+  }
+
+  test::World world{3};
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(Claimants, "a worker's tunnels end at its claim, or else where it connects from") {
+  connect(1, "192.0.2.1");
+  CHECK(tunnel_of(1) == "192.0.2.1");
+  connect(1, GENERATE("", "127.0.0.1", "224.0.0.1", "240.0.0.2"));
+  CHECK(tunnel_of(1) == "10.0.0.1");
+}
+
+TEST_CASE_METHOD(Claimants,
+                 "a worker can't claim the address of another node, even one that is down") {
+  const size_t victim = GENERATE(size_t{1}, size_t{2});
+  const size_t thief = 3 - victim;
+  connect(victim, "192.0.2.1", "10.0.0.7");
+  if (GENERATE(false, true)) world.lose(victim);
+  connect(thief, GENERATE("192.0.2.1", "10.0.0.7"), "10.0.0.8");
+  world.forget_and_replan();
+  CHECK(tunnel_of(victim) == "192.0.2.1");
+  CHECK(tunnel_of(thief) == "10.0.0.8");
+}
+
+TEST_CASE_METHOD(Claimants, "a claim ends when another node connects from that address") {
+  connect(1, "10.0.0.9");
+  connect(2, "", "10.0.0.9");
+  CHECK(tunnel_of(1) == "10.0.0.1");
+  CHECK(tunnel_of(2) == "10.0.0.9");
+}
+
+TEST_CASE_METHOD(Claimants, "a refused claim is granted when its holder moves or leaves") {
+  connect(1, "192.0.2.1");
+  connect(2, "192.0.2.1");
+  REQUIRE(tunnel_of(2) == "10.0.0.2");
+  if (GENERATE(false, true)) {
+    connect(1, "192.0.2.5");
+  } else {
+    world.ask([&](store::Draft& draft) {
+      planner::node_left(draft, world.node(1));
+      return 0;
+    });
+  }
+  CHECK(tunnel_of(2) == "192.0.2.1");
+  CHECK(tunnel_of(1) != "192.0.2.1");
+}
+
+TEST_CASE_METHOD(Claimants, "claims wait until all managers can store them") {
+  connect(0, "", "10.0.0.100");  // it reports the first level, so the cluster's doesn't rise
+  set_level(model::FeatureLevel::operations);
+  connect(1, "192.0.2.1");
+  CHECK(tunnel_of(1) == "10.0.0.1");
+  set_level(model::FeatureLevel::networks);
+  CHECK(tunnel_of(1) == "192.0.2.1");
+}
