@@ -5,6 +5,7 @@
 #include <chrono>
 #include <thread>
 
+#include "admission.hpp"
 #include "ingress.hpp"
 #include "overlay.hpp"
 #include "sdk/net/netlink.hpp"
@@ -16,8 +17,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr int kLoopbackIndex = 1;
-// As long as conntrack keeps an idle connection. IPVS's own 15 minutes cut pooled connections.
-constexpr uint32_t kIdleSMax = 5 * 24 * 3600;
+// As long as conntrack keeps an idle flow. IPVS's own 15 minutes cut pooled connections.
+constexpr Ipvs::IdleLimits kIdleLimits = {.tcp_s = 5 * 24 * 3600, .udp_s = 120};
 // The kernel ends a removed server's flows one tick later, without notification.
 constexpr std::chrono::milliseconds kCutPoll{2};
 constexpr std::chrono::seconds kCutLimit{2};
@@ -25,6 +26,7 @@ constexpr std::chrono::seconds kCutLimit{2};
 net::Sysctls director_sysctls(const Director::Place& place) {
   return {{"ipv4/ip_forward", 1},
           {"ipv4/icmp_ratemask", 0},  // a service without backends refuses by ICMP
+          {"ipv4/vs/drop_entry", 0},  // this defence would also drop idle connections
           {"ipv4/vs/expire_nodest_conn", 1},
           {"ipv4/vs/expire_quiescent_template", 1},
           {"ipv4/vs/conntrack", !place.is_ingress()}};  // for the translation of the client's port
@@ -58,6 +60,7 @@ const fs::path& prepared_file(const Director::Place& place) {
 Elements elements_of(const Entries& entries) {
   Elements all = entries.backends;
   all.insert(entries.frontends.begin(), entries.frontends.end());
+  all.insert(entries.locals.begin(), entries.locals.end());
   return all;
 }
 
@@ -72,7 +75,7 @@ Director::Director(Place place, const Entries& all)
     net::write_sysctls(director_sysctls(place_));
     if (overlay) rules_.emplace();
   });
-  ipvs_->set_idle_limit(kIdleSMax);
+  ipvs_->set_idle_limits(kIdleLimits);
   ipvs_->change(ipvs_->read(), all.table);
   if (overlay) {
     rules_->install(overlay_tables(*place_.fabric), elements_of(all));
@@ -106,7 +109,10 @@ void Director::inside(const std::function<void()>& work) const {
 }
 
 void Director::change(const Entries& before, const Entries& after) {
-  if (rules_) rules_->add(after.backends, before.backends);
+  if (rules_) {
+    rules_->add(after.locals, before.locals);
+    rules_->add(after.backends, before.backends);
+  }
   ipvs_->change(before.table, after.table);
   if (!rules_) return;
   rules_->add(after.frontends, before.frontends);
@@ -135,6 +141,21 @@ int64_t Director::cut(const Table& services, const std::set<RealServer>& servers
   if (left != 0)
     throw sdk::Failure(SKEP_E_BUSY, "IPVS still has " + std::to_string(left) + " of the flows");
   return before;
+}
+
+std::vector<sdk::LbTableStats> Director::table_stats(const Table& services,
+                                                     const std::string& scope) {
+  if (!rules_) return {};
+  std::set<RealServer> servers;
+  for (const auto& [frontend, service] : services) {
+    for (const auto& [server, weight] : service.weights) servers.insert(server);
+  }
+  int64_t flows = 0;
+  inside([&] { flows = count_flows(servers); });
+  if (place_.is_ingress()) return admission_stats(*rules_, flows, " of published ports");
+  std::vector<sdk::LbTableStats> tables;
+  inside([&] { tables = admission_stats(*rules_, flows, " of network " + scope); });
+  return tables;
 }
 
 std::vector<std::string> Director::drift(const Entries& all) {

@@ -37,6 +37,8 @@ class Director {
   void change(const Entries& before, const Entries& after);
   // Ends the flows to these servers of `services`, and returns their number.
   int64_t cut(const Table& services, const std::set<RealServer>& servers);
+  // The tables that hold the flows of `services`. `scope` goes into their names.
+  std::vector<sdk::LbTableStats> table_stats(const Table& services, const std::string& scope);
   // One message per difference outside the IPVS table.
   std::vector<std::string> drift(const Entries& all);
   Ipvs& ipvs() { return *ipvs_; }

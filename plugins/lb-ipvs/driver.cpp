@@ -33,7 +33,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .draining = true,
             .connection_count = true,
             .needs_fabric = true,
-            .port_addresses = true};
+            .port_addresses = true,
+            .allow_lists = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {
@@ -72,11 +73,13 @@ class IpvsBalancer final : public sdk::BalancerDriver {
   void endpoint_attach(const sdk::LbEndpoint& endpoint) override {
     const std::scoped_lock lock(mutex_);
     scope(endpoint.scope).attach(endpoint);
+    share_networks();
   }
 
   void endpoint_detach(const std::string& id, const std::string& endpoint) override {
     const std::scoped_lock lock(mutex_);
     if (scopes_.contains(id)) scope(id).detach(endpoint);
+    share_networks();
   }
 
   int64_t apply(const sdk::LbApply& request) override {
@@ -113,10 +116,16 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return all;
   }
 
+  std::vector<sdk::LbTableStats> table_stats(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    return applied_scope(id).table_stats(id);
+  }
+
   void release(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     scopes_.erase(id);
     Director::remove(file_of(id));
+    share_networks();
   }
 
  private:
@@ -128,6 +137,14 @@ class IpvsBalancer final : public sdk::BalancerDriver {
 
   Scope& scope(const std::string& id) {
     return scopes_.try_emplace(id, file_of(id), scheduler_).first->second;
+  }
+
+  // The scope "ingress" serves nothing before its own endpoint is attached, so it misses no call.
+  void share_networks() {
+    if (!scopes_.contains(kIngressScope)) return;
+    TaskNetworks networks;
+    for (const auto& [id, one] : scopes_) one.list_networks(networks);
+    scope(kIngressScope).set_networks(std::move(networks));
   }
 
   bool is_applied(const std::string& id) const {

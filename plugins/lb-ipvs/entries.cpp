@@ -23,11 +23,32 @@ uint32_t ipv4(const std::string& text) {
   return *number;
 }
 
-Frontend frontend_of(const std::string& address, const sdk::LbPort& port) {
+uint16_t protocol_of(const sdk::LbPort& port) {
   refuse_if(port.protocol == "sctp", "sctp");
+  return port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+}
+
+std::string port_key(const sdk::LbPort& port, int64_t number) {
+  return std::to_string(protocol_of(port)) + " . " + std::to_string(number);
+}
+
+// The first and last address of a network. The SDK has checked the form of `cidr`.
+std::pair<uint32_t, uint32_t> range_of(const std::string& cidr) {
+  const size_t slash = cidr.find('/');
+  const std::optional<uint32_t> number = sdk::Ipv4Subnet::number_of(cidr.substr(0, slash));
+  refuse_if(!number, "the network " + cidr);
+  const uint32_t mask = mask_of(std::stoi(cidr.substr(slash + 1)));
+  return {*number & mask, *number | ~mask};
+}
+
+std::string range_key(const std::string& cidr) {
+  const auto [first, last] = range_of(cidr);
+  return sdk::Ipv4Subnet::text_of(first) + " . " + sdk::Ipv4Subnet::text_of(last);
+}
+
+Frontend frontend_of(const std::string& address, const sdk::LbPort& port) {
   refuse_if(port.mode == "host", "host-mode ports");
-  const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
-  return {0, protocol, ipv4(address), static_cast<uint16_t>(port.published)};
+  return {0, protocol_of(port), ipv4(address), static_cast<uint16_t>(port.published)};
 }
 
 std::string hex(uint32_t number, int digits_min) {
@@ -47,22 +68,15 @@ void Entries::add(const Entries& other) {
   table.insert(other.table.begin(), other.table.end());
   frontends.insert(other.frontends.begin(), other.frontends.end());
   backends.insert(other.backends.begin(), other.backends.end());
+  locals.insert(other.locals.begin(), other.locals.end());
 }
 
-Entries Translator::entries_of(const sdk::LbService& service) {
+Entries Translator::entries_of(const sdk::LbService& service, const TaskNetworks& networks) {
   refuse_if(service.affinity_s > kAffinitySMax, "an affinity of more than a day");
   Entries entries;
   if (options_.ingress) {
-    for (const sdk::LbPort& port : service.ports) {
-      add_frontend(entries, service, frontend_of(kDirectorAddress, port), port);
-      const std::string number = std::to_string(port.published);
-      if (port.address.empty()) {
-        entries.frontends.insert({port.protocol + "_ports", number});
-      } else {
-        const std::string address = sdk::Ipv4Subnet::text_of(ipv4(port.address));
-        entries.frontends.insert({port.protocol + "_bound", address + " . " + number});
-      }
-    }
+    for (const sdk::LbPort& port : service.ports) add_port(entries, service, port);
+    add_locals(entries, service, networks);
     return entries;
   }
   for (const std::string& vip : service.vips) {
@@ -72,6 +86,56 @@ Entries Translator::entries_of(const sdk::LbService& service) {
     entries.frontends.insert({"marks", vip + " : 0x" + hex(ipv4(vip), 8)});
   }
   return entries;
+}
+
+void Translator::add_port(Entries& entries, const sdk::LbService& service,
+                          const sdk::LbPort& port) {
+  const Frontend frontend = frontend_of(kDirectorAddress, port);
+  add_frontend(entries, service, frontend, port);
+  const std::string number = std::to_string(port.published);
+  if (port.address.empty()) {
+    entries.frontends.insert({port.protocol + "_ports", number});
+  } else {
+    const std::string address = sdk::Ipv4Subnet::text_of(ipv4(port.address));
+    entries.frontends.insert({port.protocol + "_bound", address + " . " + number});
+  }
+  if (port.protocol == "udp")
+    entries.frontends.insert({"udp_numbers", "0x" + hex(frontend.port, 1)});
+  if (service.allow.empty()) return;
+  const std::string key = port_key(port, port.published);
+  const uint32_t node = sdk::Ipv4Subnet::number_of(options_.node_address).value_or(0);
+  bool allows_node = false;
+  for (const std::string& cidr : service.allow) {
+    entries.frontends.insert({"allowed", key + " . " + range_key(cidr)});
+    const auto [first, last] = range_of(cidr);
+    allows_node = allows_node || (first <= node && node <= last);
+  }
+  entries.frontends.insert({"restricted", key});
+  if (!allows_node) entries.frontends.insert({"closed_to_containers", key});
+}
+
+void Translator::add_locals(Entries& entries, const sdk::LbService& service,
+                            const TaskNetworks& networks) const {
+  std::vector<sdk::LbPort> served = service.closed_ports;
+  for (const sdk::LbPort& port : service.ports) {
+    if (port.address.empty()) served.push_back(port);
+  }
+  for (const sdk::LbBackend& backend : service.backends) {
+    if (!is_local(backend)) continue;
+    const std::string key = sdk::Ipv4Subnet::text_of(ipv4(backend.address)) + " . ";
+    for (const sdk::LbPort& port : served) {
+      if (const int64_t target = backend.target_of(port))
+        entries.locals.insert({"served", key + port_key(port, target)});
+    }
+    entries.servers_by_task.try_emplace(backend.task);  // also if every port is closed
+    if (!networks.contains(backend.task)) continue;
+    for (const std::string& cidr : networks.at(backend.task))
+      entries.locals.insert({"shadowed", key + range_key(cidr)});
+  }
+}
+
+bool Translator::is_local(const sdk::LbBackend& backend) const {
+  return backend.node_address.empty() || backend.node_address == options_.node_address;
 }
 
 void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
@@ -87,7 +151,7 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
     RealServer server = {ipv4(backend.address),
                          static_cast<uint16_t>(target != 0 ? target : port.target)};
     const std::string& node = backend.node_address;
-    if (options_.ingress && !node.empty() && node != options_.node_address) {
+    if (options_.ingress && !is_local(backend)) {
       const std::string envelope = envelope_of(server);
       // One client port may be connected to several nodes and ports. The aliases differ then, so
       // the backend's node can tell the flows apart.

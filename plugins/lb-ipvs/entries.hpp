@@ -24,10 +24,14 @@ struct Entries {
   Table table;
   Elements frontends;  // steer packets to IPVS
   Elements backends;   // steer packets from IPVS to other nodes
+  Elements locals;     // about backends on this node; several services may have the same
   std::map<std::string, std::set<RealServer>> servers_by_task;
 
   void add(const Entries& other);
 };
+
+// For each task, its addresses on overlays, with their prefixes.
+using TaskNetworks = std::map<std::string, std::set<std::string>>;
 
 class Translator {
  public:
@@ -38,13 +42,17 @@ class Translator {
   };
   explicit Translator(Options options) : options_(std::move(options)) {}
 
-  Entries entries_of(const sdk::LbService& service);
+  Entries entries_of(const sdk::LbService& service, const TaskNetworks& networks = {});
   // Frees the aliases that only `before` uses.
   void free_aliases(const Entries& before, const Entries& after);
 
  private:
   void add_frontend(Entries& entries, const sdk::LbService& service, const Frontend& frontend,
                     const sdk::LbPort& port);
+  void add_port(Entries& entries, const sdk::LbService& service, const sdk::LbPort& port);
+  void add_locals(Entries& entries, const sdk::LbService& service,
+                  const TaskNetworks& networks) const;
+  bool is_local(const sdk::LbBackend& backend) const;
   uint32_t alias_of(const std::string& identity);
 
   Options options_;

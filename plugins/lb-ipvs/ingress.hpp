@@ -15,6 +15,7 @@
 // Flows 2 and 3 must return by the device they came from, wherever the client is. So while such a
 // packet is routed, a placeholder behind that device stands in for the client's address. Policy
 // routing can't do that: the client may be this very node (decisions/0020).
+// The same leads flow 1 back to an outside client that has an address of the bridge's range.
 //
 // Throws sdk::Failure. Works in the namespace of the calling thread.
 // SPDX-License-Identifier: Apache-2.0
@@ -30,9 +31,15 @@ inline constexpr const char* kAliasSubnet = "240.0.0.0/8";
 inline constexpr const char* kVethName = "skep-ipvs";
 inline constexpr const char* kVethAddress = "240.0.0.1";
 inline constexpr const char* kDirectorAddress = "240.0.0.2";
-// The two placeholders.
+// The placeholders. The last one follows the node's default route.
 inline constexpr const char* kBehindVeth = "240.0.0.4";
 inline constexpr const char* kBehindTunnel = "240.0.0.5";
+inline constexpr const char* kBehindUplink = "243.0.0.1";
+
+// The network mask of a prefix from 0 to 32, in host byte order.
+inline uint32_t mask_of(int prefix) {
+  return static_cast<uint32_t>(~uint64_t{0} << (32 - prefix));
+}
 
 // `bridge` is the node's own endpoint.
 Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge);

@@ -4,9 +4,11 @@
 // Bit offsets in a tunnelled packet, from the UDP header on (@th):
 //   96 tunnel id, whose low 16 bits at 104 are the port   192 version   368 inner destination
 // After the tunnel the backend's address is at bit 16 of the frame (@ll).
+// In an ICMP error (@th): 136 protocol and 224 source port of the packet that it is about.
 // SPDX-License-Identifier: Apache-2.0
 #include <netlink/route/link/vxlan.h>
 
+#include "admission.hpp"
 #include "ingress.hpp"
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/netlink.hpp"
@@ -21,17 +23,19 @@ constexpr const char* kTunnelRules = R"(
   map nodes { type ipv4_addr : ipv4_addr; }
   map envelopes { typeof ip daddr : @th,96,128; }
   # Mark and priority outlive the outer header. These two turn them back into an address and a port.
-  map senders { type mark : ipv4_addr; flags dynamic; size 65536; }
-  map targets { typeof meta priority : tcp dport; flags dynamic; size 65536; }
+  # A node is kept as long as its idle connections. There is room for every port.
+  map entry_nodes { type mark : ipv4_addr; flags dynamic; timeout 5d; size 65536; }
+  map target_ports { typeof meta priority : tcp dport; flags dynamic; timeout 10s; size 65536; }
 
   chain read_header {
     @th,192,32 != 1 drop
-    @th,96,8 != 0 accept  # a reply
-    meta mark set @nh,96,32 add @senders { meta mark : ip saddr }
-    meta priority set @th,96,32 add @targets { meta priority : @th,104,16 }
+    @th,96,8 != 0 meta mark set 0 accept  # a reply
+    @th,120,8 != 0 drop
+    meta mark set @nh,96,32 update @entry_nodes { meta mark : ip saddr }
+    meta priority set @th,96,32 update @target_ports { meta priority : @th,104,16 }
   }
   chain write_header {
-    ip daddr set meta mark map @senders meta mark set 0 \
+    ip daddr set meta mark map @entry_nodes meta mark set 0 \
       @th,96,128 set 0xffffff00024200000000024200000001 accept
     ip daddr set @th,368,32 @th,96,128 set ip daddr map @envelopes \
       ip daddr set ip daddr map @nodes accept
@@ -53,25 +57,31 @@ constexpr const char* kTranslationRules = R"(
   set udp_ports { type inet_service; }
   set tcp_bound { type ipv4_addr . inet_service; }
   set udp_bound { type ipv4_addr . inet_service; }
+  set udp_numbers { typeof @th,224,16; }  # of both sets, to find them in an ICMP error
+  set served { type ipv4_addr . inet_proto . inet_service; }
+  set shadowed { type ipv4_addr . ipv4_addr . ipv4_addr; }
 
   chain zones {
     type filter hook prerouting priority raw
+    iifname "$veth" tcp flags == 0x32 @th,104,8 set 0x10
     iifname "$veth" ct original zone set $director_zone accept
     iifname "$tunnel" ct original zone set $tunnel_zone accept
     ip daddr $aliases drop
     # A UDP flow must not stay with the entry that it got before the port was published or removed.
     udp dport @udp_ports fib daddr type local iif != lo ct original zone set $udp_zone
     ip daddr . udp dport @udp_bound iif != lo ct original zone set $udp_zone
+    icmp type { destination-unreachable, time-exceeded } @th,136,8 17 iif != lo \
+      @th,224,16 @udp_numbers fib daddr type local ct original zone set $udp_zone
   }
   chain to_director {
-    tcp dport @tcp_ports dnat to $director
-    udp dport @udp_ports dnat to $director
-    ip daddr . tcp dport @tcp_bound dnat to $director
-    ip daddr . udp dport @udp_bound dnat to $director
+    tcp dport @tcp_ports goto new_client
+    udp dport @udp_ports goto new_client
+    ip daddr . tcp dport @tcp_bound goto new_client
+    ip daddr . udp dport @udp_bound goto new_client
   }
   chain to_container {
     meta l4proto { tcp, udp } @ll,16,32 & $bridge_mask == $bridge_first \
-      dnat to @ll,16,32 : meta priority map @targets
+      dnat to @ll,16,32 : meta priority map @target_ports
     drop
   }
   chain destinations {
@@ -84,25 +94,104 @@ constexpr const char* kTranslationRules = R"(
   chain own_destinations {
     type nat hook output priority -101
     fib daddr type local goto to_director
+    ip daddr $aliases drop
   }
-  # Loopback and bridge addresses mean something else on another node.
+  # The backend would answer a client from one of its own networks on the wrong link.
+  chain alias_client {
+    snat to ip saddr & 0.255.255.255 | 242.0.0.0
+  }
+  chain to_backend {
+    ip saddr $bridge_subnet goto alias_client
+    $alias_shadowed
+    snat to ip saddr
+  }
+  # Loopback and bridge addresses mean something else on another node. `snat to ip saddr` keeps
+  # later rules from masquerading an outside client that has the address of a container.
   chain sources {
     type nat hook postrouting priority srcnat - 1
-    oifname "$veth" ip saddr $bridge_subnet masquerade
+    oifname "$veth" iifname "$bridge" masquerade
+    oifname "$veth" iifgroup & $group_mask == $group masquerade
     oifname "$veth" fib saddr type local masquerade
     ct original zone $director_zone ip saddr $veth_address snat to $local_source
-    ct original zone $tunnel_zone ip saddr $bridge_subnet snat to $local_source
+    ct original zone $director_zone oifname "$bridge" goto to_backend
+    ct original zone $tunnel_zone ip daddr . meta l4proto . th dport @served goto to_backend
+    ct original zone $tunnel_zone drop
+    oifname "$veth" snat to ip saddr
+    oifname "$tunnel" snat to ip saddr
+  }
+)";
+
+// Who may begin flow 1. `iif 0` is a packet that the node has made.
+constexpr const char* kClientRules = R"(
+  set restricted { type inet_proto . inet_service; }
+  set allowed { type inet_proto . inet_service . ipv4_addr . ipv4_addr; }
+  set closed_to_containers { type inet_proto . inet_service; }
+  set flooded { type inet_service; flags dynamic; timeout 1m; size 65536; }
+
+  chain check_container {
+    ip saddr != $bridge_subnet drop
+    meta l4proto . th dport @closed_to_containers drop
+  }
+  chain check_client {
+    iifname "$bridge" goto check_container
+    iif != 0 ip saddr 240.0.0.0/6 drop
+    iif != 0 fib saddr type local drop
+    meta l4proto . th dport != @restricted return
+    $return_allowed
+    drop
+  }
+  chain new_client {
+    tcp flags & syn == 0 accept  # IPVS must never see an ACK that conntrack couldn't check
+    jump check_client
+    meta l4proto udp dnat to $director
+    # A cookie would lead a container past the node's forward rules.
+    iif 0 dnat to $director
+    iifgroup & $group_mask == $group dnat to $director
+    add @half_open { ip saddr . tcp sport . tcp dport } dnat to $director
+    update @flooded { tcp dport } counter name "overflows" meta mark set $cookie_mark
+  }
+  # The kernel sends the SYN once the client has returned the cookie. The backend's options aren't
+  # known before that, so none are offered.
+  chain cookie {
+    synproxy mss $segment_bytes
+    drop
+  }
+  chain cookies {
+    type filter hook input priority filter - 10
+    meta mark $cookie_mark goto cookie
+    tcp dport @flooded ct state new,invalid tcp flags & syn == 0 iif != lo goto cookie
+  }
+  chain into_director {
+    type filter hook postrouting priority -499
+    oifname != "$veth" accept
+    # A backend answers some SYNs with a bare ACK, after which IPVS would keep the flow for days.
+    # So it passes IPVS with SYN and URG set, and the chain `zones` restores the flags.
+    tcp flags == ack ct direction reply ct status ! assured @th,104,8 set 0x32
+    ip daddr != $director accept
+    jump check_client
+    iif 0 meta l4proto tcp accept
+    goto admit
   }
 )";
 
 constexpr const char* kRoutingRules = R"(
   chain note_sender {
     type filter hook prerouting priority -199
-    iifname "$tunnel" ct state invalid,untracked drop
-    iifname "$tunnel" ct direction original ct mark set meta mark meta mark set 0
+    iifname != "$tunnel" accept
+    # Replies have no zone, so any flow of the node could match.
+    ct direction reply ct original zone $director_zone ct original ip daddr $aliases accept
+    ct direction original meta mark != 0 ip saddr != 127.0.0.0/8 \
+      ct mark set meta mark meta mark set 0 accept
+    drop
   }
   chain hide_client {
     type filter hook prerouting priority 500
+    ip saddr $bridge_subnet ip daddr $director iifname != "$bridge" fib saddr oifname "$bridge" \
+      ip saddr set $behind_uplink
+    ip daddr $bridge_subnet ip saddr $director ct status ! snat fib daddr oifname "$bridge" \
+      ip daddr set $behind_uplink
+    ct original zone != { $director_zone, $tunnel_zone } accept
+    ct timeout set "handshake"
     ct original zone $director_zone ct direction original ip saddr set $behind_veth
     ct original zone $director_zone ct direction reply ip daddr set $behind_veth
     ct original zone $tunnel_zone ct direction original ip saddr set $behind_tunnel \
@@ -111,8 +200,8 @@ constexpr const char* kRoutingRules = R"(
   }
   chain restore_client {
     type filter hook postrouting priority -500
-    ip saddr { $behind_veth, $behind_tunnel } ip saddr set ct original ip saddr
-    ip daddr { $behind_veth, $behind_tunnel } ip daddr set ct original ip saddr
+    ip saddr { $behind_veth, $behind_tunnel, $behind_uplink } ip saddr set ct original ip saddr
+    ip daddr { $behind_veth, $behind_tunnel, $behind_uplink } ip daddr set ct original ip saddr
   }
   chain into_tunnel {
     type filter hook postrouting priority 500
@@ -122,14 +211,33 @@ constexpr const char* kRoutingRules = R"(
   }
 )";
 
-// The destination MAC of a tunnelled frame names the backend, not this device.
+// The destination MAC of a tunnelled frame names the backend, not this device. A datagram to a
+// backend loses its "don't fragment": no client could act on an ICMP error from between the flows.
+// Recent kernels let only this hook change that bit.
 constexpr const char* kDeviceRules = R"(
   chain arrivals {
     type filter hook ingress device "$tunnel" priority 0
     meta protocol != ip drop
     meta pkttype set host
+    @ll,16,32 != 0 ip protocol udp ip frag-off 0x4000 ip frag-off set 0
+  }
+  chain from_director {
+    type filter hook ingress device "$veth" priority 0
+    ip saddr != $director ip protocol udp ip frag-off 0x4000 ip frag-off set 0
   }
 )";
+
+// One rule for each length of a prefix, which looks for `key` and the first and last address of the
+// source's network in a set. A set of intervals would refuse networks that overlap.
+std::string for_each_prefix(const std::string& key, const std::string& rest) {
+  std::string rules;
+  for (int prefix = 0; prefix <= 32; ++prefix) {
+    const uint32_t mask = mask_of(prefix);
+    rules += key + " . ip saddr & " + sdk::Ipv4Subnet::text_of(mask) + " . ip saddr | " +
+             sdk::Ipv4Subnet::text_of(~mask) + " " + rest + "\n";
+  }
+  return rules;
+}
 
 uint32_t udp_port_of(const std::string& device) {
   return net::Netlink(net::LinkGroup()).request([&](nl_sock* socket) {
@@ -150,7 +258,7 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
   const std::string& cidr = bridge.addresses.at(0);
   const std::string gateway = cidr.substr(0, cidr.find('/'));
   const int prefix = std::stoi(cidr.substr(gateway.size() + 1));
-  const auto mask = static_cast<uint32_t>(~uint64_t{0} << (32 - prefix));
+  const uint32_t mask = mask_of(prefix);
   const sdk::Ipv4Subnet subnet = {sdk::Ipv4Subnet::number_of(gateway).value() & mask, prefix};
   const std::map<std::string, std::string> values = {
       {"node", fabric.address},
@@ -160,6 +268,7 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"tunnel", fabric.device},
       {"tunnel_port", std::to_string(udp_port_of(fabric.device))},
       {"segment_bytes", std::to_string(fabric.mtu - kTcpIpHeaderBytes)},
+      {"bridge", bridge.interface},
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},
       {"bridge_mask", std::to_string(mask)},
@@ -169,12 +278,19 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"veth_address", kVethAddress},
       {"behind_veth", kBehindVeth},
       {"behind_tunnel", kBehindTunnel},
+      {"behind_uplink", kBehindUplink},
+      {"return_allowed", for_each_prefix("meta l4proto . th dport", "@allowed return")},
+      {"alias_shadowed", for_each_prefix("ip daddr", "@shadowed goto alias_client")},
+      {"group", std::to_string(net::kGroupFamily)},
+      {"group_mask", std::to_string(net::kGroupFamilyMask)},
+      {"cookie_mark", "0x736b636b"},
       {"aliases", kAliasSubnet},
       {"director_zone", "29547"},  // "sk"
       {"tunnel_zone", "29548"},
       {"udp_zone", "29549"}};
-  return {{"ip", filled(std::string(kTunnelRules) + kTranslationRules + kRoutingRules, values)},
-          {"netdev", filled(kDeviceRules, values)}};
+  const std::string rules =
+      admission_rules() + kTunnelRules + kClientRules + kTranslationRules + kRoutingRules;
+  return {{"ip", filled(rules, values)}, {"netdev", filled(kDeviceRules, values)}};
 }
 
 }  // namespace skep::lb_ipvs

@@ -193,9 +193,11 @@ void Ipvs::change_service(const Frontend& frontend, const VirtualService& before
   }
 }
 
-void Ipvs::set_idle_limit(uint32_t seconds) {
-  request(IPVS_CMD_SET_CONFIG, "set the time-out",
-          [&](nl_msg* message) { put(message, IPVS_CMD_ATTR_TIMEOUT_TCP, seconds); });
+void Ipvs::set_idle_limits(IdleLimits limits) {
+  request(IPVS_CMD_SET_CONFIG, "set the time-outs", [&](nl_msg* message) {
+    put(message, IPVS_CMD_ATTR_TIMEOUT_TCP, limits.tcp_s);
+    put(message, IPVS_CMD_ATTR_TIMEOUT_UDP, limits.udp_s);
+  });
 }
 
 // Netlink doesn't list flows.

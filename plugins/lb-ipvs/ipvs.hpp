@@ -50,6 +50,11 @@ using Table = std::map<Frontend, VirtualService>;
 
 class Ipvs {
  public:
+  struct IdleLimits {
+    uint32_t tcp_s = 0;
+    uint32_t udp_s = 0;
+  };
+
   // In the namespace of the calling thread. SKEP_E_PRECONDITION if the kernel has no IPVS.
   Ipvs();
 
@@ -59,8 +64,8 @@ class Ipvs {
   // Turns `before`, which is in the kernel, into `after`. Within a virtual service weights rise
   // before any falls, so there is always a server to choose. Equal entries are not touched.
   void change(const Table& before, const Table& after);
-  // Sets how long an idle TCP connection is kept.
-  void set_idle_limit(uint32_t seconds);
+  // Sets how long an idle flow is kept.
+  void set_idle_limits(IdleLimits limits);
 
  private:
   using Fill = std::function<void(nl_msg*)>;

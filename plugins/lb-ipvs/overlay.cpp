@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
+#include "admission.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/net/netlink.hpp"
 
@@ -14,7 +15,7 @@ constexpr const char* kOverlayIpRules = R"(
 
   chain requests {
     type filter hook input priority filter
-    meta l4proto { tcp, udp } meta mark set ip daddr map @marks
+    meta l4proto { tcp, udp } meta mark set ip daddr map @marks goto admit
   }
   chain sources {
     type nat hook postrouting priority srcnat
@@ -53,7 +54,7 @@ Tables overlay_tables(const sdk::LbFabric& fabric) {
   const std::optional<net::LinkInfo> tunnel = netlink.link(fabric.device);
   for (const net::LinkInfo& link : netlink.links()) {
     if (!tunnel || link.index != tunnel->master) continue;
-    return {{"ip", kOverlayIpRules},
+    return {{"ip", admission_rules() + kOverlayIpRules},
             {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
   throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is not a port of a bridge");

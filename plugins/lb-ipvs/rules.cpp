@@ -18,6 +18,13 @@ std::string trimmed(const std::string& text) {
   return text.substr(first, text.find_last_not_of(kFiller) - first + 1);
 }
 
+// nftables lists a protocol by name only on a machine that has /etc/protocols.
+std::string with_protocol_number(std::string element) {
+  if (const size_t at = element.find("tcp"); at != std::string::npos) element.replace(at, 3, "6");
+  if (const size_t at = element.find("udp"); at != std::string::npos) element.replace(at, 3, "17");
+  return element;
+}
+
 std::string element_commands(const std::string& verb, const Elements& elements,
                              const Elements& except) {
   std::map<std::string, std::string> lists;
@@ -28,6 +35,16 @@ std::string element_commands(const std::string& verb, const Elements& elements,
   for (const auto& [set, list] : lists)
     commands += verb + " element ip skep_ipvs " + set + " { " + list + " }\n";
   return commands;
+}
+
+// Version 0.7 had two maps without time-outs under other names. Its idle flows need the senders.
+std::string upgrade_commands(const Rules::Listing& present) {
+  if (!present.learned.contains("senders")) return "";
+  Elements senders;
+  for (const std::string& text : present.learned.at("senders"))
+    senders.insert({"entry_nodes", text});
+  return element_commands("add", senders, {}) +
+         "delete map ip skep_ipvs senders\ndelete map ip skep_ipvs targets\n";
 }
 
 }  // namespace
@@ -45,12 +62,16 @@ std::string filled(std::string text, const std::map<std::string, std::string>& v
 Rules::Listing Rules::list(const std::string& family) {
   Listing listing;
   std::istringstream lines(nftables_.list(table_of(family)));
-  std::string set;
+  std::string name;  // of the set or counter that is being read
   bool in_elements = false;
   for (std::string line; std::getline(lines, line);) {
     std::string words = trimmed(line.substr(0, line.find('#')));
-    if (words.starts_with("set ") || words.starts_with("map ")) set = words.substr(4);
-    if (words.starts_with("flags dynamic")) set.clear();
+    if (line.ends_with('{')) name = words.substr(words.rfind(' ') + 1);
+    if (words.starts_with("flags dynamic")) listing.learned.try_emplace(name);
+    if (words.starts_with("packets ")) {
+      listing.counters[name] = std::stoll(words.substr(words.find(' ')));
+      continue;
+    }
     if (words.starts_with("elements =")) {
       words.erase(0, words.find('=') + 1);
     } else if (!in_elements) {
@@ -59,22 +80,28 @@ Rules::Listing Rules::list(const std::string& family) {
     }
     in_elements = !line.ends_with('}');
     std::istringstream items(words);
-    for (std::string item; !set.empty() && std::getline(items, item, ',');)
-      listing.elements.insert({set, trimmed(item)});
+    for (std::string item; std::getline(items, item, ',');) {
+      if (listing.learned.contains(name)) {
+        listing.learned[name].push_back(trimmed(item));
+      } else {
+        listing.elements.insert({name, with_protocol_number(trimmed(item))});
+      }
+    }
   }
   return listing;
 }
 
 void Rules::install(const Tables& tables, const Elements& elements) {
-  const Elements present = list("ip").elements;
-  std::string commands = element_commands("delete", present, elements);
+  const Listing present = list("ip");
+  std::string commands = element_commands("delete", present.elements, elements);
   for (const auto& [family, body] : tables) {
     const std::string table = table_of(family);
     // Flushing keeps the elements. A netdev chain is created again: its device may be a new one.
     commands += "add " + table + (family == "netdev" ? "\ndelete " : "\nflush ") + table + "\n" +
                 table + " {" + body + "}\n";
   }
-  nftables_.run(commands + element_commands("add", elements, present));
+  nftables_.run(commands + element_commands("add", elements, present.elements) +
+                upgrade_commands(present));
   for (const auto& [family, body] : tables) installed_[family] = list(family).rules;
 }
 

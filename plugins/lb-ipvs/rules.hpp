@@ -2,12 +2,13 @@
 //
 // The rules are the same for any number of services. Per-service data is stored as set or map
 // elements, so a change's cost is proportional to its size. Sets with the `dynamic` flag are filled
-// by packets; they are flow state, and are neither compared nor flushed.
+// by packets; they are flow state, and like counters are neither compared nor flushed.
 //
 // Throws sdk::Failure. One thread at a time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <cstdint>
 #include <map>
 #include <set>
 #include <string>
@@ -19,7 +20,7 @@ namespace skep::lb_ipvs {
 
 struct Element {
   std::string set;   // in the table of the family ip
-  std::string text;  // exactly as nftables lists it: "80", or "KEY : VALUE"
+  std::string text;  // as nftables lists it, but protocols as numbers: "80", or "KEY : VALUE"
 
   auto operator<=>(const Element&) const = default;
 };
@@ -34,6 +35,15 @@ std::string filled(std::string text, const std::map<std::string, std::string>& v
 // Works in the namespace of the thread that creates it.
 class Rules {
  public:
+  struct Listing {
+    std::string rules;  // without what packets change
+    Elements elements;
+    std::map<std::string, std::vector<std::string>> learned;  // the elements of each dynamic set
+    std::map<std::string, int64_t> counters;                  // the packets of each named counter
+  };
+
+  // Empty if there is no such table.
+  Listing list(const std::string& family);
   // Replaces all rules and elements in one transaction.
   void install(const Tables& tables, const Elements& elements);
   // Both act on the `elements` that are not in `except`. Requires: install() was called.
@@ -46,12 +56,6 @@ class Rules {
   void uninstall();
 
  private:
-  struct Listing {
-    std::string rules;
-    Elements elements;
-  };
-  Listing list(const std::string& family);
-
   net::Nftables nftables_;
   Tables installed_;  // as the kernel listed them, without elements
 };

@@ -2,6 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "scope.hpp"
 
+#include <algorithm>
+#include <iterator>
+
 namespace skep::lb_ipvs {
 namespace {
 
@@ -28,15 +31,18 @@ void Scope::set_fabric(const sdk::LbFabric& fabric) {
     throw sdk::Failure(SKEP_E_PRECONDITION, "lb-ipvs needs an overlay in a namespace of its own");
   if (std::exchange(place_.fabric, fabric) == fabric) return;
   translator_ = Translator({place_.is_ingress(), scheduler_, fabric.address});
-  for (auto& [id, service] : services_) service.entries = translator_.entries_of(service.applied);
+  for (auto& [id, service] : services_)
+    service.entries = translator_.entries_of(service.applied, networks_);
   rebuild();
 }
 
 void Scope::attach(const sdk::LbEndpoint& endpoint) {
   const bool has_ipv4 =
       !endpoint.addresses.empty() && endpoint.addresses[0].find(':') == std::string::npos;
-  if (place_.is_ingress() && !has_ipv4)
-    throw sdk::Failure(SKEP_E_INVALID, "the node's endpoint needs IPv4 \"addresses\"");
+  if (place_.is_ingress() && (!has_ipv4 || endpoint.interface.empty())) {
+    throw sdk::Failure(SKEP_E_INVALID,
+                       "the node's endpoint needs \"interface\" and IPv4 \"addresses\"");
+  }
   if (endpoints_.try_emplace(endpoint.endpoint, endpoint).first->second != endpoint) {
     throw sdk::Failure(SKEP_E_EXISTS,
                        "endpoint " + endpoint.endpoint + " is attached with other arguments");
@@ -66,11 +72,18 @@ int64_t Scope::apply(const sdk::LbApply& request) {
   for (const sdk::LbService& service : request.upsert) {
     if (gone.contains(service.service)) continue;
     try {
-      changed[service.service] = {service, translator_.entries_of(service)};
+      changed[service.service] = {service, translator_.entries_of(service, networks_)};
     } catch (const sdk::Failure& failure) {
       failed.push_back({service.service, failure.what()});
     }
   }
+  applied_ = true;
+  replace(std::move(gone), std::move(changed));
+  if (!failed.empty()) throw sdk::some_services_failed(failed);
+  return generation_ = request.generation;
+}
+
+void Scope::replace(std::set<std::string> gone, std::map<std::string, Service> changed) {
   Entries before;
   Entries after;
   for (const auto& [id, service] : changed) {
@@ -81,16 +94,42 @@ int64_t Scope::apply(const sdk::LbApply& request) {
     if (const auto old = services_.extract(id)) before.add(old.mapped().entries);
   }
   services_.merge(changed);
+  for (const auto& [id, service] : services_) {
+    for (const Element& element : service.entries.locals) {
+      if (before.locals.contains(element)) after.locals.insert(element);  // still needed
+    }
+  }
   translator_.free_aliases(before, after);
-  applied_ = true;
   try {
     if (director_) director_->change(before, after);
   } catch (const sdk::Failure&) {
     director_.reset();  // The cached state was wrong. A persistent error is thrown below.
   }
   if (!director_) rebuild();
-  if (!failed.empty()) throw sdk::some_services_failed(failed);
-  return generation_ = request.generation;
+}
+
+void Scope::list_networks(TaskNetworks& networks) const {
+  for (const auto& [id, endpoint] : endpoints_) {
+    for (const std::string& cidr : endpoint.addresses) {
+      if (!endpoint.task.empty() && cidr.find(':') == std::string::npos)
+        networks[endpoint.task].insert(cidr);
+    }
+  }
+}
+
+void Scope::set_networks(TaskNetworks networks) {
+  TaskNetworks differing;
+  std::set_symmetric_difference(networks_.begin(), networks_.end(), networks.begin(),
+                                networks.end(), std::inserter(differing, differing.end()));
+  networks_ = std::move(networks);
+  std::map<std::string, Service> changed;
+  for (const auto& [id, service] : services_) {
+    for (const auto& [task, cidrs] : differing) {
+      if (!service.entries.servers_by_task.contains(task) || changed.contains(id)) continue;
+      changed[id] = {service.applied, translator_.entries_of(service.applied, networks_)};
+    }
+  }
+  if (!changed.empty()) replace({}, std::move(changed));
 }
 
 // The kernel has ended the flows of a backend that is no longer listed.
@@ -138,6 +177,10 @@ std::vector<std::string> Scope::drift() {
   if (std::ranges::any_of(found, [&](const auto& one) { return !all.table.contains(one.first); }))
     sentences.push_back("the IPVS table has entries that belong to no service");
   return sentences;
+}
+
+std::vector<sdk::LbTableStats> Scope::table_stats(const std::string& id) {
+  return director().table_stats(all_entries().table, id);
 }
 
 Entries Scope::all_entries() const {

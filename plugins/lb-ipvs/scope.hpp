@@ -21,6 +21,10 @@ class Scope {
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);
   int64_t apply(const sdk::LbApply& request);
+  // Adds the IPv4 networks of the attached tasks.
+  void list_networks(TaskNetworks& networks) const;
+  // For ingress: the networks of this node's tasks, from all scopes.
+  void set_networks(TaskNetworks networks);
 
   // Whether a full state was received. The functions below require it.
   bool applied() const { return applied_; }
@@ -29,6 +33,7 @@ class Scope {
   int64_t connections(const std::string& service, const std::string& task);
   sdk::LbState in_force();
   std::vector<std::string> drift();
+  std::vector<sdk::LbTableStats> table_stats(const std::string& id);
 
  private:
   struct Service {
@@ -36,6 +41,8 @@ class Scope {
     Entries entries;
   };
 
+  // Removes the services `gone`, and adds or replaces those in `changed`.
+  void replace(std::set<std::string> gone, std::map<std::string, Service> changed);
   Entries all_entries() const;
   Director& director();
   void rebuild();
@@ -44,6 +51,7 @@ class Scope {
   std::string scheduler_;
   Translator translator_;
   std::map<std::string, sdk::LbEndpoint> endpoints_;
+  TaskNetworks networks_;
   std::map<std::string, Service> services_;
   bool applied_ = false;
   int64_t generation_ = 0;

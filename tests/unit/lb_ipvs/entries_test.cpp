@@ -1,4 +1,4 @@
-// What lb-ipvs refuses, and the aliases that it gives to backends on other nodes.
+// What lb-ipvs refuses, whom it admits, and the aliases that it gives to backends on other nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "plugins/lb-ipvs/entries.hpp"
 
@@ -37,6 +37,8 @@ TEST_CASE("a service that IPVS can't serve is refused with the reason") {
   refuses("weights above 65535");
   service.backends[0].address = "fd00::1";
   refuses("the address fd00::1");
+  service.allow = {"fd00::/8"};
+  refuses("the network fd00::/8");
   service.affinity_s = 86'401;
   refuses("an affinity of more than a day");
 }
@@ -64,6 +66,42 @@ TEST_CASE("a backend keeps its real server when the port's target changes for th
     }
   }
   CHECK(std::ranges::includes(after.backends, before.backends, std::less<Element>()));
+}
+
+TEST_CASE("allowed networks may overlap, and containers count as their node") {
+  sdk::LbService service = with_remote_backends(1);
+  service.allow = {"10.0.0.0/8", "10.1.2.3/16"};
+  Elements wanted = {{"tcp_ports", "8080"},
+                     {"restricted", "6 . 8080"},
+                     {"allowed", "6 . 8080 . 10.0.0.0 . 10.255.255.255"},
+                     {"allowed", "6 . 8080 . 10.1.0.0 . 10.1.255.255"}};
+  if (GENERATE(false, true)) {
+    service.allow.push_back("0.0.0.0/0");
+    wanted.insert({"allowed", "6 . 8080 . 0.0.0.0 . 255.255.255.255"});
+  } else {
+    wanted.insert({"closed_to_containers", "6 . 8080"});
+  }
+  CHECK((ingress().entries_of(service).frontends == wanted));
+}
+
+TEST_CASE("other nodes reach only the targets of local backends, and no port with an address") {
+  sdk::LbService service = with_remote_backends(1);
+  service.backends.push_back({.task = "near", .address = "172.30.0.3"});
+  service.ports.push_back({"tcp", 9090, 90, "ingress", "127.0.0.1"});
+  service.closed_ports.push_back({"udp", 53, 5353});
+  const Elements wanted = {{"served", "172.30.0.3 . 6 . 80"}, {"served", "172.30.0.3 . 17 . 5353"}};
+  CHECK((ingress().entries_of(service).locals == wanted));
+}
+
+TEST_CASE("a local backend's overlays are listed, so that their clients get an alias") {
+  sdk::LbService service = with_remote_backends(1);
+  service.backends.push_back({.task = "near", .address = "172.30.0.3"});
+  TaskNetworks networks;
+  networks["0"].insert("10.0.2.5/24");
+  networks["near"].insert("10.0.1.5/24");
+  const Elements wanted = {{"served", "172.30.0.3 . 6 . 80"},
+                           {"shadowed", "172.30.0.3 . 10.0.1.0 . 10.0.1.255"}};
+  CHECK((ingress().entries_of(service, networks).locals == wanted));
 }
 
 TEST_CASE("backends whose hashes collide get different aliases, and keep them") {
