@@ -392,8 +392,10 @@ class Tracer {
     const std::string end = fmt::format("{} at {}{}", row ? label(*row) : "container " + task.name,
                                         task.address.str(), port ? ":" + port_text(*port) : "");
     if (task.node.id == here_) return end + " on the same node";
+    const bool shared = network.ingress && store_.node(here_)->description.shares_port &&
+                        store_.node(task.node.id)->description.shares_port;
     return fmt::format("{} on {}, through the tunnel to {}:{}/udp", end, hostname(task.node.id),
-                       task.node.address.str(), network.tunnel_port);
+                       task.node.address.str(), network.tunnel_port - (shared ? 1 : 0));
   }
 
   const store::View& store_;
