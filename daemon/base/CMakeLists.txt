@@ -1,5 +1,5 @@
 find_package(spdlog REQUIRED)
-skep_library(skep_base SOURCES clock.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp
+skep_library(skep_base SOURCES clock.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp sandbox.cpp
   LINK skep_model PRIVATE_LINK spdlog::spdlog)
 skep_library(skep_async SOURCES async/blocking_work.cpp async/coroutine_group.cpp async/signal.cpp async/spawn.cpp
   memory.cpp

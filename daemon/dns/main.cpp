@@ -1,7 +1,7 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
 // skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread,
-// no rights (sandbox.hpp) and no state on disk. It never has to be stopped. It exits after a few seconds without a
+// no rights (base/sandbox.hpp) and no state on disk. It never has to be stopped. It exits after a few seconds without a
 // connected skepd, if it has no tasks left or the control socket's path no longer refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
@@ -21,8 +21,8 @@
 #include <filesystem>
 #include <map>
 
+#include "daemon/base/sandbox.hpp"
 #include "daemon/dns/control.hpp"
-#include "daemon/dns/sandbox.hpp"
 #include "daemon/dns/task_server.hpp"
 
 namespace skep::dns {
@@ -47,7 +47,7 @@ class NodeServer {
   }
 
   Status run() {
-    SKEP_TRY(enter_sandbox());
+    SKEP_TRY(base::enter_sandbox(base::SandboxUser::resolver));
     spawn(tick_while_needed());
     spawn(accept_daemons());
     loop_.run();

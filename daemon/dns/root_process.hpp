@@ -1,6 +1,6 @@
 // The part of skep-dns that stays root: a child process, named skep-dns-root, that never sees a query.
 //
-// The server has no rights (sandbox.hpp), and asks this process for sockets in tasks' namespaces and
+// The server has no rights (base/sandbox.hpp), and asks this process for sockets in tasks' namespaces and
 // for what it needs from files. A query may have taken the server over, so a request can do little:
 // it names no path and no rule, only a namespace in the folder of tasks' namespaces. The node's own
 // is refused. Each process exits when the other has gone.

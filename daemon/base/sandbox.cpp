@@ -1,6 +1,6 @@
 // The filter is a list of rules, each of which allows one call. Whatever passes them all is refused.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/dns/sandbox.hpp"
+#include "daemon/base/sandbox.hpp"
 
 #include <grp.h>
 #include <linux/audit.h>
@@ -14,15 +14,11 @@
 
 #include <cerrno>
 #include <cstddef>
+#include <cstring>
 #include <vector>
 
-#include "daemon/dns/control.hpp"
-
-namespace skep::dns {
+namespace skep::base {
 namespace {
-
-// Debian gives this number to no user or group.
-constexpr uid_t kResolverUser = 65'053;
 
 #ifdef __aarch64__
 constexpr uint32_t kArchitecture = AUDIT_ARCH_AARCH64;
@@ -37,7 +33,7 @@ constexpr uint32_t kAllowedCalls[] = {
 #endif
     SYS_ppoll, SYS_epoll_pwait, SYS_epoll_ctl, SYS_timerfd_settime, SYS_clock_gettime, SYS_futex,
     SYS_recvfrom, SYS_sendto, SYS_recvmsg, SYS_sendmsg, SYS_read, SYS_write, SYS_writev, SYS_close,
-    SYS_accept, SYS_accept4, SYS_connect, SYS_bind, SYS_listen,
+    SYS_accept, SYS_accept4, SYS_connect, SYS_bind, SYS_listen, SYS_shutdown, SYS_fstat,
     SYS_getsockname, SYS_getsockopt, SYS_setsockopt,
     SYS_brk, SYS_mmap, SYS_mremap, SYS_munmap, SYS_madvise, SYS_getrandom,
     SYS_restart_syscall, SYS_exit_group,
@@ -88,17 +84,17 @@ std::vector<sock_filter> call_filter() {
 
 }  // namespace
 
-Status enter_sandbox() {
+Status enter_sandbox(SandboxUser user) {
+  const auto id = static_cast<uid_t>(user);
   std::vector<sock_filter> code = call_filter();
   const sock_fprog program{static_cast<unsigned short>(code.size()), code.data()};
-  if (setgroups(0, nullptr) != 0 || setresgid(kResolverUser, kResolverUser, kResolverUser) != 0 ||
-      setresuid(kResolverUser, kResolverUser, kResolverUser) != 0 ||
+  if (setgroups(0, nullptr) != 0 || setresgid(id, id, id) != 0 || setresuid(id, id, id) != 0 ||
       prctl(PR_SET_DUMPABLE, 0L, 0L, 0L, 0L) != 0 ||
       prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 ||
       prctl(PR_SET_SECCOMP, long{SECCOMP_MODE_FILTER}, &program, 0L, 0L) != 0) {
-    return fail(system_failure("dropping its rights", errno));
+    return fail(ErrorKind::internal, std::string("dropping its rights: ") + std::strerror(errno));
   }
   return {};
 }
 
-}  // namespace skep::dns
+}  // namespace skep::base

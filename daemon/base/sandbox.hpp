@@ -1,16 +1,19 @@
-// Takes the rights of skep-dns away before it reads the first query.
+// Takes the rights of skep-dns and skep-ports away before they read from the network.
 //
 // The process gets a user and a group that nobody else has, and so loses its capabilities. A seccomp
 // filter leaves it memory, timers and IP sockets. It can open no file and start no program. Other
-// calls fail with EPERM. What needs more is done by root_process.hpp.
+// calls fail with EPERM.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include "core/model/result.hpp"
 
-namespace skep::dns {
+namespace skep::base {
+
+// Debian gives these numbers to no user or group. As `nobody`, any process of `nobody` could end them.
+enum class SandboxUser : uint16_t { resolver = 65'053, relay = 65'062 };
 
 // Can't be undone. Requires: the process is root, has one thread, and has made its event loop.
-Status enter_sandbox();
+Status enter_sandbox(SandboxUser user);
 
-}  // namespace skep::dns
+}  // namespace skep::base
