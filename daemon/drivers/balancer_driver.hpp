@@ -43,6 +43,7 @@ struct BalancedService {
     int64_t published = 0;
     int64_t target = 0;
     std::string address = {};  // IP: the node's only one at which it answers; empty: all
+    std::vector<std::string> except = {};  // IPs at which it doesn't answer
     bool operator==(const Port&) const = default;
   };
   struct Backend {
@@ -107,6 +108,7 @@ class BalancerDriver {
 
  private:
   Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);
+  Reply<void> drop_unknown_exceptions(NumberedChange<BalancedService>& change);
 
   Plugin* plugin_ = nullptr;
   std::map<std::string, std::string> kept_closed_;  // a port of each such service

@@ -61,7 +61,8 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .draining = true,
             .needs_fabric = true,
             .max_backends = kLargeTableSlots,
-            .port_addresses = true};
+            .port_addresses = true,
+            .port_exceptions = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

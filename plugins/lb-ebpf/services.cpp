@@ -136,6 +136,15 @@ Services::Entries Services::entries_of(const sdk::LbService& service, int64_t po
   };
   if (scope_ == kIngressScope) {
     add_address(INADDR_ANY);
+    for (const sdk::LbPort& port : service.ports) {
+      const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+      for (const std::string& address : port.except) {
+        const frontend_key key = {scope, ipv4_address(address), network_port(port.published),
+                                  protocol};
+        entries.frontends.insert(entries.frontends.begin(),
+                                 {key, shared});  // before the port opens
+      }
+    }
     return entries;
   }
   shared.by_port = !ports.empty();

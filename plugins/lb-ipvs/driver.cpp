@@ -34,7 +34,8 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .connection_count = true,
             .needs_fabric = true,
             .port_addresses = true,
-            .allow_lists = true};
+            .allow_lists = true,
+            .port_exceptions = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

@@ -99,6 +99,10 @@ void Translator::add_port(Entries& entries, const sdk::LbService& service,
     const std::string address = sdk::Ipv4Subnet::text_of(ipv4(port.address));
     entries.frontends.insert({port.protocol + "_bound", address + " . " + number});
   }
+  for (const std::string& excepted : port.except) {
+    const std::string address = sdk::Ipv4Subnet::text_of(ipv4(excepted));
+    entries.frontends.insert({"yielded", address + " . " + port_key(port, port.published)});
+  }
   if (port.protocol == "udp")
     entries.frontends.insert({"udp_numbers", "0x" + hex(frontend.port, 1)});
   if (service.allow.empty()) return;

@@ -57,6 +57,7 @@ constexpr const char* kTranslationRules = R"(
   set udp_ports { type inet_service; }
   set tcp_bound { type ipv4_addr . inet_service; }
   set udp_bound { type ipv4_addr . inet_service; }
+  set yielded { type ipv4_addr . inet_proto . inet_service; }
   set udp_numbers { typeof @th,224,16; }  # of both sets, to find them in an ICMP error
   set served { type ipv4_addr . inet_proto . inet_service; }
   set shadowed { type ipv4_addr . ipv4_addr . ipv4_addr; }
@@ -74,6 +75,7 @@ constexpr const char* kTranslationRules = R"(
       @th,224,16 @udp_numbers fib daddr type local ct original zone set $udp_zone
   }
   chain to_director {
+    ip daddr . meta l4proto . th dport @yielded return
     tcp dport @tcp_ports goto new_client
     udp dport @udp_ports goto new_client
     ip daddr . tcp dport @tcp_bound goto new_client

@@ -70,7 +70,7 @@ struct port_flags {
   __u8 used[65536];
 };
 
-/* A published port has no address. A virtual IP for all ports has no port and no protocol. */
+/* A published port has no address; an entry with one excepts that address. A virtual IP for all ports has no port and no protocol. */
 struct frontend_key {
   __u32 scope;
   __be32 address;

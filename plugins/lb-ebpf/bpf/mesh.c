@@ -70,8 +70,12 @@ static __always_inline bool is_tracked_reply(struct __sk_buff* skb, const struct
 #endif
 }
 
-/* Whether a process of the node has a socket for the packet, as a server or as a client. */
+/* Whether a process of the node has a socket for the packet, as a server or as a client, or may be
+ * about to have one again. */
 static __always_inline bool has_socket(struct __sk_buff* skb, struct packet* packet) {
+  const struct frontend_key excepted = {packet->scope, packet->tuple.destination,
+                                        packet->tuple.destination_port, packet->protocol};
+  if (bpf_map_lookup_elem(&frontends, &excepted)) return true;
   struct bpf_sock_tuple* tuple = (struct bpf_sock_tuple*)&packet->tuple;
   if (packet->protocol != IPPROTO_TCP) {
     struct bpf_sock* socket =

@@ -25,7 +25,8 @@
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
- * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "max_backends"?: N}.
+ * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "port_exceptions"?: BOOL,
+ * "max_backends"?: N}.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
 #define SKEP_LB_H
@@ -59,7 +60,7 @@ typedef struct skep_lb_1 {
   /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..],
    *  "remove"?: [SERVICE-ID..]} -> {"generation": N (the one now in force)}.
    * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp",
-   *  "published": N, "target": N, "mode"?: "ingress"|"host", "address"?: IP}],
+   *  "published": N, "target": N, "mode"?: "ingress"|"host", "address"?: IP, "except"?: [IP..]}],
    *  "closed_ports"?: [as "ports"], "allow"?: [CIDR..],
    *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
    *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
@@ -67,6 +68,8 @@ typedef struct skep_lb_1 {
    *  "mac"?: MAC, "targets"?: [{"protocol", "published": N, "target": N}]}]}.
    * In "ingress", a port with an address answers at that address of the node only. The host sends it only to a driver
    * with the capability port_addresses, and never one number with two addresses.
+   * At the addresses in "except" a port takes no new flow, also from the node itself: a process of the node has them.
+   * The host sends it only to a driver with the capability port_exceptions.
    * In "ingress", a service with "allow" takes packets only from clients in these networks. The node that a
    * client contacts drops all others, also those of flows from before the list changed. A process of that node
    * counts with its source address, and a container of it as the fabric's address. The host sends "allow" only

@@ -10,7 +10,7 @@ import struct
 import unittest
 
 from balancing import TCP, UDP, Balancing, echoes, eventually, in_background, serve, verify_checksums, who
-from cluster import CLIENT, Cluster, Namespace, Task, isolate, skip
+from cluster import CLIENT, Cluster, Namespace, Task, backends, isolate, skip
 
 TCP_CLOSE = 7
 TUNSETIFF, TUN_WITHOUT_HEADER = 0x400454CA, 0x1001
@@ -145,6 +145,15 @@ class PublishedPorts(Balancing, unittest.TestCase):
         self.node.publish([self.far], port=2222)
         for client, kind in (*itertools.product((self.client, self.node), (TCP, UDP)), (self.near, TCP)):
             self.assertEqual(who(client.connect(self.node.address, 2222, kind))[0], self.node.name)
+
+    def test_a_port_leaves_out_its_exceptions(self):
+        ports = [{"protocol": "tcp", "published": 2224, "target": 80, "except": [self.node.address, "127.0.0.2"]}]
+        service = {"service": "web", "ports": ports, "backends": backends("bridge", [self.far], ())}
+        self.node.balancer.replace("apply", [service], scope="ingress")
+        for client, address in ((self.client, self.node.address), (self.node, self.node.address), (self.node, "127.0.0.2")):
+            self.assertRaises(ConnectionRefusedError, client.connect, address, 2224)
+        self.assertEqual(who(self.node.connect("127.0.0.1", 2224))[0], self.far.name)
+        self.assertEqual(self.node.balancer("check", scope="ingress")["drift"], [])
 
     def test_the_socket_that_reserves_a_port_gets_no_datagram(self):
         with self.node.new_socket(UDP, 2223) as reserving:

@@ -332,6 +332,20 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   CHECK(driver.check().contains("skep.lb/1 fabric_set"));
 }
 
+TEST_CASE(
+    "a balancer that can't leave out addresses gets a port as closed, unless they are loopback") {
+  Recording driver;
+  skep::drivers::BalancerDriver balancer(driver.plugin());
+  skep::drivers::BalancedService service{"s1", {}, {{"tcp", 22, 80}, {"udp", 53, 53}}, {}};
+  service.ports[0].except.push_back("192.0.2.1");
+  service.ports[1].except.push_back("127.0.0.53");
+  driver.ok(balancer.apply("ingress", {0, 1, {service}}));
+  const nlohmann::json sent = driver.requests(SKEP_LB_1).at(0).at("upsert").at(0);
+  CHECK(sent.at("closed_ports").at(0).at("published") == 22);
+  CHECK(sent.at("ports").at(0).at("published") == 53);
+  CHECK_FALSE(sent.at("ports").at(0).contains("except"));
+}
+
 TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {
   Recording driver;
   skep::drivers::BalancerDriver balancer(driver.plugin());

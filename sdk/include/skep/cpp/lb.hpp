@@ -40,6 +40,7 @@ struct BalancerCapabilities {
   std::optional<int64_t> max_backends = std::nullopt;
   bool port_addresses = false;  // it honours LbPort::address
   bool allow_lists = false;     // it honours LbService::allow
+  bool port_exceptions = false;  // it honours LbPort::except
 };
 
 struct LbEndpoint {
@@ -62,6 +63,7 @@ struct LbPort {
   int64_t target = 0;
   std::string mode = "ingress";
   std::string address = {};  // the node's only address at which it answers; empty: all
+  std::vector<std::string> except = {};  // addresses of the node at which it doesn't
 
   bool operator==(const LbPort&) const = default;
 };
@@ -226,6 +228,7 @@ class BalancerDriver : public BaseDriver {
                      {"needs_fabric", has.needs_fabric}};
     if (has.port_addresses) document["port_addresses"] = true;
     if (has.allow_lists) document["allow_lists"] = true;
+    if (has.port_exceptions) document["port_exceptions"] = true;
     if (has.max_backends) document["max_backends"] = *has.max_backends;
     return document;
   }
@@ -274,6 +277,7 @@ class BalancerDriver : public BaseDriver {
             one_of(members, "mode", {"ingress", "host"}, "ingress")};
     if (members.has("address"))
       port.address = checked_address(members.text("address"), members.path_to("address"), false);
+    port.except = addresses(members, "except", false);
     return port;
   }
   static LbPort read_target(const Members& members) {
@@ -319,6 +323,7 @@ class BalancerDriver : public BaseDriver {
                        {"target", port.target},
                        {"mode", port.mode}});
       if (!port.address.empty()) ports.back()["address"] = port.address;
+      if (!port.except.empty()) ports.back()["except"] = port.except;
     }
     return ports;
   }
