@@ -44,6 +44,7 @@ LAYERS = [
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
+    (r"daemon/ports/", r"core/(?!model/)|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),
     (r"daemon/agent/lifecycle/", r"daemon/agent/(assignments|task_\w+)\.", "a container doesn't know who owns it"),

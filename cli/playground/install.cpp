@@ -41,7 +41,8 @@ Status install_programs(const Layout& layout, bool with_skepd) {
     return fail(ErrorKind::not_found, "there is no skepd beside " + self.string() +
                                           "; build it, or take skep from out/bin");
   }
-  for (const char* program : {"skepd", "skep-dns", "skep-plugin-host", "skep-socket"}) {
+  for (const char* program :
+       {"skepd", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket"}) {
     SKEP_TRY(install(beside / program, layout.bin_dir() / program));
   }
   for (const fs::path& plugins : {beside / "../lib/skep/plugins", beside / "../plugins"}) {

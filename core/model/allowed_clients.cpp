@@ -12,6 +12,7 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kAllowedRangesMax = 256;        // each node gets all lists of the cluster
+constexpr size_t kIpv6RangeCharsMax = 49;        // longer only with zeros before the prefix
 constexpr const char* kNoClient = "0.0.0.0/32";  // no packet may have this source
 
 tl::unexpected<Error> wrong_allow_label(const std::string& why) {
@@ -22,7 +23,7 @@ Result<std::string> allowed_range(const std::string& text) {
   const bool ipv6 = text.find(':') != std::string::npos;
   std::string range = text;
   if (text.find('/') == std::string::npos) range += ipv6 ? "/128" : "/32";
-  if (ipv6 && is_address_block(range)) return range;
+  if (ipv6 && range.size() <= kIpv6RangeCharsMax && is_address_block(range)) return range;
   const std::optional<Cidr> cidr = Cidr::parse(range);
   if (!cidr) {
     return wrong_allow_label("has '" + text +
@@ -74,7 +75,16 @@ bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client) {
 std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed) {
   std::vector<std::string> ranges = allowed;
   std::erase_if(ranges, [](const std::string& range) { return !Cidr::parse(range).has_value(); });
-  if (ranges.empty() && !allowed.empty()) ranges.emplace_back(kNoClient);
+  if (!allowed_ipv6(allowed).empty() && !is_allowed(allowed, kRelaySource))
+    ranges.push_back(kRelaySource.str() + "/32");
+  return ranges;
+}
+
+std::vector<std::string> allowed_ipv6(const std::vector<std::string>& allowed) {
+  if (allowed.empty()) return std::vector<std::string>(1, "::/0");
+  std::vector<std::string> ranges = allowed;
+  std::erase_if(ranges, [](const std::string& range) { return Cidr::parse(range).has_value(); });
+  if (is_allowed(allowed, Ipv4{0x7f000001})) ranges.emplace_back("::1/128");
   return ranges;
 }
 

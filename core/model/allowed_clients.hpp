@@ -30,7 +30,13 @@ std::vector<std::string> stored_allowed_clients(const Labels& labels);
 // Whether a list from these functions admits the client.
 bool is_allowed(const std::vector<std::string>& allowed, Ipv4 client);
 
-// The list for a balancer, which knows only IPv4. It is empty only if `allowed` is.
+// The relay of IPv6 clients connects to the IPv4 port from here, 127.0.0.6.
+inline constexpr Ipv4 kRelaySource{0x7f000006};
+
+// The list for a balancer, which knows only IPv4. It is empty only if `allowed` is. It admits the
+// relay if that admits anybody.
 std::vector<std::string> allowed_ipv4(const std::vector<std::string>& allowed);
+// The list for the relay; empty: nobody. It has ::1 if 127.0.0.1 is allowed: `localhost` is both.
+std::vector<std::string> allowed_ipv6(const std::vector<std::string>& allowed);
 
 }  // namespace skep::model

@@ -572,7 +572,8 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   node.plugins = std::move(plugins);
   node.takes_no_tasks = core_->disk_full();
   if (node.takes_no_tasks) node.trouble = "the disk that holds the images is full";
-  const std::set<model::Port>& in_use = core_->networks().cluster().ports_in_use();
+  const std::set<model::Port> in_use =
+      taken_beyond_loopback(core_->networks().cluster().reserved().yielded());
   node.ports_in_use.assign(in_use.begin(), in_use.end());
   return node;
 }

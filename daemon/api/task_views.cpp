@@ -79,7 +79,7 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
     const auto node = store_.node(task.node);
     if (!node || std::ranges::count(node->description.ports_in_use, port.on_node()) == 0) continue;
     view.task.status.error =
-        "a process on the node has taken over host-mode port " + model::port_text(port.on_node());
+        "a process on the node has host-mode port " + model::port_text(port.on_node());
   }
   return view;
 }

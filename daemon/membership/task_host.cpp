@@ -134,6 +134,7 @@ asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
       if (!has) base::log_warning("node", "network driver " + id + ": " + has.error().message);
       shares_port_ = has && has->contains("shared_port");
       resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
+      reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
     }
   }
   if (!local) {
@@ -141,8 +142,12 @@ asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
                    "no network driver is configured for the node's bridge; name one, e.g. "
                    "[plugins.net-bridge]");
   }
-  co_return agent::NetworkDrivers{*local, overlay, resolver_.get(),
-                                  [this] { return drivers_->lb(); }, drivers_->balancers()};
+  co_return agent::NetworkDrivers{*local,
+                                  overlay,
+                                  resolver_.get(),
+                                  [this] { return drivers_->lb(); },
+                                  drivers_->balancers(),
+                                  reservations_.get()};
 }
 
 asio::awaitable<Status> TaskHost::start_agent() {

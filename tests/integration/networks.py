@@ -35,7 +35,7 @@ def services_start():
         skep(f"network create -d overlay {network}")
     create("client", "--replicas 3 --network front")
     create("web", f"--replicas 2 --constraint node.hostname!={PREFIX}1 --network name=front,alias=www "
-                  "-p 8080:80 -p 8090:80")
+                  "-p 8080:80")
     create("db", "--replicas 2 --network back --endpoint-mode dnsrr")
     expect("the clients' nodes", {one.node for one in converged("client")}, set(NODES))
     converged("web")
@@ -49,11 +49,12 @@ def a_process_of_the_host_keeps_its_port():
     with socket_in(namespace_of(2)) as listener, socket_in(OUTSIDE) as client:
         listener.bind(("0.0.0.0", 8090))
         listener.listen()
-        client.connect((address_of(2), 8090))
-        listener.accept()[0].close()
+        skep("service update -d --publish-add 8090:80 web")
         sentence = f"port 8090/tcp is in use on {PREFIX}2"
         wait_until(4, sentence, lambda: sentence not in (shown := skep("service ps --no-trunc web")) and shown)
-        expect("the other nodes", wrong_port(8090, replicas("web"), (1, 3)), "")
+        wait_for_port(8090, (1, 3))
+        client.connect((address_of(2), 8090))
+        listener.accept()[0].close()
     expect("while the host's process restarts", get(address_of(2), 8090), "ConnectionRefusedError")
 
 
@@ -63,10 +64,9 @@ def every_node_serves_the_port_and_keeps_the_clients_address():
     for node in NODES:
         seen = {get(address_of(node), 8080, "/cgi-bin/client") for _ in range(10)}
         expect(f"the client through node {node}", seen, {OUTSIDE_ADDRESS})
-        for address in ("127.0.0.1", address_of(node)):
+        for address in ("127.0.0.1", "::1", address_of(node)):
             seen = {get(address, 8080, namespace=namespace_of(node)) for _ in range(10)}
             expect(f"{address} on node {node}", seen - hostnames, set())
-        expect(f"[::1] on node {node}", get("::1", 8080, namespace=namespace_of(node)), "ConnectionRefusedError")
 
 
 def echo_through(node, servers):

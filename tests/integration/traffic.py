@@ -323,4 +323,5 @@ def remove_everything():
     expect("overlays", skep("network ls --filter driver=overlay --format {{.Name}}").split(), ["ingress"])
     for node in NODES:
         wait_until(60, f"an empty node {node}", lambda: kernel_objects(node) or Reality(node).complaint_if_not_empty()
-                   or (pid_of(node, "process:skep-dns") and "skep-dns still runs"))
+                   or (pid_of(node, "process:skep-dns") and "skep-dns still runs")
+                   or (pid_of(node, "process:skep-ports") and "skep-ports still runs"))

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tests/integration/host_ports.py with lb-ipvs on every node. Needs a kernel with IPVS.
+# tests/integration/host_ports.py and reserved_ports.py with lb-ipvs on every node. Needs a kernel with IPVS.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 type -P docker >/dev/null || skip "there is no docker client"
@@ -10,3 +10,4 @@ for node in 1 2; do
   expect_match 'lb-ipvs is the balancer in use' at $node plugin reload
 done
 python3 -u "$tree/tests/integration/host_ports.py"
+python3 -u "$tree/tests/integration/reserved_ports.py"

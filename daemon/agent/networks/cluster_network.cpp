@@ -30,6 +30,9 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
             return context_.plane.localized(balanced_service(service, table_, taken_));
           },
           [this](auto change) {
+            if (is_ingress()) {
+              for (auto& service : change.upsert) context_.reserved.add_exceptions(service);
+            }
             return context_.plane.balancer()->apply(scope(), std::move(change));
           }),
       woken_(context_.loop),
@@ -108,9 +111,9 @@ void ClusterNetwork::mark_former_owners(const std::vector<endpoints::Entry>& tou
 // While an update changes a port's mode, both kinds want the number. The task on this node gets it.
 void ClusterNetwork::mark_host_ports() {
   taken_ = context_.host_ports.ports();
-  taken_.insert(context_.ports_in_use.begin(), context_.ports_in_use.end());
-  services_.set_own(
-      context_.host_ports.services(context_.plane.own_address(), context_.ports_in_use));
+  const std::set<model::Port> closed = context_.reserved.closed();
+  taken_.insert(closed.begin(), closed.end());
+  services_.set_own(context_.host_ports.services(context_.plane.own_address(), closed));
 }
 
 void ClusterNetwork::host_ports_changed(model::TaskId task) {
@@ -174,7 +177,11 @@ asio::awaitable<void> ClusterNetwork::run() {
     if (feed_ == Feed::closed && holders_.empty() && !present_) break;
     if (outcome_) {
       delay = context_.options.retry_first;
-      co_await woken_.changed();
+      if (is_ingress() && !context_.reserved.settled()) {
+        co_await woken_.changed_within(ReservedPorts::kLookPeriod);
+      } else {
+        co_await woken_.changed();
+      }
     } else {
       co_await woken_.changed_within(delay);
       delay = std::min(delay * 2, context_.options.retry_max);
@@ -186,12 +193,26 @@ asio::awaitable<void> ClusterNetwork::run() {
 asio::awaitable<Status> ClusterNetwork::reconcile() {
   if (!wanted()) {
     if (present_) SKEP_CO_TRY(co_await remove());
+    if (is_ingress()) co_await reserve_ports();
     co_return Status();
   }
   if (!entry_ || context_.plane.directory().empty()) co_return Status();
   SKEP_CO_TRY(co_await context_.plane.prepare());
   if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
+  if (is_ingress()) co_await reserve_ports();
   co_return co_await send();
+}
+
+asio::awaitable<void> ClusterNetwork::reserve_ports() {
+  ports::WantedPorts all;
+  if (wanted()) {
+    all = context_.host_ports.to_reserve();
+    all.merge(wanted_ports(table_));
+  }
+  const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
+  if (!yields_changed) co_return;
+  mark_host_ports();
+  if (context_.options.description_changed) context_.options.description_changed();
 }
 
 asio::awaitable<Status> ClusterNetwork::create() {
@@ -203,7 +224,10 @@ asio::awaitable<Status> ClusterNetwork::create() {
   peers_.mark_all();
   virtual_ips_.mark_all();
   services_.mark_all();
-  if (is_ingress()) mark_host_ports();
+  if (is_ingress()) {
+    mark_host_ports();
+    context_.reserved.forget();
+  }
   present_ = true;
   // An already stored network needs no write, so it keeps working when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));

@@ -16,6 +16,7 @@
 #include "daemon/agent/networks/data_plane.hpp"
 #include "daemon/agent/networks/host_ports.hpp"
 #include "daemon/agent/networks/local_network.hpp"
+#include "daemon/agent/networks/reserved_ports.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
@@ -27,7 +28,7 @@ struct NetworkContext {
   AgentDb& db;
   DataPlane& plane;
   LocalNetwork& bridge;
-  const std::set<model::Port>& ports_in_use;
+  ReservedPorts& reserved;
   const HostPorts& host_ports;
 };
 
@@ -88,6 +89,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> create();
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
+  boost::asio::awaitable<void> reserve_ports();
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
   void mark_former_owners(const std::vector<endpoints::Entry>& touched);

@@ -28,8 +28,9 @@ ClusterNetworks::ClusterNetworks(asio::any_io_executor loop, const AgentOptions&
                                  async::CoroutineGroup& background, Callbacks callbacks)
     : background_(background),
       callbacks_(std::move(callbacks)),
+      reserved_(drivers.reservations),
       plane_(loop, std::move(drivers), db, options, [this] { return balancer_plan(); }),
-      context_{loop, options, db, plane_, bridge, in_use_.ports(), host_ports_},
+      context_{loop, options, db, plane_, bridge, reserved_, host_ports_},
       guard_woken_(loop),
       removed_(loop) {}
 
@@ -44,7 +45,6 @@ asio::awaitable<Status> ClusterNetworks::start() {
   warn_of_restore(co_await plane_.prepare());
   started_ = true;
   for (const auto& [id, network] : networks_) background_.start(run(id));
-  background_.start(watch_ports());
   background_.start(keep_tunnels_guarded());
   if (context_.options.local_address) background_.start(watch_local_address());
   co_return Status();
@@ -163,17 +163,13 @@ asio::awaitable<void> ClusterNetworks::run(model::NetworkId id) {
 std::set<model::Port> ClusterNetworks::ingress_ports() const {
   std::set<model::Port> ports;
   if (!ingress_) return ports;
-  const endpoints::Table& table = networks_.at(ingress_).table();
-  for (const auto* service : table.all<endpoints::ServiceEntry>()) {
-    for (const auto& port : published_ports(*service, table)) ports.insert(port.on_node());
-  }
+  for (const auto& port : wanted_ports(networks_.at(ingress_).table())) ports.insert(port.first);
   return ports;
 }
 
 asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
     model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
     std::set<model::Port> listening, std::vector<std::string> allowed_clients) {
-  SKEP_CO_TRY(plane_.usable());
   if (!ingress_) {
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   }
@@ -212,22 +208,6 @@ void ClusterNetworks::remove_host_ports(model::TaskId task) {
 
 void ClusterNetworks::host_ports_changed(model::TaskId task) {
   if (ingress_) networks_.at(ingress_).host_ports_changed(task);
-}
-
-asio::awaitable<void> ClusterNetworks::watch_ports() {
-  async::Signal never(context_.loop);
-  bool warned = false;
-  while (true) {
-    co_await never.changed_within(PortsInUse::kScanPeriod);
-    std::set<model::Port> published = ingress_ports();
-    published.merge(host_ports_.ports());
-    const Result<bool> changed = co_await in_use_.scan(std::move(published));
-    if (!changed && !warned) base::log_warning("agent", changed.error().message);
-    warned = !changed;
-    if (!changed.value_or(false)) continue;
-    if (ingress_) networks_.at(ingress_).resend();
-    if (context_.options.description_changed) context_.options.description_changed();
-  }
 }
 
 std::vector<model::Network> ClusterNetworks::list() const {

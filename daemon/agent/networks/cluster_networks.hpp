@@ -12,7 +12,6 @@
 #include <vector>
 
 #include "daemon/agent/networks/cluster_network.hpp"
-#include "daemon/agent/networks/ports_in_use.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
 
@@ -63,7 +62,7 @@ class ClusterNetworks {
   std::vector<model::PortConfig> ports_of(const model::Task& task) const;
   // True if ports were published before this start and the managers haven't sent them yet.
   bool awaits_ports() const;
-  const std::set<model::Port>& ports_in_use() const { return in_use_.ports(); }
+  const ReservedPorts& reserved() const { return reserved_; }
   // The ports that services publish on all nodes.
   std::set<model::Port> ingress_ports() const;
   const HostPorts& host_ports() const { return host_ports_; }
@@ -85,7 +84,6 @@ class ClusterNetworks {
 
  private:
   boost::asio::awaitable<void> run(model::NetworkId id);
-  boost::asio::awaitable<void> watch_ports();
   boost::asio::awaitable<void> keep_tunnels_guarded();
   boost::asio::awaitable<void> watch_local_address();
   drivers::RestorePlan overlay_plan();
@@ -96,7 +94,7 @@ class ClusterNetworks {
 
   async::CoroutineGroup& background_;
   Callbacks callbacks_;
-  PortsInUse in_use_;
+  ReservedPorts reserved_;
   HostPorts host_ports_;
   DataPlane plane_;
   NetworkContext context_;

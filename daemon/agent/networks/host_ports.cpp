@@ -76,6 +76,17 @@ model::TaskId HostPorts::holder_of(model::Port port) const {
   return {};
 }
 
+ports::WantedPorts HostPorts::to_reserve() const {
+  ports::WantedPorts all;
+  for (const auto& [task, holder] : tasks_) {
+    for (const model::PortConfig& port : holder.ports) {
+      if (!holder.closed || !all.contains(port.on_node()))
+        all[port.on_node()] = {port.address, model::allowed_ipv6(holder.allowed_clients)};
+    }
+  }
+  return all;
+}
+
 std::set<model::Port> HostPorts::ports() const {
   std::set<model::Port> all;
   for (const auto& [task, holder] : tasks_) {

@@ -16,6 +16,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
+#include "daemon/ports/reservations.hpp"
 
 namespace skep::agent {
 
@@ -52,6 +53,8 @@ class HostPorts {
   model::TaskId holder_of(model::Port port) const;
   // All that the balancer serves here, also for closed tasks.
   std::set<model::Port> ports() const;
+  // The same, with what their sockets need. An open task's settings come first.
+  ports::WantedPorts to_reserve() const;
   // One service for each port that isn't `in_use` by a process. `node` is this node's address.
   std::vector<drivers::BalancedService> services(model::Ipv4 node,
                                                  const std::set<model::Port>& in_use) const;

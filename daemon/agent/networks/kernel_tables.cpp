@@ -14,6 +14,7 @@
 #include <fstream>
 #include <string>
 
+#include "daemon/ports/sockets.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
@@ -30,22 +31,6 @@ bool is_loopback(const char* hex) {
   const int count = std::sscanf(hex, "%8x%8x%8x%8x", words, words + 1, words + 2, words + 3);
   if (count == 4 && !IN6_IS_ADDR_V4MAPPED(&address)) return IN6_IS_ADDR_LOOPBACK(&address);
   return ntohl(words[count == 4 ? 3 : 0]) >> 24 == IN_LOOPBACKNET;
-}
-
-void add_listeners(std::istream& table, model::PortProtocol protocol,
-                   std::set<model::Port>& found) {
-  const bool tcp = protocol == model::PortProtocol::tcp;
-  for (std::string line; std::getline(table, line);) {
-    char address[33];
-    uint16_t port = 0;
-    unsigned state = 0;
-    if (std::sscanf(line.c_str(), "%*u: %32[0-9A-F]:%hx %*s %x", address, &port, &state) != 3) {
-      continue;  // header line
-    }
-    // TCP's listeners come first, before any number of connections. UDP's are "closed".
-    if (tcp && state != TCP_LISTEN) return;
-    if ((tcp || state == TCP_CLOSE) && !is_loopback(address)) found.insert({port, protocol});
-  }
 }
 
 bool has_sender(std::istream& table) {
@@ -76,57 +61,25 @@ Result<bool> has_unsent_data() {
 }
 
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports) {
+  SKEP_TRY_ASSIGN(const std::vector<ports::Binding> listeners, ports::listeners_on(ports));
   std::set<model::Port> found;
-  for (const model::PortProtocol protocol : {model::PortProtocol::tcp, model::PortProtocol::udp}) {
-    const auto of_protocol = [&](model::Port port) { return port.protocol == protocol; };
-    if (std::ranges::none_of(ports, of_protocol)) continue;
-    const std::string path = "/proc/thread-self/net/" + std::string(protocol_name(protocol));
-    std::ifstream ipv4(path);
-    if (!ipv4) return fail(ErrorKind::internal, "can't read " + path);
-    add_listeners(ipv4, protocol, found);
-    std::ifstream ipv6(path + "6");  // missing when IPv6 is switched off
-    add_listeners(ipv6, protocol, found);
+  for (const ports::Binding& one : listeners) {
+    if (!one.address.is_loopback()) found.insert(one.port);
   }
-  std::erase_if(found, [&](model::Port port) { return !ports.contains(port); });
   return found;
 }
 
-Status can_bind(model::Ipv4 address, model::Port port) {
-  const bool tcp = port.protocol == model::PortProtocol::tcp;
-  const Descriptor probe(::socket(AF_INET, (tcp ? SOCK_STREAM : SOCK_DGRAM) | SOCK_CLOEXEC, 0));
-  const int past_time_wait = tcp ? 1 : 0;
+Status check_own_address(model::Ipv4 address) {
+  const Descriptor probe(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   sockaddr_in at{};
   at.sin_family = AF_INET;
-  at.sin_port = htons(port.number);
   at.sin_addr.s_addr = htonl(address.bits);
-  if (probe &&
-      ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &past_time_wait, sizeof(int)) == 0 &&
-      ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0) {
+  if (probe && ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0)
     return {};
-  }
   const int code = errno;
-  const std::string name = "port " + model::port_text(port);
-  if (code == EADDRINUSE)
-    return fail(ErrorKind::conflict, name + " is already allocated: a process on the node has it");
   if (code == EADDRNOTAVAIL)
     return fail(ErrorKind::invalid, address.str() + " is not an address of this node");
-  return fail(ErrorKind::internal, name + ": " + std::strerror(code));
-}
-
-// bind() alone proves nothing: with ip_nonlocal_bind it accepts any address, and connect() fails.
-model::Ipv4 local_address_for(model::Ipv4 address) {
-  for (const bool bound : {true, false}) {
-    const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
-    sockaddr_in place{};
-    place.sin_family = AF_INET;
-    place.sin_addr.s_addr = htonl(address.bits);
-    auto* const name = reinterpret_cast<sockaddr*>(&place);
-    socklen_t bytes = sizeof place;
-    if (bound && bind(probe.get(), name, bytes) != 0) continue;
-    if (connect(probe.get(), name, bytes) == 0 && getsockname(probe.get(), name, &bytes) == 0)
-      return {ntohl(place.sin_addr.s_addr)};
-  }
-  return {};
+  return fail(ErrorKind::internal, address.str() + ": " + std::strerror(code));
 }
 
 std::vector<model::Cidr> machine_routes() {

@@ -195,7 +195,10 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   if (!cluster_.plane().balancer()) co_return;  // the outcome says why
   const auto balanced = co_await cluster_.plane().balancer()->check(scope);
   const auto overlay = co_await cluster_.plane().overlay().check(id.str(), "");
+  Result<std::vector<std::string>> sockets;
+  if (scope == drivers::kIngressScope) sockets = co_await cluster_.reserved().sockets().check();
   if (!wanted(id)) co_return;
+  add_drift(name, sockets, found);
   add_drift(name, balanced, found);
   add_drift(name, overlay, found);
 }

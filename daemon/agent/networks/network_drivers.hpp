@@ -11,6 +11,7 @@
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
+#include "daemon/ports/reservations.hpp"
 
 namespace skep::agent {
 
@@ -21,6 +22,7 @@ struct NetworkDrivers {
   // Returns the chosen balancer, or an error that says why no balancer is ready.
   std::function<Result<drivers::BalancerDriver*>()> balancer;
   std::map<std::string, drivers::BalancerDriver*> balancers;  // all that are loaded, by name
+  ports::Reservations* reservations = nullptr;                // needed with `overlay`
 };
 
 }  // namespace skep::agent

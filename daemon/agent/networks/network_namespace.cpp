@@ -207,16 +207,6 @@ boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listeni
   co_return *found;
 }
 
-boost::asio::awaitable<Result<std::set<model::Port>>> NetworkNamespaces::listening_on_node(
-    std::set<model::Port> ports) {
-  auto found = std::make_shared<std::set<model::Port>>();
-  std::function<Status()> work = [ports = std::move(ports), found] {
-    return listening_ports(ports).map([&](const auto& open) { *found = open; });
-  };
-  SKEP_CO_TRY(co_await work_.run(std::move(work)));
-  co_return *found;
-}
-
 boost::asio::awaitable<Result<bool>> NetworkNamespaces::is_sending(std::string name) {
   auto sending = std::make_shared<bool>();
   std::function<Status()> work = [file = path(name), sending] {

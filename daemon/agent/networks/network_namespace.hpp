@@ -45,9 +45,6 @@ class NetworkNamespaces {
   // The subset of `ports` that have a listener in the namespace. Errors: as above.
   boost::asio::awaitable<Result<std::set<model::Port>>> listening(std::string name,
                                                                   std::set<model::Port> ports);
-  // The same for the node's own namespace. Errors: internal.
-  boost::asio::awaitable<Result<std::set<model::Port>>> listening_on_node(
-      std::set<model::Port> ports);
   // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
   // Writes values to paths below /proc/sys/net. Errors: invalid if the kernel refuses one; as above.

@@ -317,7 +317,7 @@ asio::awaitable<Status> TaskNetworks::reshape(model::TaskId id,
   co_return co_await attach_overlays(task);
 }
 
-asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id) {
+asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id, ports::Taken taken) {
   const HostPorts::List ports = tasks_.at(id).spec->host_ports;
   for (const model::PortConfig& port : ports) {
     if (port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
@@ -331,7 +331,13 @@ asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id) {
                      "port " + model::port_text(port.on_node()) + " is already allocated to " +
                          (other ? "container " + other->name : "task " + holder.str()));
     }
-    SKEP_CO_TRY(can_bind(port.address, port.on_node()));
+    if (port.address) SKEP_CO_TRY(check_own_address(port.address));
+    for (const model::Ipv4 address : taken[port.on_node()]) {
+      if (address && port.address && address != port.address) continue;
+      co_return fail(ErrorKind::conflict,
+                     "port " + model::port_text(port.on_node()) +
+                         " is already allocated: a process on the node has it");
+    }
   }
   const auto has_address = [](const model::PortConfig& port) { return port.address.bits != 0; };
   if (std::ranges::none_of(ports, has_address)) co_return Status();

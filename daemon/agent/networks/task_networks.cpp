@@ -211,14 +211,16 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   const Reservation& task = tasks_.at(id);
   HostPorts::List wanted = task.spec->host_ports;
   if (task.on_host()) co_return wanted;  // the process opens them itself
-  if (task.plain) SKEP_CO_TRY(co_await check_plain_ports(id));
+  SKEP_CO_TRY(cluster_.plane().usable());
   std::set<model::Port> candidates = HostPorts::candidates(wanted);
   for (const auto& [place, range] : ranges) {
     for (unsigned number = range.first; number <= range.second; ++number)
       candidates.insert({static_cast<uint16_t>(number), wanted.at(place).protocol});
   }
-  SKEP_CO_TRY_ASSIGN(std::set<model::Port> listening,
-                     co_await namespaces_.listening_on_node(std::move(candidates)));
+  SKEP_CO_TRY_ASSIGN(const ports::Taken taken,
+                     co_await cluster_.reserved().sockets().taken(std::move(candidates)));
+  if (task.plain) SKEP_CO_TRY(co_await check_plain_ports(id, taken));
+  std::set<model::Port> listening = taken_beyond_loopback(taken);
   // Nothing waits between this choice and the claim, so two containers never choose the same number.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,

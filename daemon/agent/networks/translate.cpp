@@ -164,6 +164,16 @@ std::vector<model::PortConfig> published_ports(const ServiceEntry& service,
   return ports;
 }
 
+ports::WantedPorts wanted_ports(const endpoints::Table& table) {
+  ports::WantedPorts wanted;
+  for (const ServiceEntry* service : table.all<ServiceEntry>()) {
+    const std::vector<std::string> clients = model::allowed_ipv6(service->allowed_clients);
+    for (const model::PortConfig& port : published_ports(*service, table))
+      wanted[port.on_node()].ipv6_clients = clients;
+  }
+  return wanted;
+}
+
 std::optional<drivers::BalancedService> balanced_service(
     const endpoints::ServiceEntry& service, const endpoints::Table& table,
     const std::set<model::Port>& ports_in_use) {

@@ -12,6 +12,7 @@
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
+#include "daemon/ports/reservations.hpp"
 
 namespace skep::agent {
 
@@ -27,6 +28,9 @@ std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry
 // service that publishes such a port takes it at once.
 std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& service,
                                                const endpoints::Table& table);
+
+// The published ports of all services, with their IPv6 clients.
+ports::WantedPorts wanted_ports(const endpoints::Table& table);
 
 // Closes `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
 // draining backend: it keeps its connections and gets no new ones. While no task serves, those that

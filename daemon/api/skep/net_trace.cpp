@@ -300,7 +300,7 @@ class Tracer {
     return Outcome::leaves;
   }
 
-  // The task that has the host-mode port. Null if no task has it, or if a process has taken it over.
+  // The task that has the host-mode port. Null if no task has it, or if a process has it.
   store::Row<model::Task> host_port_holder(model::NodeId node) const {
     store::Row<model::Task> holder;
     if (std::ranges::count(store_.node(node)->description.ports_in_use, *to_.port) > 0)

@@ -109,6 +109,24 @@ struct FakeBalancer final : drivers::BalancerDriver {
   drivers::RestoreSource source;
 };
 
+struct FakeReservations final : ports::Reservations {
+  boost::asio::awaitable<Result<ports::Reserved>> apply(ports::WantedPorts wanted) override {
+    held = std::move(wanted);
+    ++applies;
+    co_return ports::Reserved{strangers, strangers.empty()};
+  }
+  boost::asio::awaitable<Result<ports::Taken>> taken(std::set<model::Port>) override {
+    co_return strangers;
+  }
+  boost::asio::awaitable<Result<std::vector<std::string>>> check() override {
+    co_return std::vector<std::string>();
+  }
+
+  ports::WantedPorts held;
+  ports::Taken strangers;
+  int applies = 0;
+};
+
 // Has one zone.
 struct FakeResolver final : dns::Resolver {
   void change(dns::ZoneChange change) override {

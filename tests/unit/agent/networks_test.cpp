@@ -33,6 +33,7 @@ struct NetworkedNode {
   NetworkedNode() {
     world.network_drivers.overlay = &overlay;
     world.network_drivers.resolver = &resolver;
+    world.network_drivers.reservations = &reservations;
     world.network_drivers.balancer = [this] { return chosen; };
     world.network_drivers.balancers = {{"first", &balancer}, {"second", &second}};
     task.task.addresses = {{net, {ip("10.0.1.3"), 24}}};
@@ -66,6 +67,7 @@ struct NetworkedNode {
   FakeBalancer second;
   FakeBalancer* chosen = &balancer;
   FakeResolver resolver;
+  FakeReservations reservations;
   World world;
   const model::NetworkId net{{20, 20}};
   const model::NetworkId ingress{{21, 21}};
@@ -403,6 +405,28 @@ TEST_CASE_METHOD(NetworkedNode,
   CHECK(world.until([&] { return overlay.nodes.entries.size() == 2; }));
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that has gone") {
+  skep::testing::need_root();
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  const model::Port port{8080};
+  const auto balanced = [&] { return balancer.scopes["ingress"].entries[service.id.str()]; };
+  reservations.strangers[port].insert(ip("0.0.0.0"));
+  publish(port.number);
+  start();
+  REQUIRE(world.until([&] { return balanced().closed_ports.size() == 1; }));
+  CHECK(reservations.held.contains(port));
+  reservations.strangers[port] = {ip("127.0.0.1")};
+  REQUIRE(world.until([&] { return balanced().ports.size() == 1; }));
+  CHECK(balanced().ports[0].except == std::vector<std::string>(1, "127.0.0.1"));
+  reservations.strangers.clear();
+  REQUIRE(world.until([&] { return balanced().ports.at(0).except.empty(); }));
+  // From now on a change of backends doesn't wait for the sockets.
+  const int applies = reservations.applies;
+  tell({ingress, false, {remote}});
+  REQUIRE(world.until([&] { return balanced().backends.size() == 1; }));
+  CHECK(reservations.applies == applies);
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
   skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
@@ -411,6 +435,7 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
   REQUIRE(world.until([&] { return balancer.scopes.contains("ingress"); }));
   CHECK(world.run(world.agent->remove_all(std::chrono::seconds(5))));
   CHECK(balancer.scopes.empty());
+  CHECK(reservations.held.empty());
   CHECK(overlay.networks.empty());
   CHECK(overlay.nodes.entries.empty());
   CHECK(world.agent->resources().networks.cluster_networks().empty());

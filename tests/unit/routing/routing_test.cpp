@@ -191,6 +191,21 @@ TEST_CASE_METHOD(RoutedService, "a port that an update removes is served until t
   }
 }
 
+TEST_CASE_METHOD(RoutedService,
+                 "the relay admits the listed IPv6 clients, and ::1 with 127.0.0.1") {
+  const auto relayed = [&] {
+    update();
+    const ports::WantedPorts wanted = agent::wanted_ports(tables[index.ingress()]);
+    const std::vector<std::string>& clients = wanted.at(model::Port{8080}).ipv6_clients;
+    return Texts(clients.begin(), clients.end());
+  };
+  CHECK(relayed() == Texts{"::/0"});
+  spec.labels["skep.publish.allow"] = "10.0.0.0/8";
+  CHECK(relayed().empty());
+  spec.labels["skep.publish.allow"] = "127.0.0.1,2001:db8::/32";
+  CHECK(relayed() == Texts{"2001:db8::/32", "::1/128"});
+}
+
 TEST_CASE_METHOD(RoutedService, "a list of clients reaches the balancer, and replaces no task") {
   const auto allowed_by = [&](const char* list) {
     spec.labels["skep.publish.allow"] = list;
@@ -201,8 +216,10 @@ TEST_CASE_METHOD(RoutedService, "a list of clients reaches the balancer, and rep
     return Texts(allow.begin(), allow.end());
   };
   report(old, TaskState::running);
-  CHECK(allowed_by("192.0.2.7, 10.0.0.0/8,2001:db8::/32") == Texts{"10.0.0.0/8", "192.0.2.7/32"});
-  CHECK(allowed_by("::1") == Texts{"0.0.0.0/32"});
+  CHECK(allowed_by("192.0.2.7, 10.0.0.0/8,2001:db8::/32") ==
+        Texts{"10.0.0.0/8", "192.0.2.7/32", "127.0.0.6/32"});
+  CHECK(allowed_by("10.0.0.0/8") == Texts{"10.0.0.0/8"});
+  CHECK(allowed_by("::1") == Texts{"127.0.0.6/32"});
   CHECK(routes() == Texts{"8080/tcp old:80"});
   CHECK(newest() == old);
 }

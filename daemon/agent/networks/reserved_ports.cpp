@@ -1,0 +1,54 @@
+// Most rounds of the ingress network change backends only, and must not wait for another thread.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/reserved_ports.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+
+std::set<model::Port> taken_beyond_loopback(const ports::Taken& taken) {
+  const auto reachable = [](model::Ipv4 address) { return address.bits >> 24 != 127; };
+  std::set<model::Port> found;
+  for (const auto& [port, addresses] : taken) {
+    if (std::ranges::any_of(addresses, reachable)) found.insert(port);
+  }
+  return found;
+}
+
+boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
+  if (wanted_ == wanted && (settled() || base::mono_time() < next_look_)) co_return false;
+  wanted_ = wanted;
+  next_look_ = base::mono_time() + kLookPeriod;
+  Result<ports::Reserved> now = co_await sockets_->apply(std::move(wanted));
+  if (!now) {
+    if (settled()) base::log_warning("agent", "reserving ports: " + now.error().message);
+    reserved_.settled = false;
+    co_return false;
+  }
+  const ports::Reserved before = std::exchange(reserved_, std::move(*now));
+  co_return before.yielded != reserved_.yielded;
+}
+
+std::set<model::Port> ReservedPorts::closed() const {
+  std::set<model::Port> found;
+  for (const auto& [port, addresses] : yielded()) {
+    if (addresses.contains(model::Ipv4())) found.insert(port);
+  }
+  return found;
+}
+
+void ReservedPorts::add_exceptions(drivers::BalancedService& service) const {
+  for (drivers::BalancedService::Port& port : service.ports) {
+    const model::Port own{static_cast<uint16_t>(port.published), port.protocol == "tcp"
+                                                                     ? model::PortProtocol::tcp
+                                                                     : model::PortProtocol::udp};
+    const auto found = yielded().find(own);
+    if (found == yielded().end()) continue;
+    for (const model::Ipv4 address : found->second) port.except.push_back(address.str());
+  }
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,143 @@
+// skep-ports: keeps published ports reserved while skepd is away, and relays their IPv6 clients.
+//
+// skepd starts it and makes its sockets (protocol.hpp), so it needs no rights. It has one thread and no
+// state on disk, and never has to be stopped. Without a linked skepd it closes its sockets as soon as
+// the link's file is gone, and exits when it has neither a socket nor a connection.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <boost/asio/io_context.hpp>
+#include <cerrno>
+#include <cstdio>
+#include <sstream>
+
+#include "daemon/base/link.hpp"
+#include "daemon/base/sandbox.hpp"
+#include "daemon/ports/protocol.hpp"
+#include "daemon/ports/relay.hpp"
+
+namespace skep::ports {
+namespace {
+
+namespace asio = boost::asio;
+
+constexpr std::chrono::seconds kTick{1};
+
+class PortKeeper {
+ public:
+  PortKeeper(Descriptor link_file, std::string program)
+      : link_file_(std::move(link_file)), program_(std::move(program)) {}
+
+  // Returns only if the rights can't be dropped.
+  Status run() {
+    SKEP_TRY(base::enter_sandbox(base::SandboxUser::relay));
+    start(loop_.get_executor(), serve_daemons());
+    start(loop_.get_executor(), tick());
+    loop_.run();
+    return {};
+  }
+
+ private:
+  asio::awaitable<void> tick() {
+    while (true) {
+      co_await rest_for(kTick);
+      relay_.expire();
+      if (!linked_) leave_if_unneeded();
+    }
+  }
+
+  void leave_if_unneeded() {
+    struct stat file {};
+    // The C library would make another call, which the sandbox refuses.
+    if (::syscall(SYS_fstat, link_file_.get(), &file) == 0 && file.st_nlink == 0) {
+      for (const auto& socket : relay_.sockets()) relay_.drop(socket.first);
+    }
+    if (relay_.idle()) ::_exit(0);
+  }
+
+  // One at a time: the last messages of a skepd that died must not overtake those of the next.
+  asio::awaitable<void> serve_daemons() {
+    while (co_await ready(listener_, Watched::wait_read)) {
+      Watched link =
+          watch(loop_.get_executor(), Descriptor(::accept(STDIN_FILENO, nullptr, nullptr)));
+      linked_ = true;
+      while (co_await ready(link, Watched::wait_read)) {
+        if (!obey(link.native_handle())) break;
+      }
+      linked_ = false;
+      leave_if_unneeded();
+    }
+  }
+
+  // Carries out one message. False if the link has ended.
+  bool obey(int link) {
+    if (char next = 0; ::recv(link, &next, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && errno == EAGAIN)
+      return true;  // the loop has reported the previous message twice
+    std::optional<base::LinkMessage> message = base::receive_on_link(link);
+    if (!message) return false;
+    std::istringstream words(message->text);
+    std::string verb;
+    uint64_t id = 0;
+    words >> verb >> id;
+    if (verb == "hold") {
+      relay_.hold(id, std::move(message->socket), read_rule(words));
+    } else if (verb == "drop") {
+      relay_.drop(id);
+    } else {
+      if (verb == "list") {
+        for (const auto& socket : relay_.sockets()) {
+          if (!base::send_on_link(link, "socket", socket.second)) return false;
+        }
+      }
+      return base::send_on_link(link, "done " + program_);
+    }
+    return true;
+  }
+
+  // skepd has checked the words. One that can't be read admits nobody.
+  static Relay::Rule read_rule(std::istream& words) {
+    Relay::Rule rule;
+    boost::system::error_code error;
+    std::string word;
+    if (words >> word) rule.target = asio::ip::make_address_v4(word, error);
+    while (!error && words >> word) {
+      const asio::ip::network_v6 range = asio::ip::make_network_v6(word, error);
+      if (!error) rule.clients.push_back(range);
+    }
+    return rule;
+  }
+
+  Descriptor link_file_;
+  std::string program_;
+  asio::io_context loop_{1};
+  Watched listener_ = watch(loop_.get_executor(), Descriptor(STDIN_FILENO));
+  Relay relay_{loop_.get_executor()};
+  bool linked_ = true;  // the skepd that started it has connected already
+};
+
+}  // namespace
+}  // namespace skep::ports
+
+int main(int argc, char** argv) {
+  if (argc != 2 || isfdtype(STDIN_FILENO, S_IFSOCK) != 1) {
+    std::fputs("skep-ports is started by skepd, not by hand\n", stderr);
+    return EINVAL;
+  }
+  // Without rights it could look at neither of them.
+  std::string program = skep::ports::program_identity("/proc/self/exe");
+  skep::Descriptor link_file(::open(argv[1], O_PATH | O_CLOEXEC));
+  skep::ports::allow_many_sockets();
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  if (!link_file || daemon(/*nochdir=*/0, /*noclose=*/1) != 0) return errno;
+  const skep::Status ended =
+      skep::ports::PortKeeper(std::move(link_file), std::move(program)).run();
+  if (!ended) std::fprintf(stderr, "skep-ports: %s\n", ended.error().message.c_str());
+  return 1;
+}

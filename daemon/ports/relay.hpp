@@ -1,0 +1,81 @@
+// Keeps the sockets of published ports, and connects the clients of the IPv6 ones to the IPv4 port.
+//
+// Bytes stay in the kernel's buffers until the other side can take them, so a connection has no
+// buffer here, and a slow reader slows its writer. The end of one direction is passed on, and so is
+// a reset. A client that isn't admitted, or for which there is no room or no backend, is reset; its
+// datagrams are dropped. All calls run on one loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/any_io_executor.hpp>
+#include <boost/asio/awaitable.hpp>
+#include <boost/asio/ip/network_v6.hpp>
+#include <boost/asio/ip/udp.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <chrono>
+#include <map>
+#include <memory>
+#include <tuple>
+#include <vector>
+
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::ports {
+
+using Watched = boost::asio::posix::stream_descriptor;
+
+// Gives a descriptor to the loop. The result is closed if that fails, or if there is none.
+Watched watch(const boost::asio::any_io_executor& loop, Descriptor socket);
+// Waits for an event. False if the socket is closed. It must outlive the wait.
+boost::asio::awaitable<bool> ready(Watched& socket, Watched::wait_type event);
+boost::asio::awaitable<void> rest_for(std::chrono::milliseconds time);
+// Runs a coroutine by itself. An exception ends the process.
+void start(const boost::asio::any_io_executor& loop, boost::asio::awaitable<void> work);
+
+class Relay {
+ public:
+  struct Rule {
+    boost::asio::ip::address_v4 target;
+    std::vector<boost::asio::ip::network_v6> clients;
+  };
+
+  // The object must outlive the loop's run.
+  explicit Relay(boost::asio::any_io_executor loop) : loop_(std::move(loop)) {}
+
+  // For a known id this only changes the rule, also for the clients that are connected.
+  void hold(uint64_t id, Descriptor socket, Rule rule);
+  // Connections that were accepted go on.
+  void drop(uint64_t id);
+  // The descriptors, by id. They stay this object's.
+  std::map<uint64_t, int> sockets() const;
+  // Whether there is neither a socket nor a connection.
+  bool idle() const { return ports_.empty() && connection_count_ == 0; }
+  // Forgets the UDP clients that have been silent for a while. Call it every second.
+  void expire();
+
+ private:
+  using Endpoint = boost::asio::ip::udp::endpoint;  // of either protocol
+  struct Port;
+  struct Connection;
+  struct Flow;
+  // The port, the client, and the node's address that it asked.
+  using FlowKey = std::tuple<const Port*, Endpoint, boost::asio::ip::address_v6>;
+
+  boost::asio::awaitable<void> accept_clients(std::shared_ptr<Port> port);
+  boost::asio::awaitable<void> serve(std::shared_ptr<Connection> connection);
+  boost::asio::awaitable<void> pump(std::shared_ptr<Connection> connection, Watched& from,
+                                    Watched& to);
+  boost::asio::awaitable<void> receive_requests(std::shared_ptr<Port> port);
+  void pass_request(const std::shared_ptr<Port>& port);
+  boost::asio::awaitable<void> pass_replies(FlowKey key, std::shared_ptr<Flow> flow);
+  void end_flow(FlowKey key);
+
+  boost::asio::any_io_executor loop_;
+  std::map<uint64_t, std::shared_ptr<Port>> ports_;
+  size_t connection_count_ = 0;
+  std::map<uint64_t, size_t> connections_by_network_;  // by the client's /64
+  std::map<FlowKey, std::shared_ptr<Flow>> flows_;
+  std::vector<char> buffer_ = std::vector<char>(65'536);  // never in use across a wait
+};
+
+}  // namespace skep::ports

@@ -1,0 +1,289 @@
+// A socket is closed only when skep-ports has closed its copy too. So every round that closes one
+// waits for that process before it looks at the port again.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/ports/reservations.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/ports/keeper.hpp"
+#include "daemon/ports/sockets.hpp"
+
+namespace skep::ports {
+namespace {
+
+namespace asio = boost::asio;
+
+Address ipv4_address(model::Ipv4 address) {
+  return asio::ip::address_v4(address.bits);
+}
+
+void add_taken(Taken& taken, model::Port port, const Address& address) {
+  if (address.is_v4()) taken[port].insert(model::Ipv4{address.to_v4().to_uint()});
+}
+
+// The blocking side of Reservations. One thread at a time.
+class SocketTable {
+ public:
+  explicit SocketTable(const ReservationOptions& options)
+      : kept_for_(options.kept_for), keeper_(options.program, options.run_dir + "/ports.sock") {}
+
+  Result<Reserved> apply(const WantedPorts& wanted) {
+    adopt();
+    problems_.clear();
+    take_changes(wanted);
+    if (ports_.empty()) {
+      keeper_.dismiss();
+      return Reserved();
+    }
+    const Result<bool> started = keeper_.ensure_current();
+    if (!started) problems_.push_back(started.error().message);
+    std::set<model::Port> due;
+    for (auto& [port, state] : ports_) {
+      if (started.value_or(true)) state.keeper_is_new();
+      if (!state.settled) due.insert(port);
+    }
+    SKEP_TRY(note_strangers(due));
+    interfaces_.reset();
+    Reserved reserved;
+    for (auto& [port, state] : ports_) {
+      if (due.contains(port)) SKEP_TRY(reserve(port, state, started.has_value()));
+      for (const auto& stranger : state.strangers)
+        add_taken(reserved.yielded, port, stranger.first);
+      reserved.settled = reserved.settled && state.settled;
+    }
+    keeper_.sync();
+    return reserved;
+  }
+
+  Result<Taken> taken(const std::set<model::Port>& ports) {
+    adopt();
+    SKEP_TRY_ASSIGN(const std::vector<Binding> strangers, strangers_on(ports));
+    Taken found;
+    for (const Binding& one : strangers) add_taken(found, one.port, one.address);
+    return found;
+  }
+
+  std::vector<std::string> check() {
+    std::vector<std::string> drift = problems_;
+    if (!ports_.empty() && !keeper_.sync()) drift.push_back("skep-ports isn't running");
+    for (auto& [port, state] : ports_) {
+      if (std::ranges::none_of(state.sockets, is_damaged)) continue;
+      drift.push_back("port " + model::port_text(port) + " has lost its IPv6 listener");
+      state.settled = false;
+    }
+    return drift;
+  }
+
+ private:
+  struct Socket {
+    Descriptor descriptor;
+    uint64_t inode = 0;
+    std::string told = {};  // the last message about it to the present keeper
+  };
+  using Sockets = std::map<Address, Socket>;
+
+  struct PortState {
+    bool has_ipv4() const { return !sockets.empty() && sockets.begin()->first.is_v4(); }
+    void keeper_is_new() {
+      settled = false;
+      for (auto& one : sockets) one.second.told.clear();
+    }
+
+    std::optional<Wanted> wanted;  // none: adopted
+    Sockets sockets;
+    std::map<Address, base::MonoTime> strangers;  // when each was last seen
+    bool settled = false;                         // nothing about it can change by itself
+  };
+
+  static bool is_damaged(const Sockets::value_type& one) {
+    return one.first.is_v6() && !binding_of(one.second.descriptor);
+  }
+
+  void adopt() {
+    if (std::exchange(adopted_, true)) return;
+    for (Descriptor& socket : keeper_.adopt()) {
+      const std::optional<Binding> at = binding_of(socket);
+      if (at) ports_[at->port].sockets.emplace(at->address, Socket{std::move(socket), at->inode});
+    }
+  }
+
+  // IPv6 goes first, so that no client is relayed to an address that is free.
+  template <class Predicate>
+  void close_if(Sockets& sockets, Predicate unwanted) {
+    for (auto at = sockets.end(); at != sockets.begin();) {
+      if (!unwanted(*--at)) continue;
+      keeper_.tell("drop " + std::to_string(at->second.inode));
+      at = sockets.erase(at);
+    }
+  }
+
+  void take_changes(const WantedPorts& wanted) {
+    for (auto& [port, state] : ports_) {
+      const auto next = wanted.find(port);
+      if (next == wanted.end() || (state.wanted && state.wanted->address != next->second.address)) {
+        close_if(state.sockets, [](const auto&) { return true; });
+      } else if (!state.settled) {
+        close_if(state.sockets, is_damaged);
+      }
+    }
+    std::erase_if(ports_, [&](const auto& one) { return !wanted.contains(one.first); });
+    for (const auto& [port, next] : wanted) {
+      PortState& state = ports_[port];
+      if (state.wanted != next) state.settled = false;
+      state.wanted = next;
+    }
+  }
+
+  // The listeners that aren't ours. One for both families is listed twice.
+  Result<std::vector<Binding>> strangers_on(const std::set<model::Port>& ports) const {
+    SKEP_TRY_ASSIGN(const std::vector<Binding> listeners, listeners_on(ports));
+    std::vector<Binding> strangers;
+    for (const Binding& one : listeners) {
+      const auto own = ports_.find(one.port);
+      const bool known = own != ports_.end();
+      if (known && own->second.sockets.contains(one.address)) continue;
+      strangers.push_back(one);
+      if (one.address.is_v6() && one.address.is_unspecified() &&
+          !(known && own->second.has_ipv4()) && has_ipv4_wildcard(one.port)) {
+        strangers.push_back({one.port, Address(asio::ip::address_v4::any())});
+      }
+    }
+    return strangers;
+  }
+
+  Status note_strangers(const std::set<model::Port>& ports) {
+    SKEP_TRY_ASSIGN(const std::vector<Binding> strangers, strangers_on(ports));
+    const base::MonoTime now = base::mono_time();
+    for (const model::Port port : ports) {
+      std::erase_if(ports_.at(port).strangers,
+                    [&](const auto& seen) { return now - seen.second >= kept_for_; });
+    }
+    for (const Binding& one : strangers) {
+      PortState& state = ports_.at(one.port);
+      const model::Ipv4 only = state.wanted->address;
+      if (only && one.address != ipv4_address(only) && one.address != ipv4_address({})) continue;
+      // Its clients ask for `localhost`, and try ::1 first.
+      if (one.address == Address(asio::ip::address_v4::loopback()))
+        state.strangers.insert_or_assign(Address(asio::ip::address_v6::loopback()), now);
+      if (!state.strangers.insert_or_assign(one.address, now).second) continue;
+      base::log_info("ports", "a process of the node has port " + model::port_text(one.port) +
+                                  " on " + one.address.to_string());
+    }
+    return {};
+  }
+
+  // Where the port needs sockets, in the family of the wildcard `any`.
+  Result<std::set<Address>> addresses_for(const PortState& state, const Address& any) {
+    std::set<Address> addresses;
+    if (state.wanted->address) {
+      if (any.is_v4() && state.strangers.empty())
+        addresses.insert(ipv4_address(state.wanted->address));
+      return addresses;
+    }
+    const auto of_family = [&](const auto& one) { return one.first.is_v4() == any.is_v4(); };
+    if (state.sockets.contains(any) || (std::ranges::none_of(state.strangers, of_family) &&
+                                        std::ranges::none_of(state.sockets, of_family))) {
+      addresses.insert(any);
+    } else if (!state.strangers.contains(any)) {
+      if (!interfaces_) {
+        SKEP_TRY_ASSIGN(interfaces_, interface_addresses());
+      }
+      for (const Address& one : *interfaces_) {
+        if (one.is_v4() == any.is_v4() && !state.strangers.contains(one)) addresses.insert(one);
+      }
+    }
+    return addresses;
+  }
+
+  // Makes these the port's sockets of one family.
+  void bind_all(model::Port port, PortState& state, const Address& any,
+                const std::set<Address>& addresses) {
+    close_if(state.sockets, [&](const auto& one) {
+      return one.first.is_v4() == any.is_v4() && !addresses.contains(one.first);
+    });
+    for (const Address& address : addresses) {
+      if (!address.is_unspecified() && !state.wanted->address) state.settled = false;
+      if (state.sockets.contains(address)) continue;
+      Result<Descriptor> socket = reserving_socket(port, address);
+      if (const std::optional<Binding> at = socket ? binding_of(*socket) : std::nullopt) {
+        state.sockets.emplace(address, Socket{std::move(*socket), at->inode});
+      } else if (socket || socket.error().kind != ErrorKind::unimplemented) {
+        state.settled = false;
+        // A conflict is with a connection, which will end, or with a listener that is seen next time.
+        if (!socket && socket.error().kind != ErrorKind::conflict)
+          problems_.push_back(socket.error().message);
+      }
+    }
+  }
+
+  Status reserve(model::Port port, PortState& state, bool has_relay) {
+    const Address any4 = asio::ip::address_v4::any();
+    const Address any6 = asio::ip::address_v6::any();
+    SKEP_TRY_ASSIGN(const std::set<Address> ipv4, addresses_for(state, any4));
+    SKEP_TRY_ASSIGN(std::set<Address> ipv6, addresses_for(state, any6));
+    state.settled = state.strangers.empty();
+    bind_all(port, state, any4, ipv4);
+    if (!has_relay || !state.has_ipv4()) ipv6.clear();  // its clients would wait in vain
+    bind_all(port, state, any6, ipv6);
+    for (auto& [address, socket] : state.sockets) {
+      std::string text = "hold " + std::to_string(socket.inode);
+      if (address.is_v6()) {
+        // Never to a process's address: it may listen on loopback to keep others out.
+        const Address& target = state.sockets.begin()->first;
+        text += " " + (target.is_unspecified() ? "127.0.0.1" : target.to_string());
+        for (const std::string& range : state.wanted->ipv6_clients) text += " " + range;
+      }
+      if (std::exchange(socket.told, text) != text) keeper_.tell(text, socket.descriptor.get());
+    }
+    return {};
+  }
+
+  std::chrono::milliseconds kept_for_;
+  Keeper keeper_;
+  std::map<model::Port, PortState> ports_;
+  std::optional<std::set<Address>> interfaces_;  // read at most once in a round
+  std::vector<std::string> problems_;            // of the last round
+  bool adopted_ = false;
+};
+
+class ThreadReservations final : public Reservations {
+ public:
+  explicit ThreadReservations(const ReservationOptions& options) : table_(options) {}
+
+  asio::awaitable<Result<Reserved>> apply(WantedPorts wanted) override {
+    return run<Reserved>([this, wanted = std::move(wanted)] { return table_.apply(wanted); });
+  }
+  asio::awaitable<Result<Taken>> taken(std::set<model::Port> ports) override {
+    return run<Taken>([this, ports = std::move(ports)] { return table_.taken(ports); });
+  }
+  asio::awaitable<Result<std::vector<std::string>>> check() override {
+    return run<std::vector<std::string>>([this] { return table_.check(); });
+  }
+
+ private:
+  template <class T>
+  asio::awaitable<Result<T>> run(std::function<Result<T>()> call) {
+    const auto value = std::make_shared<T>();
+    std::function<Status()> job = [value, call]() -> Status {
+      SKEP_TRY_ASSIGN(*value, call());
+      return {};
+    };
+    SKEP_CO_TRY(co_await work_.run(std::move(job)));
+    co_return std::move(*value);
+  }
+
+  SocketTable table_;
+  async::BlockingWork work_;  // last, so that its job ends before the table does
+};
+
+}  // namespace
+
+std::unique_ptr<Reservations> make_reservations(const ReservationOptions& options) {
+  return std::make_unique<ThreadReservations>(options);
+}
+
+}  // namespace skep::ports
