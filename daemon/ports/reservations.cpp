@@ -17,6 +17,9 @@ namespace {
 
 namespace asio = boost::asio;
 
+// How long a process keeps an address after closing it. It may just be restarting.
+constexpr std::chrono::seconds kKeptFor{10};
+
 Address ipv4_address(model::Ipv4 address) {
   return asio::ip::address_v4(address.bits);
 }
@@ -29,7 +32,7 @@ void add_taken(Taken& taken, model::Port port, const Address& address) {
 class SocketTable {
  public:
   explicit SocketTable(const ReservationOptions& options)
-      : kept_for_(options.kept_for), keeper_(options.program, options.run_dir + "/ports.sock") {}
+      : keeper_(options.program, options.run_dir + "/ports.sock") {}
 
   Result<Reserved> apply(const WantedPorts& wanted) {
     adopt();
@@ -160,7 +163,7 @@ class SocketTable {
     const base::MonoTime now = base::mono_time();
     for (const model::Port port : ports) {
       std::erase_if(ports_.at(port).strangers,
-                    [&](const auto& seen) { return now - seen.second >= kept_for_; });
+                    [&](const auto& seen) { return now - seen.second >= kKeptFor; });
     }
     for (const Binding& one : strangers) {
       PortState& state = ports_.at(one.port);
@@ -242,7 +245,6 @@ class SocketTable {
     return {};
   }
 
-  std::chrono::milliseconds kept_for_;
   Keeper keeper_;
   std::map<model::Port, PortState> ports_;
   std::optional<std::set<Address>> interfaces_;  // read at most once in a round

@@ -10,7 +10,6 @@
 #pragma once
 
 #include <boost/asio/awaitable.hpp>
-#include <chrono>
 #include <map>
 #include <memory>
 #include <set>
@@ -53,8 +52,6 @@ class Reservations {
 struct ReservationOptions {
   std::string program;  // path of skep-ports
   std::string run_dir;  // where the link to it is
-  // How long a process keeps an address after closing it. It may just be restarting.
-  std::chrono::milliseconds kept_for{10'000};
 };
 
 // Destroying the result leaves the ports reserved.

@@ -8,9 +8,7 @@
 
 #include <algorithm>
 #include <bit>
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <fstream>
 #include <string>
 
@@ -69,17 +67,20 @@ Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports
   return found;
 }
 
-Status check_own_address(model::Ipv4 address) {
-  const Descriptor probe(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
-  sockaddr_in at{};
-  at.sin_family = AF_INET;
-  at.sin_addr.s_addr = htonl(address.bits);
-  if (probe && ::bind(probe.get(), reinterpret_cast<const sockaddr*>(&at), sizeof at) == 0)
-    return {};
-  const int code = errno;
-  if (code == EADDRNOTAVAIL)
-    return fail(ErrorKind::invalid, address.str() + " is not an address of this node");
-  return fail(ErrorKind::internal, address.str() + ": " + std::strerror(code));
+// bind() alone proves nothing: with ip_nonlocal_bind it accepts any address, and connect() fails.
+model::Ipv4 local_address_for(model::Ipv4 address) {
+  for (const bool bound : {true, false}) {
+    const Descriptor probe(socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    sockaddr_in place{};
+    place.sin_family = AF_INET;
+    place.sin_addr.s_addr = htonl(address.bits);
+    auto* const name = reinterpret_cast<sockaddr*>(&place);
+    socklen_t bytes = sizeof place;
+    if (bound && bind(probe.get(), name, bytes) != 0) continue;
+    if (connect(probe.get(), name, bytes) == 0 && getsockname(probe.get(), name, &bytes) == 0)
+      return {ntohl(place.sin_addr.s_addr)};
+  }
+  return {};
 }
 
 std::vector<model::Cidr> machine_routes() {

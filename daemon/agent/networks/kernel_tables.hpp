@@ -16,9 +16,6 @@ namespace skep::agent {
 // Blocks for milliseconds. Errors: internal if /proc can't be read.
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
 
-// Whether a process could bind to this address. Doesn't block. Errors: invalid, internal.
-Status check_own_address(model::Ipv4 address);
-
 // Whether a closed TCP socket has data or a FIN that its peer hasn't acknowledged. Sockets on loopback don't
 // count, nor those whose peer has been silent for some seconds. Blocks for milliseconds. Errors:
 // internal if /proc can't be read.

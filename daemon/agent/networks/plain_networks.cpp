@@ -331,7 +331,8 @@ asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id, ports:
                      "port " + model::port_text(port.on_node()) + " is already allocated to " +
                          (other ? "container " + other->name : "task " + holder.str()));
     }
-    if (port.address) SKEP_CO_TRY(check_own_address(port.address));
+    if (port.address && local_address_for(port.address) != port.address)
+      co_return fail(ErrorKind::invalid, port.address.str() + " is not an address of this node");
     for (const model::Ipv4 address : taken[port.on_node()]) {
       if (address && port.address && address != port.address) continue;
       co_return fail(ErrorKind::conflict,
