@@ -119,7 +119,8 @@ def plain(name, options=""):
     """Starts a container on node 2, and returns its eth0."""
     skep(f"run -d --name {name} {options} busybox:1.28.3 sleep 600", node=2)
     pid = engine(2).get(f"/containers/{name}/json")["State"]["Pid"]
-    return Link(f"/proc/{pid_of(2, 'init')}/root/proc/{pid}/ns/net", "eth0")
+    root = f"/proc/{pid_of(2, 'init')}/root"
+    return Link(f"{root}/proc/{pid}/ns/net", "eth0")
 
 
 def port_of(link):
