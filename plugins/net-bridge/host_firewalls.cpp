@@ -47,8 +47,9 @@ bool has_legacy_filter() {
   return false;
 }
 
-// None if the program is missing or can't read the table. Somebody has then written it with nft.
-std::optional<std::string> iptables_nft_listing() {
+// Also none if the program is missing or can't read the table. Somebody has then written it with nft.
+std::optional<std::string> iptables_nft_listing(const std::string& chains) {
+  if (chains.find("table ip filter {") == std::string::npos) return std::nullopt;
   try {
     return run_iptables("iptables-nft", "-S", "");
   } catch (const sdk::Failure&) {
@@ -58,10 +59,11 @@ std::optional<std::string> iptables_nft_listing() {
 
 }  // namespace
 
-// The prefixes are those of user-defined bridges, of internal ones, and of the balancers' links.
+// The prefixes are those of user-defined bridges, of internal ones, of the balancers' links, and of
+// the link by which decrypted packets arrive.
 HostFirewalls::HostFirewalls(std::string chain, const std::string& bridge)
     : chain_(std::move(chain)),
-      links_{bridge, "skb+", std::string(kInternalBridgePrefix) + "+", "skep-+"} {}
+      links_{bridge, "skb+", std::string(kInternalBridgePrefix) + "+", "skep-+", "skw+"} {}
 
 bool HostFirewalls::unwatched() {
   const std::unique_lock lock(mutex_, std::try_to_lock);
@@ -119,15 +121,17 @@ std::vector<std::string> HostFirewalls::visit(Goal goal) {
       return visit_iptables("iptables-legacy", run_iptables("iptables-legacy", "-S", ""), goal);
     }));
   }
-  for (const auto& [chain, drops] : forward_chains(nftables_.list("chains"))) {
-    const std::optional<std::string> listing =
-        chain == "ip filter FORWARD" ? iptables_nft_listing() : std::nullopt;
+  const std::string chains = nftables_.list("chains");
+  const std::optional<std::string> listing = iptables_nft_listing(chains);
+  if (listing) {
+    sentences.push_back(attempt("iptables-nft", kIptablesAdvice,
+                                [&] { return visit_iptables("iptables-nft", *listing, goal); }));
+  }
+  for (const auto& [chain, drops] : forward_chains(chains)) {
     // firewalld has a second table, which drops everything during a reload.
-    const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_");
-    if (listing) {
-      sentences.push_back(attempt("iptables-nft", kIptablesAdvice,
-                                  [&] { return visit_iptables("iptables-nft", *listing, goal); }));
-    } else if (chain == "inet firewalld filter_FORWARD") {
+    const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_") ||
+                       (listing && chain == "ip filter FORWARD");
+    if (chain == "inet firewalld filter_FORWARD") {
       sentences.push_back(
           attempt("firewalld", kFirewalldAdvice, [&] { return visit_firewalld(goal); }));
     } else if (drops && !known && goal != Goal::close) {

@@ -24,6 +24,9 @@ using RulesByChain = std::map<std::string, std::vector<std::string>>;
 
 // Drops what goes to any bridge of Docker. Before version 28 only the policy does that otherwise.
 constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
+// The tunnel of published ports once WireGuard has decrypted it (decision 0066). An operator who opens
+// its port for the nodes' addresses doesn't know these.
+constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
 
 RulesByChain parse_listing(const std::string& listing) {
   RulesByChain chains;
@@ -47,7 +50,8 @@ bool is_default_rule(const RulesByChain& chains, std::string rule) {
   if (!rule.starts_with("-j ") && !rule.starts_with("-g ")) return false;
   const std::string target = rule.substr(3, rule.find(' ', 3) - 3);
   // ufw would log our packets as blocked.
-  if (target == "DROP" || target == "REJECT" || target == "ufw-after-logging-forward") return true;
+  if (target == "DROP" || target == "REJECT" || target.starts_with("ufw-after-logging-"))
+    return true;
   const auto chain = chains.find(target);
   if (chain == chains.end()) return false;
   return std::ranges::any_of(chain->second,
@@ -55,16 +59,45 @@ bool is_default_rule(const RulesByChain& chains, std::string rule) {
 }
 
 // The driver's own table (firewall.hpp) sees the same packets, and its drops are final.
-std::vector<std::string> opening_rules(const RulesByChain& chains,
+std::vector<std::string> opening_rules(const std::string& listing,
                                        const std::vector<std::string>& links) {
+  const bool docker = listing.find(std::string("-N ") + kDockerIsolation) != std::string::npos;
   std::vector<std::string> rules;
   for (const std::string& link : links) {
     rules.push_back("-o " + link + " -m conntrack --ctstate RELATED,ESTABLISHED,DNAT -j ACCEPT");
-    if (chains.contains(kDockerIsolation))
-      rules.push_back("-i " + link + " -j " + kDockerIsolation);
+    if (docker) rules.push_back("-i " + link + " -j " + kDockerIsolation);
     rules.push_back("-i " + link + " -j ACCEPT");
   }
   return rules;
+}
+
+// The commands that make `chain` hold `rules`, and the built-in chain `hook` call it. Without rules
+// they remove it.
+std::string changes_at(const std::string& listing, const std::string& hook,
+                       const std::string& chain, const std::vector<std::string>& rules) {
+  RulesByChain chains = parse_listing(listing);
+  const std::string jump = "-j " + chain;
+  const std::vector<std::string>& calls = chains[hook];
+  const auto end = std::ranges::find_if(
+      calls, [&](const std::string& rule) { return is_default_rule(chains, rule); });
+  const bool closed =
+      end != calls.end() || listing.find("-P " + hook + " DROP") != std::string::npos;
+  // An existing chain stays while the firewall is open, as it is for a moment in each reload.
+  if (!chains.contains(chain) && (rules.empty() || !closed)) return "";
+
+  const auto jumps = std::ranges::count(calls, jump);
+  const auto own = std::find(calls.begin(), end, jump);
+  // Another plugin of this driver wants the same place.
+  const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
+  const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
+  if (placed && !rules.empty() && chains[chain] == rules) return "";
+
+  std::string changes = ":" + chain + " - [0:0]\n";  // creates or empties it
+  for (auto left = jumps; left > 0; --left) changes += "-D " + hook + " " + jump + "\n";
+  if (rules.empty()) return changes + "-X " + chain + "\n";
+  for (const std::string& rule : rules) changes += "-A " + chain + " " + rule + "\n";
+  const auto before = (end - calls.begin()) - std::count(calls.begin(), end, jump);
+  return changes + "-I " + hook + " " + std::to_string(before + 1) + " " + jump + "\n";
 }
 
 [[noreturn]] void fail_to_run(const std::string& program, int error) {
@@ -75,29 +108,11 @@ std::vector<std::string> opening_rules(const RulesByChain& chains,
 
 std::string iptables_changes(const std::string& listing, const std::string& chain,
                              const std::vector<std::string>& links) {
-  RulesByChain chains = parse_listing(listing);
-  const std::string jump = "-j " + chain;
-  const std::vector<std::string>& forward = chains["FORWARD"];
-  const auto end = std::ranges::find_if(
-      forward, [&](const std::string& rule) { return is_default_rule(chains, rule); });
-  const bool closed = end != forward.end() || listing.find("-P FORWARD DROP") != std::string::npos;
-  // An existing chain stays while the firewall is open, as it is for a moment in each reload.
-  if (!chains.contains(chain) && (links.empty() || !closed)) return "";
-
-  const std::vector<std::string> rules = opening_rules(chains, links);
-  const auto jumps = std::ranges::count(forward, jump);
-  const auto own = std::find(forward.begin(), end, jump);
-  // Another plugin of this driver wants the same place.
-  const auto of_skep = [](const std::string& rule) { return rule.starts_with("-j skep_"); };
-  const bool placed = jumps == 1 && own != end && std::all_of(own, end, of_skep);
-  if (placed && !links.empty() && chains[chain] == rules) return "";
-
-  std::string changes = "*filter\n:" + chain + " - [0:0]\n";  // creates or empties it
-  for (auto left = jumps; left > 0; --left) changes += "-D FORWARD " + jump + "\n";
-  if (links.empty()) return changes + "-X " + chain + "\nCOMMIT\n";
-  for (const std::string& rule : rules) changes += "-A " + chain + " " + rule + "\n";
-  const auto before = (end - forward.begin()) - std::count(forward.begin(), end, jump);
-  return changes + "-I FORWARD " + std::to_string(before + 1) + " " + jump + "\nCOMMIT\n";
+  std::vector<std::string> arrivals;
+  if (!links.empty()) arrivals.emplace_back(kDecryptedRule);
+  const std::string changes = changes_at(listing, "FORWARD", chain, opening_rules(listing, links)) +
+                              changes_at(listing, "INPUT", chain + "_in", arrivals);
+  return changes.empty() ? changes : "*filter\n" + changes + "COMMIT\n";
 }
 
 // Input and output are files in memory, so neither side can block the other.

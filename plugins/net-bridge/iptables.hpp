@@ -2,7 +2,8 @@
 //
 // The rules are in a chain of their own. The jump to it stands behind all rules of others and just
 // before their default: the policy, or a rule that refuses everything. So a `ufw route deny` still
-// holds, and Docker's containers stay as closed as Docker made them.
+// holds, and Docker's containers stay as closed as Docker made them. INPUT is
+// opened in the same way, but only for what skep itself has decrypted.
 //
 // Only the machine's own programs write the rules. A rule that libnftables adds to their table can
 // make that table unreadable for them, and the legacy tables have no other interface.

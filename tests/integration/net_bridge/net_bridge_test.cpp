@@ -411,7 +411,8 @@ TEST_CASE("the opening in iptables goes away with the last network") {
   NamedNamespace node("node");
   const Inside inside(node);
   std::string before, after;
-  REQUIRE(node.run("iptables-nft -P FORWARD DROP && iptables-nft -S", &before));
+  REQUIRE(node.run("iptables-nft -P FORWARD DROP && iptables-nft -P INPUT DROP && iptables-nft -S",
+                   &before));
   Host host(kUsualConfig);
   host.create();
   CHECK(node.run("iptables-nft -S FORWARD | grep -q skep_bridge"));

@@ -24,7 +24,7 @@ std::string rules_at(int position) {
 }  // namespace
 
 TEST_CASE("a firewall that forwards by default gets no rules") {
-  CHECK(opening("-P INPUT DROP\n-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n") == "");
+  CHECK(opening("-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n") == "");
 }
 
 TEST_CASE("the opening comes after the rules of others, and before their default") {
@@ -58,6 +58,12 @@ TEST_CASE("Docker's bridges stay closed") {
   CHECK(opening(kDropPolicy + "-N DOCKER-ISOLATION-STAGE-2\n" + kOpened)
             .find("-i skb+ -j DOCKER-ISOLATION-STAGE-2\n-A skep_1 -i skb+ -j ACCEPT") !=
         std::string::npos);
+}
+
+TEST_CASE("INPUT is opened for decrypted packets only") {
+  CHECK(opening("-P INPUT DROP\n-A INPUT -s 10.0.0.0/24 -j ACCEPT\n") ==
+        "*filter\n:skep_1_in - [0:0]\n-A skep_1_in -s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT\n"
+        "-I INPUT 2 -j skep_1_in\nCOMMIT\n");
 }
 
 TEST_CASE("without links the opening is removed") {
