@@ -133,6 +133,7 @@ json node_document(const NamedAddress& node) {
   if (node.shared_port != 0) document["shared_port"] = node.shared_port;
   put_text(document, "public_key", node.public_key);
   put_text(document, "inner_address", node.inner_address);
+  if (node.behind_nat) document["behind_nat"] = true;
   return document;
 }
 json vip_document(const NamedAddress& vip) {

@@ -117,6 +117,7 @@ struct NamedAddress {
   uint16_t shared_port = 0;        // of a node: it takes the fabric's packets there too; 0: none
   std::string public_key = {};     // of a node; empty: it can't encrypt
   std::string inner_address = {};  // likewise
+  bool behind_nat = false;         // set in this node's own entry only
 };
 
 struct ReachRequest {

@@ -1,5 +1,8 @@
-# Overlay networks: needs the SDK, libnl-route and libnftables only.
+# Overlay networks: needs the SDK, libnl, libnftables and libcrypto only.
+pkg_check_modules(SKEP_GENL REQUIRED IMPORTED_TARGET libnl-genl-3.0)
+find_package(OpenSSL REQUIRED)
 set(SKEP_HEADERS plugin)
-skep_add_plugin(net-vxlan driver.cpp links.cpp sandbox.cpp settings.cpp shared_port.cpp tunnel_guard.cpp)
-target_link_libraries(net-vxlan PRIVATE skep_sdk_net)
+skep_add_plugin(net-vxlan driver.cpp links.cpp sandbox.cpp settings.cpp shared_port.cpp tunnel_guard.cpp
+  door.cpp node_key.cpp vault.cpp wireguard.cpp)
+target_link_libraries(net-vxlan PRIVATE skep_sdk_net PkgConfig::SKEP_GENL OpenSSL::Crypto)
 skep_warnings(net-vxlan)

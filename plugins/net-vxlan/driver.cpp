@@ -2,7 +2,8 @@
 //
 // An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is one
 // VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so create can adopt, and
-// remove can delete, a network that the driver doesn't remember.
+// remove can delete, a network that the driver doesn't remember. An encrypted network's packets
+// leave through the vault (vault.hpp).
 //
 // Locks: `shape_` serialises creating and removing networks. `book_` guards the two maps and is
 // never held during a kernel request, so endpoints join concurrently.
@@ -14,6 +15,7 @@
 #include "links.hpp"
 #include "sandbox.hpp"
 #include "tunnel_guard.hpp"
+#include "vault.hpp"
 
 namespace skep::net_vxlan {
 
@@ -22,7 +24,7 @@ using sdk::Failure;
 class VxlanDriver final : public sdk::NetworkDriver {
  public:
   sdk::NetworkCapabilities capabilities() override {
-    return {.scope = "global", .several_subnets = true, .shared_port = true};
+    return {.scope = "global", .several_subnets = true, .shared_port = true, .encryption = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {
@@ -34,6 +36,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     group_ = net::link_group(std::filesystem::path(place.data_dir).filename());
     node_.emplace(group_);
     guard_.emplace(group_);
+    vault_.emplace(place, group_);
   }
 
   sdk::CreatedNetwork create(const sdk::CreateNetwork& request) override {
@@ -41,18 +44,19 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::scoped_lock lock(shape_);
     const std::optional<Network> known = find(settings.id);
     if (known) {
-      // Endpoints have the MTU that the network was created with. Only the node's address may change.
+      // Endpoints have the MTU that the network was created with, unless it is or was encrypted.
+      // Besides that only the node's address may change.
       NetworkSettings moved = known->settings;
       moved.tunnel.local = settings.tunnel.local;
+      if (moved.encryption || settings.encryption) moved.mtu = settings.mtu;
+      moved.encryption = settings.encryption;
       if (settings.mtu == 0) settings.mtu = moved.mtu;
       if (handle_of(moved) != handle_of(settings)) {
         throw Failure(SKEP_E_EXISTS, "network " + settings.id + " exists with other settings");
       }
-    } else if (settings.mtu == 0) {
-      // Other nodes may lack this node's large MTU, so jumbo frames are used only on request.
-      settings.mtu =
-          std::min(mtu_at(*node_, settings.tunnel.local), kEthernetMtu) - kTunnelOverheadBytes;
     }
+    if (settings.encryption) remove_clear_tunnel(settings);
+    if (settings.mtu == 0 || settings.encryption) settings.mtu = fitting_mtu(settings);
     const bool existed = in_kernel(settings);
     // A sandbox whose file was unmounted lives on, and its VXLAN would block the tunnel's id.
     if (!existed && known && known->sandbox) known->sandbox->remove_links();
@@ -62,6 +66,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       if (!existed) remove_from_kernel(settings.id);
       throw;
     }
+    trim_vault();
     return {handle_of(settings), settings.subnet.text(), sdk::Ipv4Subnet::text_of(settings.gateway),
             settings.mtu, settings.device()};
   }
@@ -165,16 +170,28 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::scoped_lock lock(shape_);
     const int64_t generation = guard_->apply(change);
     if (names_in_kernel().empty()) guard_->remove_unless_member();
+    try {
+      if (guard_->nodes().known()) vault_->set_nodes(guard_->nodes().entries());
+    } catch (const Failure& failure) {
+      // Clear networks must go on. The check of each encrypted one finds the difference.
+      log(SKEP_LOG_WARNING, std::string("WireGuard doesn't know all nodes: ") + failure.what());
+    }
     return generation;
+  }
+
+  sdk::NodeKey key(const std::string& name) override {
+    const std::scoped_lock lock(shape_);
+    return vault_->key(name);
   }
 
   sdk::Fabric fabric(const std::string& id) override {
     const Network network = known_network(id);
     const NetworkSettings& settings = network.settings;
-    if (network.sandbox) {
-      return {"vxlan-bridged", settings.device(), settings.tunnel.local, settings.mtu, path_of(id)};
-    }
-    return {"vxlan-external", settings.device(), settings.tunnel.local, settings.mtu};
+    const std::string own =
+        settings.encryption ? settings.encryption->address : settings.tunnel.local;
+    if (network.sandbox)
+      return {"vxlan-bridged", settings.device(), own, settings.mtu, path_of(id)};
+    return {"vxlan-external", settings.device(), own, settings.mtu};
   }
 
   // Changes nothing in the kernel: the host repeats create and join for that.
@@ -211,6 +228,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
       }
     }
     if (names_in_kernel().empty()) guard_->remove_unless_member();
+    trim_vault();
   }
 
  private:
@@ -222,14 +240,35 @@ class VxlanDriver final : public sdk::NetworkDriver {
     std::shared_ptr<Sandbox> sandbox = nullptr;  // shared with calls in progress; null for ingress
   };
 
+  // Other nodes may lack this node's large MTU, so jumbo frames are used only on request.
+  uint32_t fitting_mtu(const NetworkSettings& settings) {
+    const uint32_t overhead =
+        kTunnelOverheadBytes + (settings.encryption ? kEncryptionOverheadBytes : 0);
+    const uint32_t wanted = settings.mtu != 0 ? settings.mtu : kEthernetMtu - overhead;
+    return std::min(wanted, mtu_at(*node_, settings.tunnel.local) - overhead);
+  }
+
+  // It comes before anything that may fail, so a network that can't be encrypted falls silent.
+  void remove_clear_tunnel(const NetworkSettings& settings) {
+    if (!in_kernel(settings)) return;
+    std::optional<net::Netlink> sandbox;
+    if (!settings.is_ingress())
+      sandbox.emplace(net::NamespaceFile(path_of(settings.id)).descriptor());
+    keep_only_tunnel(sandbox ? *sandbox : *node_, settings.device(), settings.device_tunnel());
+  }
+
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
     guard_->protect(settings.tunnel.port);
+    if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
     if (settings.is_ingress()) {
-      ensure_vxlan(*node_, *node_, {settings.device(), settings.tunnel, settings.mtu, group_});
+      ensure_vxlan(*node_, *node_,
+                   {settings.device(), settings.device_tunnel(), settings.mtu, group_});
     } else {
       Sandbox::create(path_of(settings.id));
       if (!sandbox) sandbox = std::make_shared<Sandbox>(path_of(settings.id));
-      sandbox->build(*node_, settings);
+      std::optional<net::Netlink> vault;
+      if (settings.encryption) vault.emplace(net::NamespaceFile(vault_->path()).descriptor());
+      sandbox->build(vault ? *vault : *node_, settings);
     }
     const std::scoped_lock book(book_);
     networks_[settings.id] = {settings, std::move(sandbox)};
@@ -240,13 +279,16 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::string device = settings.device();
     if (settings.is_ingress()) {
       if (net::LinkSnapshot(*node_).compare({device, settings.mtu}, "VXLAN " + device, drift))
-        compare_tunnel(*node_, device, settings.tunnel, drift);
+        compare_tunnel(*node_, device, settings.device_tunnel(), drift);
     } else if (in_kernel(settings)) {
       network.sandbox->compare(settings, joined_.select(Sandbox::pair_of(settings, endpoint)),
                                drift);
     } else {
       drift.push_back("network namespace " + path_of(settings.id) + " is missing");
     }
+    if (!settings.encryption) return;
+    const std::scoped_lock lock(shape_);
+    vault_->compare(settings, drift);
   }
 
   // A sandbox's file has the name of its VXLAN.
@@ -279,6 +321,24 @@ class VxlanDriver final : public sdk::NetworkDriver {
   void remove_from_kernel(const std::string& id) {
     remove_by_name(NetworkSettings{id}.device());
     if (names_in_kernel().empty()) guard_->remove_unless_member();
+    trim_vault();
+  }
+
+  // Removes what no network needs. One that the driver doesn't remember might need all of it.
+  void trim_vault() {
+    if (!vault_->exists()) return;
+    std::vector<std::string> unknown = names_in_kernel();
+    bool needs_vault = false;
+    bool needs_door = false;
+    std::unique_lock book(book_);
+    for (const auto& [id, network] : networks_) {
+      std::erase(unknown, network.settings.device());
+      needs_vault = needs_vault || network.settings.encryption;
+      needs_door = needs_door || (network.settings.encryption && network.settings.is_ingress());
+    }
+    book.unlock();
+    if (!unknown.empty() || needs_door) return;
+    needs_vault ? vault_->remove_door() : vault_->remove();
   }
 
   std::optional<Network> find(const std::string& id) {
@@ -312,6 +372,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::optional<net::Netlink> node_;
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
+  std::optional<Vault> vault_;
   net::JoinedPairs joined_;
   std::mutex book_;
   std::map<std::string, Network> networks_;

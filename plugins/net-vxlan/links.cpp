@@ -68,12 +68,15 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
 
 }  // namespace
 
+bool keep_only_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel) {
+  if (home.request([&](nl_sock* socket) { return has_tunnel(socket, name, tunnel); })) return true;
+  home.remove_link(name);
+  return false;
+}
+
 int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& request) {
-  if (!home.request(
-          [&](nl_sock* socket) { return has_tunnel(socket, request.name, request.tunnel); })) {
-    home.remove_link(request.name);
+  if (!keep_only_tunnel(home, request.name, request.tunnel))
     node.request([&](nl_sock* socket) { add_vxlan(socket, request); });
-  }
   try {
     return net::correct_link(home, {request.name, request.mtu});
   } catch (const sdk::Failure& failure) {

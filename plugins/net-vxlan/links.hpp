@@ -22,6 +22,8 @@ struct VxlanRequest {
   bool idle = false;  // id 0 is an ordinary id
 };
 
+// Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether it is.
+bool keep_only_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel);
 // Creates the device through `node`, where its UDP socket stays. `home` is the device's namespace.
 // Corrects an existing device with the same tunnel, and replaces any other. Brings it up and
 // returns its index.

@@ -76,12 +76,12 @@ void Sandbox::remove_links() {
   }
 }
 
-void Sandbox::build(net::Netlink& node, const NetworkSettings& network) {
+void Sandbox::build(net::Netlink& underlay, const NetworkSettings& network) {
   const std::scoped_lock lock(sets_);
   const int bridge = netlink_.make_bridge(kBridgeName, mac_of(network.gateway), "");
   net::correct_link(netlink_, bridge_spec(network));
-  ensure_vxlan(node, netlink_,
-               {network.device(), network.tunnel, network.mtu, {}, file_.descriptor()});
+  ensure_vxlan(underlay, netlink_,
+               {network.device(), network.device_tunnel(), network.mtu, {}, file_.descriptor()});
   if (netlink_.link(network.device()).value().master != bridge) {
     peers_.demand_full_set();
     virtual_ips_.demand_full_set();
@@ -131,7 +131,7 @@ void Sandbox::compare(const NetworkSettings& network, const std::vector<net::Vet
   const int vxlan = links.index_of(device);
   const EntryTables present = read_entries(netlink_, vxlan);
   if (links.compare(port_spec(network, device), "VXLAN " + device, drift)) {
-    compare_tunnel(netlink_, device, network.tunnel, drift);
+    compare_tunnel(netlink_, device, network.device_tunnel(), drift);
     compare_peers(present, drift);
     for (const auto& [id, peer] : peers_.entries()) ports[peer.mac].insert(vxlan);
   }
@@ -171,7 +171,10 @@ void Sandbox::compare_virtual_ips(int bridge, net::Drift& drift) {
 }
 
 int64_t Sandbox::apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change) {
-  for (sdk::Peer& peer : change.upsert) peer.mac = checked_mac(peer.mac);
+  for (sdk::Peer& peer : change.upsert) {
+    peer.mac = checked_mac(peer.mac);
+    if (network.encryption) peer.node_address = vault_address(peer.node_address);
+  }
   const std::scoped_lock lock(sets_);
   const int vxlan = index_of(network.device());
   return peers_.apply(

@@ -32,8 +32,8 @@ class Sandbox {
   explicit Sandbox(const std::string& path) : file_(path), netlink_(file_.descriptor()) {}
 
   // Creates or corrects bridge and VXLAN. After one of them was replaced, peers and virtual IPs
-  // must come as full sets.
-  void build(net::Netlink& node, const NetworkSettings& network);
+  // must come as full sets. The VXLAN's socket is in the namespace of `underlay`.
+  void build(net::Netlink& underlay, const NetworkSettings& network);
   // Removes the VXLAN and all ports.
   void remove_links();
   // An endpoint's pair without the task's end.

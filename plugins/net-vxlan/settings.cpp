@@ -16,6 +16,7 @@ constexpr int kHandleVersion = 1;
 constexpr const char* kMtuOption = "com.docker.network.driver.mtu";
 constexpr int64_t kMtuMin = 576;  // every IPv4 host accepts it
 constexpr int64_t kMtuMax = 65535 - kTunnelOverheadBytes;
+constexpr Ipv4Subnet kInnerSubnet = {0xf1000000, 16};
 
 uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::string& member) {
   const std::optional<uint32_t> address = Ipv4Subnet::number_of(text.substr(0, text.find('/')));
@@ -60,6 +61,16 @@ SubnetSettings NetworkSettings::subnet_with(const std::string& address) const {
                                     (more_subnets.empty() ? "" : " or another of its subnets"));
 }
 
+sdk::Tunnel NetworkSettings::device_tunnel() const {
+  if (!encryption) return tunnel;
+  const std::string& inner = encryption->address;
+  return {tunnel.id, tunnel.port, is_ingress() ? inner : vault_address(inner)};
+}
+
+std::string vault_address(const std::string& inner) {
+  return Ipv4Subnet::text_of(Ipv4Subnet::number_of(inner).value_or(0) + kInnerSubnet.size());
+}
+
 std::string mac_of(uint32_t address) {
   const auto byte = [&](int shift) { return static_cast<uint8_t>(address >> shift); };
   const uint8_t bytes[] = {0x02, 0x42, byte(24), byte(16), byte(8), byte(0)};
@@ -88,6 +99,8 @@ NetworkSettings network_settings(const sdk::CreateNetwork& request) {
     const Ipv4Subnet more = Ipv4Subnet::read(one.subnet, "more_subnets.subnet");
     settings.more_subnets.push_back({more, host_of(more, one.gateway, "more_subnets.gateway")});
   }
+  if (request.encryption) host_of(kInnerSubnet, request.encryption->address, "encryption.address");
+  settings.encryption = request.encryption;
   return settings;
 }
 
@@ -112,6 +125,8 @@ sdk::json handle_of(const NetworkSettings& network) {
     handle["more_subnets"].push_back(
         {{"subnet", one.subnet.text()}, {"gateway", Ipv4Subnet::text_of(one.gateway)}});
   }
+  if (const std::optional<sdk::Encryption>& way = network.encryption)
+    handle["encryption"] = {{"address", way->address}, {"port", way->port}};
   return handle;
 }
 
@@ -135,13 +150,19 @@ NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object) {
   const auto read_subnet = [](const sdk::Members& one) {
     return sdk::NetworkSubnet{one.text("subnet"), one.text("gateway")};
   };
+  std::optional<sdk::Encryption> encryption;
+  if (handle.has("encryption")) {
+    const sdk::Members way = handle.object("encryption");
+    encryption = sdk::Encryption{way.text("address"), way.integer("port")};
+  }
   return network_settings({.network = object.id,
                            .subnet = handle.text("subnet"),
                            .gateway = handle.text("gateway"),
                            .mtu = handle.integer("mtu"),
                            .ingress = tunnel.id == 0,
                            .tunnel = tunnel,
-                           .more_subnets = handle.objects("more_subnets", read_subnet)});
+                           .more_subnets = handle.objects("more_subnets", read_subnet),
+                           .encryption = encryption});
 }
 
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object) {

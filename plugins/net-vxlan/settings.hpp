@@ -10,6 +10,8 @@ namespace skep::net_vxlan {
 
 // Outer IPv4, UDP and VXLAN headers, and the inner Ethernet header.
 inline constexpr uint32_t kTunnelOverheadBytes = 50;
+// WireGuard's headers, with room for its padding or for IPv6.
+inline constexpr uint32_t kEncryptionOverheadBytes = 80;
 
 struct SubnetSettings {
   sdk::Ipv4Subnet subnet;
@@ -23,12 +25,15 @@ struct NetworkSettings {
   sdk::Tunnel tunnel;
   uint32_t mtu = 0;  // 0 in a request: what the node's link allows
   std::vector<SubnetSettings> more_subnets = {};
+  std::optional<sdk::Encryption> encryption = std::nullopt;
 
   // All subnets, the first one included.
   std::vector<SubnetSettings> subnets() const;
   // The subnet that contains the host `address`, whose prefix is optional. Errors: INVALID.
   SubnetSettings subnet_with(const std::string& address) const;
   bool is_ingress() const { return tunnel.id == 0; }
+  // The tunnel of its VXLAN. If it is encrypted, that doesn't end at the node's own address.
+  sdk::Tunnel device_tunnel() const;
   // The name of its VXLAN.
   std::string device() const { return sdk::interface_name("skx", id); }
 };
@@ -44,6 +49,9 @@ sdk::json handle_of(const sdk::ListedEndpoint& endpoint);
 bool is_endpoint_handle(const sdk::json& handle);
 NetworkSettings network_of_handle(const sdk::RestoreNetworkObject& object);
 sdk::CreateEndpoint endpoint_of_handle(const sdk::RestoreNetworkObject& object);
+
+// Where the overlays of the node with this inner address end: in 241.1.0.0/16 (vault.hpp).
+std::string vault_address(const std::string& inner);
 
 // "02:42:" and the address's four bytes.
 std::string mac_of(uint32_t address);

@@ -30,6 +30,7 @@ void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes
     if (node.shared_port == 0) continue;
     port_ = node.shared_port;
     addresses_ += node.address + ",";
+    if (!node.inner_address.empty()) addresses_ += node.inner_address + ",";
   }
 }
 

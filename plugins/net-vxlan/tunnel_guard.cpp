@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 
+#include "door.hpp"
+
 namespace skep::net_vxlan {
 namespace {
 
@@ -11,7 +13,9 @@ constexpr const char* kMemberMark = "chain member";
 }  // namespace
 
 TunnelGuard::TunnelGuard(net::LinkGroup owner)
-    : table_("inet skep_vxlan_" + std::to_string(owner.number)), shared_port_(owner) {}
+    : table_("inet skep_vxlan_" + std::to_string(owner.number)),
+      door_(Door::name_of(owner)),
+      shared_port_(owner) {}
 
 void TunnelGuard::protect(int64_t port) {
   ports_.insert(port);
@@ -39,6 +43,8 @@ void TunnelGuard::write() {
     set nodes { type ipv4_addr; }
     set ports { type inet_service; }
     chain arrivals {
+      iifname ")" +
+              door_ + R"(" notrack accept
       ip saddr @nodes ip daddr @nodes )" +
               not_from_bridge + R"( notrack accept
       ip daddr @nodes drop

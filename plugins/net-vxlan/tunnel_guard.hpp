@@ -30,6 +30,7 @@ class TunnelGuard {
   void protect(int64_t port);
   // Returns the generation in force.
   int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
+  const Claims<sdk::NamedAddress>& nodes() const { return nodes_; }
   // Call it when this node has no tunnel. Removes the table unless the node is a member.
   void remove_unless_member();
   // Reports drift if the table changed since it was written. protect() and apply() repair it.
@@ -43,6 +44,7 @@ class TunnelGuard {
   std::string node_commands() const;
 
   const std::string table_;
+  const std::string door_;  // what comes through that link is from a node with a key
   SharedPort shared_port_;
   net::Nftables nftables_;
   Claims<sdk::NamedAddress> nodes_;

@@ -87,7 +87,7 @@ typedef struct skep_network_1 {
    * Containers must not reach the tunnels that an entry names, even while this node has no network.
    * A driver with the capability "shared_port" also reads "shared_port"?: N. That node takes the fabric's packets on
    * UDP port N too, the one before the fabric's, and may send them there (docs/drivers/tunnel.md).
-   * Behind NAT this node's own entry has its local address, as has "local" in create.
+   * Behind NAT this node's own entry has its local address, as has "local" in create, and "behind_nat"?: BOOL.
    * check covers those rules if it is given the word nodes as the network's id. */
   skep_call nodes_apply;
   /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses connections that no

@@ -71,6 +71,7 @@ struct NamedAddress {
   int64_t shared_port = 0;  // of a node: it takes the fabric's packets there too; 0: none
   std::string public_key = {};             // of a node; empty: it can't encrypt
   std::string inner_address = {};          // likewise
+  bool behind_nat = false;  // set in this node's own entry only
 };
 
 // How a balancer sends packets to other nodes.
@@ -318,7 +319,8 @@ class NetworkDriver : public BaseDriver {
     return {node.id("node"), ipv4(node, "address"), node.objects("tunnels", port),
  node.has("shared_port") ? node.integer_within("shared_port", 1, 65534) : 0,
             node.text("public_key", ""),
-            node.has("inner_address") ? ipv4(node, "inner_address") : ""};
+            node.has("inner_address") ? ipv4(node, "inner_address") : "",
+            node.boolean("behind_nat", false)};
   }
   static NamedAddress read_vip(const Members& vip) {
     return {vip.id("service"), ipv4(vip, "address")};

@@ -1,0 +1,80 @@
+// The file has the private key, a line feed, and the name.
+// SPDX-License-Identifier: Apache-2.0
+#include "node_key.hpp"
+
+#include <fcntl.h>
+#include <openssl/evp.h>
+#include <sys/random.h>
+
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+#include <cstring>
+#include <fstream>
+#include <memory>
+
+#include "sdk/os/descriptor.hpp"
+#include "skep/cpp/driver.hpp"
+
+namespace skep::net_vxlan {
+namespace {
+
+KeyPair with_public_half(const std::string& name, const KeyBytes& secret) {
+  KeyPair pair{name, secret};
+  const std::unique_ptr<EVP_PKEY, void (*)(EVP_PKEY*)> key(
+      EVP_PKEY_new_raw_private_key(EVP_PKEY_X25519, nullptr, secret.data(), secret.size()),
+      &EVP_PKEY_free);
+  size_t size = pair.shared.size();
+  if (!key || EVP_PKEY_get_raw_public_key(key.get(), pair.shared.data(), &size) != 1)
+    throw sdk::Failure(SKEP_E_INTERNAL, "OpenSSL can't make an X25519 key");
+  return pair;
+}
+
+}  // namespace
+
+std::string key_text(const KeyBytes& key) {
+  constexpr const char* kDigits = "0123456789abcdef";
+  std::string text;
+  for (const uint8_t byte : key) text.append({kDigits[byte / 16], kDigits[byte % 16]});
+  return text;
+}
+
+std::optional<KeyBytes> key_bytes(const std::string& text) {
+  KeyBytes key = {};
+  if (text.size() != 2 * key.size()) return std::nullopt;
+  for (size_t at = 0; at < key.size(); ++at)
+    std::from_chars(text.data() + 2 * at, text.data() + 2 * at + 2, key[at], 16);
+  if (key_text(key) != text) return std::nullopt;
+  return key;
+}
+
+std::optional<KeyPair> read_key_pair(const std::filesystem::path& file) {
+  std::ifstream lines(file);
+  std::string text;
+  std::string name;
+  std::getline(std::getline(lines, text), name, '\0');
+  const std::optional<KeyBytes> secret = key_bytes(text);
+  if (!secret) return std::nullopt;
+  return with_public_half(name, *secret);
+}
+
+KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name) {
+  const auto must = [&](bool done) {
+    if (done) return;
+    const std::string reason = std::strerror(errno);
+    throw sdk::Failure(SKEP_E_INTERNAL, "can't make the key " + file.string() + ": " + reason);
+  };
+  KeyBytes secret = {};
+  must(getrandom(secret.data(), secret.size(), 0) == std::ssize(secret));
+  // WireGuard sets these bits (RFC 7748), and the drift check compares the key that it reports.
+  secret.front() = static_cast<uint8_t>(secret.front() & 248);
+  secret.back() = static_cast<uint8_t>((secret.back() & 127) | 64);
+  const std::string content = key_text(secret) + "\n" + name;
+  const std::string draft = file.string() + ".new";
+  const Descriptor out(open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+  must(out && write(out.get(), content.data(), content.size()) == std::ssize(content) &&
+       fsync(out.get()) == 0 && std::rename(draft.c_str(), file.c_str()) == 0);
+  return with_public_half(name, secret);
+}
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,235 @@
+// The check and the repair walk the same differences: one reports them, the other corrects them.
+// SPDX-License-Identifier: Apache-2.0
+#include "vault.hpp"
+
+#include "sdk/net/libnl.hpp"
+#include "sdk/net/namespace_file.hpp"
+
+namespace skep::net_vxlan {
+namespace {
+
+constexpr const char* kDevicePrefix = "skepwg";
+constexpr uint16_t kKeepaliveS = 25;  // NAT forgets an idle UDP flow after 30 s at the earliest
+
+std::optional<net::LinkInfo> wireguard_link(net::Netlink& netlink) {
+  for (const net::LinkInfo& link : netlink.links()) {
+    if (link.name.starts_with(kDevicePrefix) && (link.kind == "tun" || link.kind == "wireguard"))
+      return link;
+  }
+  return std::nullopt;
+}
+
+void move_link(net::Netlink& from, int index, int netns) {
+  const net::Link link(net::checked(rtnl_link_alloc()));
+  const net::Link change(net::checked(rtnl_link_alloc()));
+  rtnl_link_set_ifindex(link.get(), index);
+  rtnl_link_set_ns_fd(change.get(), netns);
+  from.request([&](nl_sock* socket) {
+    net::require(rtnl_link_change(socket, link.get(), change.get(), 0), "moving WireGuard");
+  });
+}
+
+// The device's socket stays in the namespace through which it is created.
+void add_wireguard_link(net::Netlink& node, int netns) {
+  const net::Link link(net::checked(rtnl_link_alloc()));
+  net::require(rtnl_link_set_type(link.get(), "wireguard"), "the WireGuard device");
+  rtnl_link_set_name(link.get(), kDevicePrefix);
+  rtnl_link_set_ns_fd(link.get(), netns);
+  node.request([&](nl_sock* socket) {
+    net::require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL),
+                 "the WireGuard device");
+  });
+}
+
+void correct_difference(const std::string&, const std::function<void()>& request) {
+  request();
+}
+
+struct OpenVault {
+  explicit OpenVault(const std::string& path) : file(path), netlink(file.descriptor()) {}
+
+  net::NamespaceFile file;
+  net::Netlink netlink;
+};
+
+}  // namespace
+
+Vault::Vault(const sdk::Place& place, net::LinkGroup owner)
+    : path_(place.run_dir + "/vault"),
+      key_file_(place.data_dir + "/key"),
+      node_(net::LinkGroup()),
+      door_(owner, path_) {}
+
+bool Vault::exists() const {
+  return built_ || net::is_namespace(path_);
+}
+
+// Each question to a kernel without the module would run modprobe.
+std::string Vault::obstacle() {
+  if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
+    in_kernel_ = WireGuard::in_kernel();
+  if (*in_kernel_ || wireguard_link(node_)) return "";
+  if (net::is_namespace(path_)) {
+    OpenVault vault(path_);
+    if (wireguard_link(vault.netlink)) return "";
+  }
+  return "this node can't encrypt: its kernel has no WireGuard (try `modprobe wireguard`)";
+}
+
+sdk::NodeKey Vault::key(const std::string& name) {
+  if (!key_) key_ = read_key_pair(key_file_);
+  if (!key_ || key_->name != name) {
+    key_ = new_key_pair(key_file_, name);
+    update_device();
+  }
+  return {key_text(key_->shared), obstacle()};
+}
+
+void Vault::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes) {
+  nodes_.emplace();
+  behind_nat_ = false;
+  for (const auto& [id, node] : nodes) {
+    behind_nat_ = behind_nat_ || node.behind_nat;
+    const std::optional<KeyBytes> shared = key_bytes(node.public_key);
+    if (shared && !node.inner_address.empty()) nodes_->emplace(*shared, node);
+  }
+  update_device();
+}
+
+// A missing device is left to the check and its repair.
+void Vault::update_device() {
+  if (!built_ || !key_ || !net::is_namespace(path_)) return;
+  OpenVault vault(path_);
+  const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+  if (!link) return;
+  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+  const WireGuardSettings present = device->read();
+  compare_own(*device, present, correct_difference);
+  // The kernel greets a new peer only if the device is up, and binds its port then.
+  net::correct_link(vault.netlink, device_spec(link->name));
+  compare_peers(*device, present, correct_difference);
+}
+
+// The door's rules come first: they must be in force also while the node can't encrypt.
+void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
+  built_ = network.encryption;
+  mtu_ = underlay_mtu - kEncryptionOverheadBytes;
+  if (!net::is_namespace(path_)) net::create_namespace(path_, [] {});
+  if (network.is_ingress()) door_.build(network, mtu_);
+  if (const std::string reason = obstacle(); !reason.empty())
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, reason);
+  if (!key_) key_ = read_key_pair(key_file_);
+  if (!key_) throw sdk::Failure(SKEP_E_UNAVAILABLE, "this node has no key yet");
+  OpenVault vault(path_);
+  if (!wireguard_link(vault.netlink)) {
+    const std::optional<net::LinkInfo> offered = wireguard_link(node_);
+    if (offered) move_link(node_, offered->index, vault.file.descriptor());
+    if (!offered) add_wireguard_link(node_, vault.file.descriptor());
+  }
+  try {
+    update_device();
+  } catch (const sdk::Failure& failure) {
+    if (failure.code() != SKEP_E_EXISTS) throw;
+    throw sdk::Failure(SKEP_E_UNAVAILABLE, "encrypted networks need UDP port " +
+                                               std::to_string(built_->port) +
+                                               ", which is in use on this node");
+  }
+}
+
+// The prefix covers the nodes' inner addresses and their vaults'.
+net::LinkSpec Vault::device_spec(const std::string& name) const {
+  return {.name = name, .mtu = mtu_, .address = vault_address(built_->address) + "/15"};
+}
+
+void Vault::compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+  const auto port = static_cast<uint16_t>(built_->port);
+  if (present.secret == key_->secret && present.port == port) return;
+  found("WireGuard has a wrong key or port", [&] { device.set_own(key_->secret, port); });
+}
+
+// The device learns where a peer behind NAT is, so an endpoint is set only when the host changes it.
+void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
+  if (!nodes_) return;
+  const auto number = [](const std::string& text) {
+    return sdk::Ipv4Subnet::number_of(text).value();
+  };
+  const auto is_peer = [this](const KeyBytes& shared) {
+    return nodes_->contains(shared) && nodes_->at(shared).inner_address != built_->address &&
+           shared != key_->shared;
+  };
+  for (const auto& one : present.peers) {
+    if (is_peer(one.first)) continue;
+    found("WireGuard's peer " + key_text(one.first) + " is no node",
+          [&] { device.remove_peer(one.first); });
+  }
+  std::erase_if(told_, [&](const auto& one) { return !is_peer(one.first); });
+  const auto port = static_cast<uint16_t>(built_->port);
+  const uint16_t keepalive_s = behind_nat_ ? kKeepaliveS : uint16_t{0};
+  for (const auto& one : *nodes_) {
+    const KeyBytes& shared = one.first;
+    const sdk::NamedAddress& node = one.second;
+    if (!is_peer(shared)) continue;
+    const bool is_new = !present.peers.contains(shared);
+    const WireGuardPeer has = is_new ? WireGuardPeer() : present.peers.at(shared);
+    const uint32_t endpoint = number(node.address);
+    WireGuardPeer change{endpoint,
+                         keepalive_s,
+                         {number(node.inner_address), number(vault_address(node.inner_address))}};
+    if (has.endpoint == endpoint) told_[shared] = endpoint;
+    if (has.endpoint != 0 && told_[shared] == endpoint) change.endpoint = 0;
+    if (has.addresses == change.addresses) change.addresses.clear();
+    if (change.endpoint == 0 && change.addresses.empty() && has.keepalive_s == keepalive_s)
+      continue;
+    found("WireGuard's peer " + node.address + " is missing or was changed", [&] {
+      // A first keepalive starts a handshake. A peer that has a session from before our reboot would
+      // otherwise use it for 15 s more.
+      if (is_new) device.set_peer(shared, {endpoint, kKeepaliveS, change.addresses}, port);
+      device.set_peer(shared, is_new ? WireGuardPeer{0, keepalive_s} : change, port);
+      told_[shared] = endpoint;
+    });
+  }
+}
+
+void Vault::compare(const NetworkSettings& network, net::Drift& drift) {
+  if (!net::is_namespace(path_)) {
+    drift.push_back("network namespace " + path_ + " is missing");
+    return;
+  }
+  if (!built_ || !key_) return;  // the host has yet to repeat create
+  if (network.is_ingress()) door_.compare(network, mtu_, drift);
+  OpenVault vault(path_);
+  const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+  const net::LinkSpec spec = device_spec(link ? link->name : kDevicePrefix);
+  if (!net::LinkSnapshot(vault.netlink).compare(spec, "the WireGuard device", drift) || !link)
+    return;
+  const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+  const WireGuardSettings present = device->read();
+  const Found report = [&](const std::string& text, const std::function<void()>&) {
+    drift.push_back(text);
+  };
+  compare_own(*device, present, report);
+  compare_peers(*device, present, report);
+}
+
+// The kernel destroys a namespace asynchronously, and the port would stay taken until then.
+void Vault::remove() {
+  door_.remove();
+  if (net::is_namespace(path_)) {
+    OpenVault vault(path_);
+    const std::optional<net::LinkInfo> link = wireguard_link(vault.netlink);
+    if (link && link->kind == "tun") {
+      const std::unique_ptr<WireGuard> device = WireGuard::open(*link, vault.file.descriptor());
+      const WireGuardSettings present = device->read();
+      for (const auto& one : present.peers) device->remove_peer(one.first);
+      device->set_own(KeyBytes(), 0);
+      const net::NamespaceFile home("/proc/thread-self/ns/net");
+      move_link(vault.netlink, link->index, home.descriptor());
+    } else if (link) {
+      vault.netlink.remove_link(link->name);
+    }
+  }
+  net::remove_namespace(path_);
+  built_.reset();
+}
+
+}  // namespace skep::net_vxlan

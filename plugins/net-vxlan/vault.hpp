@@ -1,0 +1,69 @@
+// The vault: a network namespace whose only way out is a WireGuard device (decision 0066).
+//
+//   overlay's VXLAN ~~ socket in the vault, 241.1.x.y ------------+
+//                                                                 +-- WireGuard ~~ UDP 7946 of the node
+//   fabric ~~ socket in the node, 241.0.x.y -- door (door.hpp) ---+
+//
+// Whatever is lost in there, the device, a key or a route, traffic stops and never goes out in clear.
+// The peers are all nodes with a key. After a restart they stay as they are until the nodes are
+// known, and only those that differ are ever changed, so no packet is lost.
+//
+// The device is the kernel's, unless the node has a tun device named skepwg* that wireguard-go
+// serves. That one is borrowed, and given back. Throws sdk::Failure. Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "door.hpp"
+#include "settings.hpp"
+#include "wireguard.hpp"
+
+namespace skep::net_vxlan {
+
+class Vault {
+ public:
+  // `owner` distinguishes the doors of several plugins of this driver.
+  Vault(const sdk::Place& place, net::LinkGroup owner);
+
+  // As in skep/network.h.
+  sdk::NodeKey key(const std::string& name);
+  // Takes all nodes of the cluster, by id.
+  void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
+
+  // Creates or corrects what this encrypted network needs. `underlay_mtu` is in bytes. UNAVAILABLE,
+  // with the reason, if the node can't encrypt.
+  void build(const NetworkSettings& network, uint32_t underlay_mtu);
+  // Adds the differences from what build() made for this network.
+  void compare(const NetworkSettings& network, net::Drift& drift);
+
+  // The namespace's file.
+  const std::string& path() const { return path_; }
+  // Whether the kernel may have any of it.
+  bool exists() const;
+  // Both succeed if it is already gone.
+  void remove_door() { door_.remove(); }
+  void remove();
+
+ private:
+  // A difference, and the request that corrects it.
+  using Found = std::function<void(const std::string&, const std::function<void()>&)>;
+
+  std::string obstacle();
+  net::LinkSpec device_spec(const std::string& name) const;
+  void compare_own(WireGuard& device, const WireGuardSettings& present, const Found& found);
+  void compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found);
+  void update_device();
+
+  const std::string path_;
+  const std::filesystem::path key_file_;
+  net::Netlink node_;
+  Door door_;
+  std::optional<bool> in_kernel_;  // empty: not asked yet
+  std::optional<KeyPair> key_;
+  std::optional<sdk::Encryption> built_;  // by this process
+  uint32_t mtu_ = 0;                      // of the device
+  std::optional<std::map<KeyBytes, sdk::NamedAddress>> nodes_;
+  bool behind_nat_ = false;            // this node is
+  std::map<KeyBytes, uint32_t> told_;  // each peer's endpoint, as the host last gave it
+};
+
+}  // namespace skep::net_vxlan

@@ -1,0 +1,47 @@
+// The settings of one WireGuard device.
+//
+// The kernel's device takes them by generic netlink. A device that wireguard-go has made takes the
+// same settings as text, on a socket in /run/wireguard. Addresses are IPv4, in host byte order.
+// Every function throws sdk::Failure. Not thread-safe.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <memory>
+#include <set>
+
+#include "node_key.hpp"
+#include "sdk/net/netlink.hpp"
+
+namespace skep::net_vxlan {
+
+struct WireGuardPeer {
+  uint32_t endpoint = 0;  // 0: none. The device follows a peer that sends from elsewhere
+  uint16_t keepalive_s = 0;
+  // The inner addresses that it may send from and that lead to it. A wider range reads as 0.
+  std::set<uint32_t> addresses = {};
+};
+
+struct WireGuardSettings {
+  KeyBytes secret = {};
+  uint16_t port = 0;  // UDP
+  std::map<KeyBytes, WireGuardPeer> peers = {};
+};
+
+class WireGuard {
+ public:
+  // Whether the kernel has the driver. Asking makes it load the module.
+  static bool in_kernel();
+  // `link` is in the namespace `netns` (a descriptor, borrowed).
+  static std::unique_ptr<WireGuard> open(const net::LinkInfo& link, int netns);
+  virtual ~WireGuard() = default;
+
+  virtual WireGuardSettings read() = 0;
+  // EXISTS if another socket has the port.
+  virtual void set_own(const KeyBytes& secret, uint16_t port) = 0;
+  // Adds or changes a peer. Without an endpoint, or without addresses, it keeps those that it has.
+  virtual void set_peer(const KeyBytes& key, const WireGuardPeer& peer, uint16_t port) = 0;
+  virtual void remove_peer(const KeyBytes& key) = 0;
+};
+
+}  // namespace skep::net_vxlan
