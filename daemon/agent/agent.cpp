@@ -575,6 +575,8 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   const std::set<model::Port> in_use =
       taken_beyond_loopback(core_->networks().cluster().reserved().yielded());
   node.ports_in_use.assign(in_use.begin(), in_use.end());
+  const drivers::NodeKey& key = core_->networks().cluster().plane().key();
+  if (key.obstacle.empty()) node.public_key = key.public_key;
   return node;
 }
 

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -16,7 +15,7 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
       stored_{.id = id.str()},
       peers_(
           table_, context_.db,
-          [this](const auto& task) { return peer_of(task, context_.plane.self()); },
+          [this](const auto& task) { return peer_of(task, context_.plane.self(), way_); },
           [this](auto change) {
             return context_.plane.overlay().peers_apply(stored_.id, std::move(change));
           }),
@@ -27,7 +26,7 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
       services_(
           table_, context_.db,
           [this](const auto& service) {
-            return context_.plane.localized(balanced_service(service, table_, taken_));
+            return context_.plane.localized(balanced_service(service, table_, taken_, way_));
           },
           [this](auto change) {
             if (is_ingress()) {
@@ -79,6 +78,13 @@ void ClusterNetwork::take(const endpoints::Change& change) {
   wake();
 }
 
+bool ClusterNetwork::follow_directory() {
+  wake();
+  if (!entry_) return false;
+  const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(entry_->id.bits);
+  return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
+}
+
 void ClusterNetwork::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
@@ -113,7 +119,9 @@ void ClusterNetwork::mark_host_ports() {
   taken_ = context_.host_ports.ports();
   const std::set<model::Port> closed = context_.reserved.closed();
   taken_.insert(closed.begin(), closed.end());
-  services_.set_own(context_.host_ports.services(context_.plane.own_address(), closed));
+  const model::Ipv4 own =
+      way_ == Way::encrypted ? context_.plane.inner_address() : context_.plane.own_address();
+  services_.set_own(context_.host_ports.services(own, closed));
 }
 
 void ClusterNetwork::host_ports_changed(model::TaskId task) {
@@ -157,7 +165,8 @@ asio::awaitable<Status> ClusterNetwork::ready() {
   const uint64_t wakes = wakes_;
   while (wakes_served_ < wakes) co_await served_.changed();
   if (outcome_) co_return Status();
-  co_return fail(ErrorKind::unavailable,
+  const bool unable = encrypted() && !context_.plane.key().obstacle.empty();
+  co_return fail(unable ? ErrorKind::precondition : ErrorKind::unavailable,
                  "network " + stored_.name + ": " + outcome_.error().message);
 }
 
@@ -221,6 +230,11 @@ asio::awaitable<Status> ClusterNetwork::create() {
     co_return fail(ErrorKind::unimplemented,
                    "not implemented yet: tunnels of a node that has joined by an IPv6 address");
   }
+  drivers::NetworkRequest request = network_request(*entry_, local);
+  if (encrypted()) {
+    SKEP_CO_TRY_ASSIGN(request.encryption, context_.plane.encryption());
+  }
+  way_ = encrypted() ? Way::encrypted : Way::clear;
   peers_.mark_all();
   virtual_ips_.mark_all();
   services_.mark_all();
@@ -232,7 +246,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   // An already stored network needs no write, so it keeps working when the disk is full.
   if (stored_.handle.empty()) SKEP_CO_TRY(context_.db.put(stored_));
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedNetwork made,
-                     co_await context_.plane.overlay().create(network_request(*entry_, local)));
+                     co_await context_.plane.overlay().create(std::move(request)));
   if (std::exchange(stored_.handle, made.handle) != made.handle) {
     SKEP_CO_TRY(context_.db.put(stored_));
   }

@@ -17,6 +17,7 @@
 #include "daemon/agent/networks/host_ports.hpp"
 #include "daemon/agent/networks/local_network.hpp"
 #include "daemon/agent/networks/reserved_ports.hpp"
+#include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {
@@ -45,6 +46,9 @@ class ClusterNetwork {
   void adopt(StoredNetwork stored);
   // Applies a change to the network's topic. The directory must be up to date.
   void take(const endpoints::Change& change);
+  // Starts a round after a change of the directory. Returns whether encryption was switched on or
+  // off: the drivers then need the network again, and its tasks.
+  bool follow_directory();
   // Called when the managers stop sending the topic. Tasks that still hold the network keep its
   // last state.
   void close();
@@ -58,7 +62,7 @@ class ClusterNetwork {
   void resend();
 
   // Waits until all changes so far have reached the drivers. Requires: the caller's task holds the
-  // network. Errors: unavailable, with the reason.
+  // network. Errors: unavailable, with the reason; precondition if it is encrypted and this node can't encrypt.
   boost::asio::awaitable<Status> ready();
 
   // Whether the managers have described the network since startup.
@@ -72,6 +76,7 @@ class ClusterNetwork {
   // The result of the last round.
   const Status& outcome() const { return outcome_; }
 
+  bool encrypted() const { return entry_ && entry_->encrypted; }
   bool is_ingress() const;
   // Whether the network should exist on this node.
   bool wanted() const;
@@ -105,6 +110,7 @@ class ClusterNetwork {
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
   std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
+  Way way_ = Way::clear;          // of the last create, which may be behind `entry_`
   bool present_ = false;
   bool created_ = false;  // by this skepd, in the running drivers
   uint64_t wakes_ = 0;

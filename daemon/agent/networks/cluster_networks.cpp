@@ -15,6 +15,8 @@ namespace asio = boost::asio;
 namespace {
 
 constexpr std::chrono::seconds kLocalAddressPeriod{2};
+// WireGuard may come to a node, or leave it, without any event.
+constexpr std::chrono::seconds kKeyPeriod{10};
 
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
@@ -99,7 +101,8 @@ void ClusterNetworks::wake_guard() {
 
 asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
   while (true) {
-    while (!std::exchange(guard_due_, false)) co_await guard_woken_.changed();
+    if (!guard_due_) co_await guard_woken_.changed_within(kKeyPeriod);
+    if (!std::exchange(guard_due_, false)) plane_.mark_key();
     const Status guarded = co_await plane_.guard_tunnels();
     if (guarded) continue;
     base::log_warning("agent", "the tunnels aren't guarded: " + guarded.error().message);
@@ -127,10 +130,12 @@ void ClusterNetworks::take(const NetworkChanges& news) {
   informed_ = true;
   for (const endpoints::Change& change : news.changes) {
     if (change.topic != endpoints::kDirectory) continue;
+    const model::Ipv4 inner = plane_.inner_address();
     plane_.take(change, news.self);
     wake_guard();
-    if (plane_.follow_address()) resend();
-    for (auto& [id, network] : networks_) network.wake();
+    bool moved = plane_.follow_address() || (inner && inner != plane_.inner_address());
+    for (auto& [id, network] : networks_) moved = network.follow_directory() || moved;
+    if (moved) resend();
   }
   if (!plane_.configured()) return;
   for (const endpoints::Change& change : news.changes) {

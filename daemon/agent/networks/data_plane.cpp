@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/model/encryption.hpp"
+#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -12,13 +14,18 @@ DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, 
                      const AgentOptions& options, drivers::RestoreSource scopes)
     : drivers_(std::move(drivers)),
       find_local_(options.local_address),
+      key_changed_(options.description_changed),
       balancers_(loop, drivers_.balancers, options.run_dir + "/balancers", std::move(scopes)),
       nodes_(
           directory_, db,
           [this](const auto& node) {
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
-            return drivers::NamedAddress{node.id.str(), address.str(), tunnel_ports_,
-                                         node.shares_port ? shared_port_ : uint16_t{0}};
+            drivers::NamedAddress entry{node.id.str(), address.str(), tunnel_ports_,
+                                        node.shares_port ? shared_port_ : uint16_t{0}};
+            entry.public_key = node.public_key;
+            if (node.inner_address) entry.inner_address = node.inner_address.str();
+            entry.behind_nat = address != node.address;
+            return entry;
           },
           [this](auto change) { return overlay().nodes_apply(std::move(change)); }),
       locks_(std::move(loop)) {}
@@ -48,9 +55,33 @@ boost::asio::awaitable<Status> DataPlane::guard_tunnels() {
   const async::NameLocks::Held lock = co_await locks_.hold("nodes");
   // After a start, keep the kernel's list of nodes until the managers have answered.
   if (directory_.empty()) co_return Status();
+  if (std::exchange(key_due_, false)) co_await ask_for_key();
   SKEP_CO_TRY(co_await nodes_.send());
   guarded_ = true;
   co_return Status();
+}
+
+// A failure must not stop the clear networks. One that may pass changes nothing: the next call comes soon.
+boost::asio::awaitable<void> DataPlane::ask_for_key() {
+  const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
+  if (!node) co_return;
+  const std::string name = self_.str() + "/" + std::to_string(node->key_generation);
+  const Result<drivers::NodeKey> answer = co_await overlay().key(name);
+  if (!answer && is_temporary(answer.error().kind)) co_return;
+  const drivers::NodeKey now = answer ? *answer : drivers::NodeKey{"", answer.error().message};
+  if (std::exchange(key_, now) != now && key_changed_) key_changed_();
+}
+
+model::Ipv4 DataPlane::inner_address() const {
+  const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
+  return node ? node->inner_address : model::Ipv4();
+}
+
+Result<drivers::Encryption> DataPlane::encryption() const {
+  if (const model::Ipv4 inner = inner_address())
+    return drivers::Encryption{inner.str(), model::kEncryptionPort};
+  if (!key_.obstacle.empty()) return fail(ErrorKind::precondition, key_.obstacle);
+  return fail(ErrorKind::unavailable, "waiting for the managers to accept this node's key");
 }
 
 boost::asio::awaitable<void> DataPlane::end_guard() {
@@ -64,6 +95,7 @@ boost::asio::awaitable<void> DataPlane::end_guard() {
 void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
   self_ = self;
   informed_ = true;
+  key_due_ = true;
   for (const endpoints::Entry& entry : directory_.apply(change)) {
     if (const auto* node = std::get_if<endpoints::NodeEntry>(&entry)) nodes_.mark(node->id.bits);
   }

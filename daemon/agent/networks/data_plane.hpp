@@ -52,7 +52,19 @@ class DataPlane {
   // Applies a directory change. `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
   // The overlay driver may have forgotten the nodes.
-  void resend_nodes() { nodes_.mark_all(); }
+  void resend_nodes() {
+    nodes_.mark_all();
+    mark_key();
+  }
+  // The next guard_tunnels() asks the driver for this node's key, and whether it can encrypt.
+  void mark_key() { key_due_ = true; }
+  // The last answer; blank before the first.
+  const drivers::NodeKey& key() const { return key_; }
+  // This node's address in encrypted networks. Unset until the managers have accepted its key.
+  model::Ipv4 inner_address() const;
+  // For the request of an encrypted network. Errors, without an inner address: precondition, with
+  // the obstacle; unavailable.
+  Result<drivers::Encryption> encryption() const;
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
   // Where the tunnels end on this node's interface. Behind NAT that isn't its address in the
@@ -67,12 +79,17 @@ class DataPlane {
       std::optional<drivers::BalancedService> service) const;
 
  private:
+  boost::asio::awaitable<void> ask_for_key();
+
   NetworkDrivers drivers_;
   std::function<model::Ipv4(model::Ipv4)> find_local_;
+  std::function<void()> key_changed_;  // may be null
   Balancers balancers_;
   endpoints::Table directory_;
   bool informed_ = false;  // take() was called
   bool guarded_ = false;
+  bool key_due_ = true;
+  drivers::NodeKey key_;
   std::vector<uint16_t> tunnel_ports_;  // of all networks, sorted
   uint16_t shared_port_ = 0;            // the overlays' port, also while there is no overlay
   model::NodeId self_;

@@ -61,6 +61,10 @@ std::optional<dns::Record> record_of(const endpoints::Table& table, model::IdBit
   return task_record(*task, table.find<ServiceEntry>(task->service.bits));
 }
 
+model::Ipv4 node_address_of(const TaskEntry& task, Way way) {
+  return way == Way::encrypted ? task.node.inner_address : task.node.address;
+}
+
 model::Port published_as(const model::PortConfig& port) {
   return {port.published, port.protocol};
 }
@@ -130,10 +134,11 @@ drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, 
           .more_subnets = std::move(more)};
 }
 
-std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self) {
-  if (task.node.id == self) return std::nullopt;
-  return drivers::Peer{task.id.str(), task.address.str(), mac_of(task.address),
-                       task.node.address.str()};
+std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self,
+                                     Way way) {
+  const model::Ipv4 node = node_address_of(task, way);
+  if (task.node.id == self || !node) return std::nullopt;
+  return drivers::Peer{task.id.str(), task.address.str(), mac_of(task.address), node.str()};
 }
 
 std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry& service) {
@@ -174,9 +179,10 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
   return wanted;
 }
 
-std::optional<drivers::BalancedService> balanced_service(
-    const endpoints::ServiceEntry& service, const endpoints::Table& table,
-    const std::set<model::Port>& ports_in_use) {
+std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
+                                                         const endpoints::Table& table,
+                                                         const std::set<model::Port>& ports_in_use,
+                                                         Way way) {
   drivers::BalancedService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
   const std::vector<model::PortConfig> ports = published_ports(service, table);
@@ -186,11 +192,14 @@ std::optional<drivers::BalancedService> balanced_service(
     (closed ? balanced.closed_ports : balanced.ports).push_back(balanced_port(port, port.target));
   }
   balanced.allow = model::allowed_ipv4(service.allowed_clients);
-  const std::vector<const TaskEntry*> tasks = table.tasks_of(service.id);
+  std::vector<const TaskEntry*> tasks = table.tasks_of(service.id);
+  std::erase_if(tasks, [way](const TaskEntry* task) {
+    return way == Way::encrypted && !task->node.inner_address;
+  });
   const bool served = std::ranges::any_of(tasks, [](const auto* task) { return task->serves; });
   for (const TaskEntry* task : tasks) {
     balanced.backends.push_back({task->id.str(), task->address.str(), mac_of(task->address),
-                                 task->node.address.str(),
+                                 node_address_of(*task, way).str(),
                                  served ? !task->serves : !task->starting});
   }
   add_own_targets(service, ports, tasks, balanced.backends);

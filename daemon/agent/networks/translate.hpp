@@ -19,8 +19,12 @@ namespace skep::agent {
 // `local` is this node's address.
 drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, model::Ipv4 local);
 
+// How a network's packets travel. In an encrypted one nodes have their inner addresses, and the tasks
+// of a node that has none are left out.
+enum class Way : uint8_t { clear, encrypted };
+
 // Tasks on the node `self` are not peers.
-std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self);
+std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self, Way way);
 
 std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry& service);
 
@@ -37,7 +41,8 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table);
 // are starting stand in. Each task gets a port's connections at the target in its own spec.
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
-                                                         const std::set<model::Port>& ports_in_use);
+                                                         const std::set<model::Port>& ports_in_use,
+                                                         Way way = Way::clear);
 
 // The records affected by the entries that Table::apply() returned.
 // The rules: docs/networks.md#names

@@ -9,6 +9,7 @@
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/api/lookup.hpp"
@@ -394,8 +395,10 @@ class Tracer {
     if (task.node.id == here_) return end + " on the same node";
     const bool shared = network.ingress && store_.node(here_)->description.shares_port &&
                         store_.node(task.node.id)->description.shares_port;
-    return fmt::format("{} on {}, through the tunnel to {}:{}/udp", end, hostname(task.node.id),
-                       task.node.address.str(), network.tunnel_port - (shared ? 1 : 0));
+    const int clear_port = network.tunnel_port - (shared ? 1 : 0);
+    return fmt::format("{} on {}, through the {}tunnel to {}:{}/udp", end, hostname(task.node.id),
+                       network.encrypted ? "encrypted " : "", task.node.address.str(),
+                       network.encrypted ? model::kEncryptionPort : clear_port);
   }
 
   const store::View& store_;
