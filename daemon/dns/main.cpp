@@ -1,8 +1,9 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
 // skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread,
-// no rights (base/sandbox.hpp) and no state on disk. It never has to be stopped. It exits after a few seconds without a
-// connected skepd, if it has no tasks left or the control socket's path no longer refers to it.
+// no rights (root_process.hpp) and no state on disk. It never has to be stopped. It exits after a few
+// seconds without a connected skepd, if it has no tasks left or the control socket's path no longer
+// refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
 #include <sys/resource.h>
