@@ -71,7 +71,7 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   vm/CMakeLists.txt)
 # ThreadSanitizer has nothing to find in suites that never start a thread.
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=thread")
-  list(FILTER suites EXCLUDE REGEX "^unit/(codec|identity|planner|raft|store)/")
+  list(FILTER suites EXCLUDE REGEX "^unit/(codec|identity|planner|probes|raft|store)/")
 endif()
 foreach(suite ${suites})
   get_filename_component(folder ${suite} DIRECTORY)

@@ -1,0 +1,1 @@
+skep_library(skep_probes SOURCES survey.cpp withdrawals.cpp LINK skep_endpoints)

@@ -1,0 +1,204 @@
+// A round's work is linear in the nodes with faults or news, not in the cluster.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/probes/survey.hpp"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+namespace skep::probes {
+namespace {
+
+// These two keep a note below 4096 bytes.
+constexpr size_t kLostTasksMax = 120;
+constexpr size_t kRumoursMax = 24;
+// A rumour reaches 10 000 nodes in a third of this.
+constexpr uint64_t kRoundsOfNews = 15;
+// An election takes fewer rounds, and changes no routing.
+constexpr uint64_t kRoundsBeforeWithdrawing = 3;
+// In one round, about this many nodes probe a node whose fault they know already.
+constexpr size_t kRechecksPerRound = 30;
+
+// Rumours spread fast only if the nodes' sweeps are unrelated.
+uint64_t place_in_sweep(model::NodeId self, model::NodeId other) {
+  uint64_t mixed = 0;
+  for (const uint64_t part : {self.bits.high, self.bits.low, other.bits.high, other.bits.low}) {
+    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
+    mixed ^= mixed >> 29;
+  }
+  return mixed;
+}
+
+}  // namespace
+
+std::string Survey::Peer::state() const {
+  if (silent()) return "-";
+  uint64_t digest = 0;
+  for (const model::TaskId task : lost) digest += task.bits.low;
+  return std::to_string(static_cast<uint32_t>(digest));
+}
+
+void Survey::set_nodes(model::NodeId self, std::set<model::NodeId> others) {
+  if (self == self_ && others == others_) return;
+  self_ = self;
+  others_ = std::move(others);
+  sweep_.assign(others_.begin(), others_.end());
+  std::ranges::stable_sort(sweep_, {},
+                           [self](model::NodeId id) { return place_in_sweep(self, id); });
+  std::erase_if(peers_, [this](const auto& one) { return !others_.contains(one.first); });
+}
+
+void Survey::set_managed(bool managed) {
+  if (std::exchange(managed_, managed) != managed) switched_in_ = round_;
+}
+
+model::NodeId Survey::next_of_sweep() {
+  return sweep_[swept_++ % sweep_.size()];
+}
+
+void Survey::examine(const std::set<model::NodeId>& nodes) {
+  std::set<model::NodeId> chosen;
+  const auto choose = [&](model::NodeId id) {
+    if (chosen.size() < kDoubtedPerRound && others_.contains(id)) chosen.insert(id);
+  };
+  for (const model::NodeId id : nodes) choose(id);
+  if (nodes.empty()) {
+    for (const Fault& fault : faults()) choose(fault.node);
+    while (chosen.size() < std::min(kDoubtedPerRound, sweep_.size())) choose(next_of_sweep());
+  }
+  for (const model::NodeId id : chosen) peers_[id].examined_from = round_ + 1;
+}
+
+bool Survey::in_doubt(const Peer& peer) const {
+  return peer.bad_rounds > 0 && (!peer.faulty() || (managed_ && !peer.lasting));
+}
+
+// Own doubts come before rumours, so a liar can't keep this node from a verdict.
+std::set<model::NodeId> Survey::begin_round() {
+  ++round_;
+  std::vector<std::tuple<int, uint64_t, model::NodeId>> waiting;
+  for (const auto& [id, peer] : peers_) {
+    if (in_doubt(peer) || peer.examined_from != 0) {
+      waiting.emplace_back(0, peer.probed_in, id);
+    } else if (peer.rumoured) {
+      waiting.emplace_back(1, peer.probed_in, id);
+    } else if (peer.faulty() && round_ - peer.probed_in > sweep_.size() / kRechecksPerRound) {
+      waiting.emplace_back(2, peer.probed_in, id);
+    }
+  }
+  std::sort(waiting.begin(), waiting.end());
+  waiting.resize(std::min(waiting.size(), kDoubtedPerRound));
+  std::set<model::NodeId> chosen;
+  for (const auto& one : waiting) chosen.insert(std::get<model::NodeId>(one));
+  const size_t swept = std::min(managed_ ? kSweptManaged : kSweptUnmanaged, sweep_.size());
+  for (size_t count = 0; count < swept; ++count) chosen.insert(next_of_sweep());
+  return chosen;
+}
+
+void Survey::end_round(const std::set<model::NodeId>& probed, const std::vector<Answer>& answers) {
+  if (!probed.empty()) ++unanswered_rounds_;
+  for (const model::NodeId id : probed) {
+    if (!others_.contains(id)) continue;
+    const auto answer = std::ranges::find(answers, id, &Answer::node);
+    record(peers_[id], answer == answers.end() ? nullptr : &*answer);
+  }
+  std::erase_if(peers_, [this](const auto& one) {
+    const Peer& peer = one.second;
+    return peer.bad_rounds == 0 && peer.lost.empty() && !peer.rumoured && peer.examined_from == 0 &&
+           peer.news_until <= round_;
+  });
+  const uint64_t delay = managed_ ? kRoundsOfOverlap : kRoundsBeforeWithdrawing;
+  if (round_ - switched_in_ >= delay) withdraws_ = !managed_;
+}
+
+// `answer` is null if the node was silent.
+void Survey::record(Peer& peer, const Answer* answer) {
+  const std::string before = peer.state();
+  const bool healthy = answer != nullptr && answer->mtu == 0;
+  if (healthy || peer.silent() != (answer == nullptr)) {
+    peer.bad_rounds = peer.mtu = 0;
+    peer.lasting = false;
+  }
+  if (!healthy) peer.bad_rounds = std::min(peer.bad_rounds + 1, kRoundsToConfirm);
+  if (peer.faulty() && managed_ && round_ - switched_in_ >= kRoundsToConfirm) peer.lasting = true;
+  if (answer != nullptr) {
+    unanswered_rounds_ = 0;
+    peer.mtu = std::max(peer.mtu, answer->mtu);  // a loss by chance makes it look smaller
+    if (answer->note) read_note(peer, *answer->note);
+  }
+  peer.rumoured = false;
+  peer.probed_in = round_;
+  if (round_ >= peer.examined_from && !in_doubt(peer)) peer.examined_from = 0;
+  if (peer.state() != before) peer.news_until = round_ + kRoundsOfNews;
+}
+
+// Skips words that it can't read, so a later version may add some.
+void Survey::read_note(Peer& from, std::string_view note) {
+  if (!withdraws_) from.lost.clear();  // a skepd that has just started lists none yet
+  size_t rumours = 0;
+  while (!note.empty()) {
+    const std::string_view word = note.substr(0, note.find(' '));
+    note.remove_prefix(std::min(word.size() + 1, note.size()));
+    const size_t colon = word.find(':');
+    const std::optional<model::IdBits> bits = model::parse_id_text(word.substr(0, colon));
+    if (!bits) continue;
+    const model::NodeId node{*bits};
+    if (colon == std::string_view::npos) {
+      if (from.lost.size() < kLostTasksMax) from.lost.insert(model::TaskId{*bits});
+    } else if (!managed_ && others_.contains(node) && ++rumours <= kRumoursMax) {
+      Peer& named = peers_[node];
+      if (named.state() != word.substr(colon + 1)) named.rumoured = true;
+    }
+  }
+}
+
+std::string Survey::note() const {
+  std::string text;
+  size_t tasks = 0;
+  for (const model::TaskId task : own_losses_) {
+    if (++tasks <= kLostTasksMax) text += task.str() + " ";
+  }
+  std::vector<std::pair<uint64_t, model::NodeId>> news;
+  for (const auto& [id, peer] : peers_) {
+    if (!managed_ && peer.news_until > round_) news.emplace_back(peer.news_until, id);
+  }
+  std::sort(news.rbegin(), news.rend());
+  news.resize(std::min(news.size(), kRumoursMax));
+  for (const auto& [until, id] : news) text += id.str() + ":" + peers_.at(id).state() + " ";
+  return text;
+}
+
+bool Survey::urgent() const {
+  return !managed_ || withdraws_ || examining() ||
+         std::ranges::any_of(peers_, [this](const auto& one) { return in_doubt(one.second); });
+}
+
+bool Survey::examining() const {
+  return std::ranges::any_of(peers_, [](const auto& one) { return one.second.examined_from != 0; });
+}
+
+std::vector<Fault> Survey::faults() const {
+  std::vector<Fault> all;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.faulty()) all.push_back({id, peer.mtu, peer.lasting});
+  }
+  return all;
+}
+
+bool Survey::cut_off() const {
+  const auto is_lost = [](const auto& one) { return one.second.lasting && one.second.silent(); };
+  return unanswered_rounds_ >= kRoundsToConfirm && std::ranges::any_of(peers_, is_lost);
+}
+
+Losses Survey::losses() const {
+  Losses all;
+  if (!withdraws_) return all;
+  if (!own_losses_.empty()) all.tasks[self_] = own_losses_;
+  for (const auto& [id, peer] : peers_) {
+    if (peer.faulty() && peer.silent()) all.silent.insert(id);
+    if (!peer.lost.empty()) all.tasks[id] = peer.lost;
+  }
+  return all;
+}
+
+}  // namespace skep::probes
