@@ -65,6 +65,7 @@ void Placement::follow_node(const store::Replaced<model::Node>& change) {
   if (!after) return;
   const bool changed = !before || before->description != after->description ||
                        before->public_key != after->public_key ||
+                       before->status.away_until != after->status.away_until ||
                        model::constraint_values_differ(*before, *after);
   if (changed || usable(before) != usable(after)) retry_all_ = true;
 }

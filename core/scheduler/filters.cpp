@@ -96,6 +96,10 @@ bool has_encryption(const Demand& demand, const Offer& offer) {
   return !demand.encrypted || model::can_encrypt(*offer.load.node);
 }
 
+bool has_tunnels(const Demand& demand, const Offer& offer) {
+  return !demand.cut_off.contains(offer.load.node->id);
+}
+
 bool needs_encryption(const store::View& view, const Demand& demand) {
   if (!demand.publishes && !demand.joins_overlay) return false;
   const store::Row<model::Cluster> cluster = view.cluster();
@@ -132,6 +136,7 @@ constexpr Filter kFilters[] = {
     {&reads_spec, "skep is too old on {}"},
     {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
     {&has_grants, "not allowed by services_may_use on {}"},
+    {&has_tunnels, "no working tunnel to other nodes on {}"},
 };
 
 }  // namespace

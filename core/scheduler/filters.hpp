@@ -9,6 +9,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,7 @@ struct Demand {
   bool joins_overlay = false;
   bool encrypted = false;  // one of its networks is, or `ingress` if it publishes
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
+  std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
 };
 
 // `spec` is the row `key` of `view`, and must outlive the result.

@@ -11,6 +11,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/scheduler/filters.hpp"
+#include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -212,7 +213,8 @@ std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
   if (!first) return changed;
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*first);
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
-  const Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
+  Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
+  demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
   const auto settle = [&](const store::Row<Task>& before, model::NodeId node, std::string error) {
     Task task = at_node(*before, node, now);
     task.status.error = std::move(error);
@@ -252,7 +254,8 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   draft.each_task_of_node(old.node, [&](const store::Row<Task>& task) {
     if (task->id != old.id) load.add(draft, *task);
   });
-  const Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
+  Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
+  demand.cut_off = cut_off_nodes(draft, next.service, spec->task);
   if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);

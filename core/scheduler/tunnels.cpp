@@ -1,0 +1,51 @@
+// The clear and the encrypted tunnel are judged apart.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/tunnels.hpp"
+
+#include <vector>
+
+#include "core/allocator/networks.hpp"
+#include "core/model/encryption.hpp"
+#include "core/model/networks.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+// A node that is down or rebooting has no say, so those that remain aren't blamed for its silence.
+void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>& blamed) {
+  size_t voters = 0;
+  size_t managers = 0;
+  std::vector<store::Row<model::Node>> cut_off;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const model::TunnelState state =
+        encrypted ? node->description.encrypted_tunnel : node->description.clear_tunnel;
+    if (state == model::TunnelState::unprobed || (encrypted && node->public_key.empty())) return;
+    if (node->status.state != model::NodeState::ready || node->status.away_until) return;
+    ++voters;
+    if (node->manager) ++managers;
+    if (state == model::TunnelState::cut_off) cut_off.push_back(node);
+  });
+  for (const store::Row<model::Node>& node : cut_off) {
+    const bool only_worker = voters == 2 && managers == 1 && !node->manager;
+    if (2 * cut_off.size() < voters || only_worker) blamed.insert(node->id);
+  }
+}
+
+}  // namespace
+
+std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId service,
+                                      const model::TaskSpec& task) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  std::set<bool> tunnels;  // whether each is encrypted
+  const auto use = [&](const store::Row<model::Network>& network) {
+    if (network && cluster) tunnels.insert(model::is_encrypted(network->spec, cluster->spec));
+  };
+  for (const model::NetworkId id : model::overlays_of(task)) use(view.network(id));
+  const store::Row<model::Service> row = view.service(service);
+  if (row && !row->ports.empty()) use(allocator::ingress_network(view));
+  std::set<model::NodeId> blamed;
+  for (const bool encrypted : tunnels) add_blamed(view, encrypted, blamed);
+  return blamed;
+}
+
+}  // namespace skep::scheduler
