@@ -3,15 +3,17 @@
 // An overlay is a sandbox (sandbox.hpp), mounted in the driver's run_dir. The ingress network is one
 // VXLAN in the node's namespace, for the balancer. Both are named after the network's id, so create can adopt, and
 // remove can delete, a network that the driver doesn't remember. An encrypted network's packets
-// leave through the vault (vault.hpp).
+// leave through the vault (vault.hpp). Probes between nodes have namespaces of their own (beacon.hpp).
 //
-// Locks: `shape_` serialises creating and removing networks. `book_` guards the two maps and is
+// Locks: `shape_` serialises creating and removing networks and beacons. `book_` guards the two maps and is
 // never held during a kernel request, so endpoints join concurrently.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
+#include <functional>
 #include <memory>
 
+#include "beacon.hpp"
 #include "links.hpp"
 #include "sandbox.hpp"
 #include "tunnel_guard.hpp"
@@ -81,6 +83,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
       }
       networks_.erase(id);
     }
+    beacons_.erase(id);
+    Sandbox::remove(folder_ / Beacon::name_of(id));
     remove_from_kernel(id);
   }
 
@@ -139,6 +143,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
     if (!id.empty()) endpoint(network_id, id);
     return net::confirmed([&](net::Drift& drift) {
+      if (compare_beacon(network_id, drift)) return;
       if (network_id != kNodesSet) compare(known_network(network_id), id, drift);
       const std::scoped_lock lock(shape_);
       guard_->compare(drift);
@@ -176,7 +181,35 @@ class VxlanDriver final : public sdk::NetworkDriver {
       // Clear networks must go on. The check of each encrypted one finds the difference.
       log(SKEP_LOG_WARNING, std::string("WireGuard doesn't know all nodes: ") + failure.what());
     }
+    for (const auto& [id, beacon] : beacons_) {
+      try {
+        if (beacon->network() && guard_->nodes().known()) build_beacon(*beacon);
+      } catch (const Failure& failure) {
+        // The networks must go on. The next probe builds it again, and reports a failure.
+        log(SKEP_LOG_DEBUG, "beacon " + id + ": " + failure.what());
+      }
+    }
     return generation;
+  }
+
+  std::vector<sdk::Reached> reach(const sdk::Reach& request) override {
+    std::unique_lock lock(shape_);
+    const std::shared_ptr<Beacon> beacon = open_beacon(request);
+    beacon->set_note(request.note);
+    if (!request.tunnel) return {};
+    if (!guard_->nodes().known()) throw Failure(SKEP_E_UNAVAILABLE, "the nodes aren't known yet");
+    NetworkSettings overlay_like{request.network};
+    overlay_like.tunnel = {1, request.tunnel->port, request.tunnel->local};
+    overlay_like.encryption = request.encryption;
+    overlay_like.mtu = fitting_mtu(overlay_like);
+    if (beacon->want(overlay_like, request.address)) {
+      guard_->protect(overlay_like.tunnel.port);
+      build_beacon(*beacon);
+      trim_vault();
+    }
+    const auto addresses = beacon->addresses_of(guard_->nodes().entries(), request.nodes);
+    lock.unlock();
+    return beacon->probe(overlay_like.mtu, addresses);
   }
 
   sdk::NodeKey key(const std::string& name) override {
@@ -219,7 +252,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     for (const sdk::ListedNetwork& one : known.networks) ids.push_back(one.network);
     for (const sdk::ListedEndpoint& one : known.endpoints) ids.push_back(one.endpoint);
     std::set<std::string> kept;
-    for (const std::string& id : ids) kept.insert(NetworkSettings{id}.device());
+    for (const auto& [id, beacon] : beacons_) ids.push_back(id);
+    for (const std::string& id : ids) {
+      kept.insert(NetworkSettings{id}.device());
+      kept.insert(Beacon::name_of(id));
+    }
     for (const std::string& name : names_in_kernel()) {
       if (!kept.contains(name)) {
         remove_by_name(name);
@@ -266,12 +303,50 @@ class VxlanDriver final : public sdk::NetworkDriver {
     } else {
       Sandbox::create(path_of(settings.id));
       if (!sandbox) sandbox = std::make_shared<Sandbox>(path_of(settings.id));
-      std::optional<net::Netlink> vault;
-      if (settings.encryption) vault.emplace(net::NamespaceFile(vault_->path()).descriptor());
-      sandbox->build(vault ? *vault : *node_, settings);
+      on_underlay(settings, [&](net::Netlink& underlay) { sandbox->build(underlay, settings); });
     }
     const std::scoped_lock book(book_);
     networks_[settings.id] = {settings, std::move(sandbox)};
+  }
+
+  // Calls `work` with the namespace that has the socket of an overlay's VXLAN.
+  void on_underlay(const NetworkSettings& settings,
+                   const std::function<void(net::Netlink&)>& work) {
+    if (!settings.encryption) return work(*node_);
+    const net::NamespaceFile file(vault_->path());
+    net::Netlink vault(file.descriptor());
+    work(vault);
+  }
+
+  std::shared_ptr<Beacon> open_beacon(const sdk::Reach& request) {
+    const std::string path = folder_ / Beacon::name_of(request.network);
+    if (!net::is_namespace(path)) {
+      // One whose file was unmounted lives on, and its VXLAN would block the id.
+      if (const auto old = beacons_.extract(request.network)) old.mapped()->remove_link();
+      if (!request.tunnel) throw Failure(SKEP_E_NOTFOUND, "there is no beacon " + request.network);
+      Sandbox::create(path);
+    }
+    if (!beacons_.contains(request.network))
+      beacons_.emplace(request.network, std::make_shared<Beacon>(path));
+    return beacons_.at(request.network);
+  }
+
+  void build_beacon(Beacon& beacon) {
+    const NetworkSettings settings = beacon.network().value();
+    if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
+    on_underlay(settings,
+                [&](net::Netlink& underlay) { beacon.build(underlay, guard_->nodes().entries()); });
+  }
+
+  // Returns whether `id` is a beacon's.
+  bool compare_beacon(const std::string& id, net::Drift& drift) {
+    const std::scoped_lock lock(shape_);
+    const auto found = beacons_.find(id);
+    if (found == beacons_.end() || !found->second->network()) return false;
+    const NetworkSettings settings = found->second->network().value();
+    found->second->compare(guard_->nodes().entries(), drift);
+    if (settings.encryption) vault_->compare(settings, drift);
+    return true;
   }
 
   void compare(const Network& network, const std::string& endpoint, net::Drift& drift) {
@@ -305,7 +380,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     std::vector<std::string> names;
     for (const auto& file : std::filesystem::directory_iterator(folder_)) {
       const std::string name = file.path().filename();
-      if (name.starts_with("skx")) names.push_back(name);
+      if (name.starts_with("skx") || name.starts_with("skp")) names.push_back(name);
     }
     for (const net::LinkInfo& link : node_->links()) {
       if (link.ours) names.push_back(link.name);
@@ -330,6 +405,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     std::vector<std::string> unknown = names_in_kernel();
     bool needs_vault = false;
     bool needs_door = false;
+    for (const auto& [id, beacon] : beacons_) {
+      if (!beacon->network()) continue;
+      std::erase(unknown, Beacon::name_of(id));
+      needs_vault = needs_vault || beacon->network()->encryption;
+    }
     std::unique_lock book(book_);
     for (const auto& [id, network] : networks_) {
       std::erase(unknown, network.settings.device());
@@ -373,6 +453,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   std::mutex shape_;
   std::optional<TunnelGuard> guard_;
   std::optional<Vault> vault_;
+  std::map<std::string, std::shared_ptr<Beacon>> beacons_;  // shared with probes in progress
   net::JoinedPairs joined_;
   std::mutex book_;
   std::map<std::string, Network> networks_;

@@ -57,7 +57,7 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_vxlan_set_port(link.get(), static_cast<uint32_t>(tunnel.port)), what);
   require(rtnl_link_vxlan_set_local(link.get(), net::parse(tunnel.local, AF_INET).get()), what);
   require(rtnl_link_vxlan_disable_learning(link.get()), what);
-  if (tunnel.id == 0 && !request.idle) {
+  if (tunnel.id == 0 && !request.beacon) {
     require(rtnl_link_vxlan_set_collect_metadata(link.get(), 1), what);
   } else {
     require(rtnl_link_vxlan_set_id(link.get(), static_cast<uint32_t>(tunnel.id)), what);
@@ -127,10 +127,14 @@ void pin_to_port(net::Netlink& netlink, int port, const std::string& mac) {
   add_entry(netlink, {port, "", mac, NTF_MASTER});
 }
 
-void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
+void add_vxlan_entries(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
   add_entry(netlink, {vxlan, peer.node_address, peer.mac, NTF_SELF});
-  pin_to_port(netlink, vxlan, peer.mac);
   add_entry(netlink, {vxlan, peer.address, peer.mac});
+}
+
+void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
+  pin_to_port(netlink, vxlan, peer.mac);
+  add_vxlan_entries(netlink, vxlan, peer);
 }
 
 EntryTables read_entries(net::Netlink& netlink, int vxlan) {
@@ -165,11 +169,16 @@ std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan) {
   return found;
 }
 
-void remove_peer_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac) {
+void remove_vxlan_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac) {
   if (sdk::Ipv4Subnet::number_of(address_or_mac))
     return remove_entry(netlink, {vxlan, address_or_mac});
-  remove_entry(netlink, {vxlan, "", address_or_mac, NTF_MASTER});
   remove_entry(netlink, {vxlan, "", address_or_mac, NTF_SELF});
+}
+
+void remove_peer_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac) {
+  if (!sdk::Ipv4Subnet::number_of(address_or_mac))
+    remove_entry(netlink, {vxlan, "", address_or_mac, NTF_MASTER});
+  remove_vxlan_entry(netlink, vxlan, address_or_mac);
 }
 
 }  // namespace skep::net_vxlan

@@ -18,8 +18,8 @@ struct VxlanRequest {
   sdk::Tunnel tunnel;  // id 0: the sender of each packet chooses id and node
   uint32_t mtu = 0;
   net::LinkGroup group;
-  int netns = -1;     // where the device goes (a descriptor, borrowed); -1: it stays on the node
-  bool idle = false;  // id 0 is an ordinary id
+  int netns = -1;       // where the device goes (a descriptor, borrowed); -1: it stays on the node
+  bool beacon = false;  // id 0 is an ordinary id
 };
 
 // Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether it is.
@@ -54,5 +54,8 @@ EntryTables read_entries(net::Netlink& netlink, int vxlan);
 // The addresses and MACs for which the VXLAN has entries.
 std::set<std::string> peer_entries(net::Netlink& netlink, int vxlan);
 void remove_peer_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac);
+// As add_peer() and remove_peer_entry(), for a VXLAN that is on no bridge.
+void add_vxlan_entries(net::Netlink& netlink, int vxlan, const sdk::Peer& peer);
+void remove_vxlan_entry(net::Netlink& netlink, int vxlan, const std::string& address_or_mac);
 
 }  // namespace skep::net_vxlan

@@ -2,12 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "shared_port.hpp"
 
-#include "links.hpp"
-
 namespace skep::net_vxlan {
 namespace {
-
-constexpr uint32_t kIdleMtu = 1500;  // any will do: it sends nothing
 
 // `udp dport set` would correct the checksum, also one that is zero. nft lists a raw write of both
 // bytes under that name, so it wouldn't survive saving and loading the rules.
@@ -17,11 +13,6 @@ std::string readdress(int64_t port, int mark) {
 }
 
 }  // namespace
-
-SharedPort::SharedPort(net::LinkGroup owner)
-    : device_(sdk::interface_name("skg", std::to_string(owner.number))),
-      group_(net::link_group(device_)),
-      node_(group_) {}
 
 void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes) {
   port_ = 0;
@@ -43,29 +34,9 @@ std::string SharedPort::rules(const std::string& table) const {
   commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
   commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
   commands += "chain from_shared_port {\ntype filter hook input priority 400\n";
-  commands += shared + " @th,120,8 1" + readdress(port_ + 1, 0);
-  commands += shared + " @th,96,32 0 drop\n}\n}\n";  // the idle VXLAN's id
+  commands += shared + " @th,120,8 1" + readdress(port_ + 1, 0) + "}\n}\n";
   commands += "flush set " + table + " sharing\n";
   return commands + "add element " + table + " sharing { " + addresses_ + " }\n";
-}
-
-void SharedPort::listen() {
-  if (port_ == 0) return node_.remove_link(device_);
-  try {
-    ensure_vxlan(node_, node_,
-                 {.name = device_,
-                  .tunnel = {0, port_, "127.0.0.1"},
-                  .mtu = kIdleMtu,
-                  .group = group_,
-                  .idle = true});
-  } catch (const sdk::Failure& failure) {
-    // Another program has the port. The rules still work, and an overlay reports it.
-    if (failure.code() != SKEP_E_UNAVAILABLE) throw;
-  }
-}
-
-void SharedPort::compare(net::Drift& drift) {
-  if (port_ != 0 && !node_.link(device_)) drift.push_back("VXLAN " + device_ + " is missing");
 }
 
 }  // namespace skep::net_vxlan

@@ -4,37 +4,27 @@
 // the last byte of its VXLAN header, and the receiver undoes that just before its sockets. The two
 // changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
 //
-// The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. An idle
-// one does that while the node has no overlay. Throws sdk::Failure. Not thread-safe.
+// The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
+// beacon's does that while the node has no overlay. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <map>
 #include <string>
 
-#include "sdk/net/drift.hpp"
 #include "skep/cpp/network.hpp"
 
 namespace skep::net_vxlan {
 
 class SharedPort {
  public:
-  // `owner` distinguishes the devices of several plugins of this driver.
-  explicit SharedPort(net::LinkGroup owner);
-
   // Takes the cluster's nodes, by id.
   void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
   // The commands that add the rules to `table`, whose chains have been flushed. That table must
   // keep connection tracking away from both ports.
   std::string rules(const std::string& table) const;
-  // Creates, corrects or removes the idle VXLAN. Call it once the rules are in force.
-  void listen();
-  void compare(net::Drift& drift);
 
  private:
-  const std::string device_;
-  const net::LinkGroup group_;  // not the driver's own, whose links are networks
-  net::Netlink node_;
   int64_t port_ = 0;       // 0: no node shares it
   std::string addresses_;  // of the nodes that do, each with a comma
 };

@@ -13,9 +13,7 @@ constexpr const char* kMemberMark = "chain member";
 }  // namespace
 
 TunnelGuard::TunnelGuard(net::LinkGroup owner)
-    : table_("inet skep_vxlan_" + std::to_string(owner.number)),
-      door_(Door::name_of(owner)),
-      shared_port_(owner) {}
+    : table_("inet skep_vxlan_" + std::to_string(owner.number)), door_(Door::name_of(owner)) {}
 
 void TunnelGuard::protect(int64_t port) {
   ports_.insert(port);
@@ -77,14 +75,12 @@ void TunnelGuard::write() {
   if (nodes_.known()) commands += node_commands();
   nftables_.run(commands + shared_port_.rules(table_));
   written_ = listing();
-  if (nodes_.known()) shared_port_.listen();
 }
 
 void TunnelGuard::compare(net::Drift& drift) {
   const std::string present = listing();
   if (present.empty() || (!written_.empty() && present != written_))
     drift.push_back("nftables table " + table_ + " is missing or was changed");
-  shared_port_.compare(drift);
 }
 
 // Nodes change rarely, so the kernel's set is replaced as a whole.
@@ -109,7 +105,6 @@ void TunnelGuard::remove_unless_member() {
   ports_.clear();
   if (nodes_.known() ? !cluster_ports().empty() : listing().find(kMemberMark) != std::string::npos)
     return;
-  shared_port_.listen();
   if (exists()) nftables_.run("delete table " + table_);
   written_.clear();
 }

@@ -292,18 +292,18 @@ class Load(threading.Thread):
 
 # ---- the kernel ----
 
-# One line for each object that networks may have made on a node. The node's bridge and the tunnels' guard remain.
+# One line for each object that networks may have made on a node. Its bridge, the tunnels' guard and the beacons remain.
 # BPF maps are not pinned: they live as long as a filter or a descriptor holds them.
 OBJECTS = r"""
 for device in $(ip -o link | awk -F'[:@ ]+' '{print $2}'); do
-  case $device in lo | eth0 | skep0 | skg*) ;; *) echo "device $device" ;; esac
+  case $device in lo | eth0 | skep0) ;; *) echo "device $device" ;; esac
   for hook in ingress egress; do tc filter show dev $device $hook | sed "s/^/filter $device /"; done
 done
 ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'
 ip -4 route show table all | grep -vE 'dev (lo|eth0|skep0) (table local )?proto kernel' | sed 's/^/route /'
 nft list tables | grep -vE 'skep_(bridge|vxlan)'
 find /proc/[0-9]*/fd -lname 'anon_inode:bpf-*' -printf 'bpf %p %l\n' 2>/dev/null
-namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/")  # a node also sees the machine's mounts
+namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/" | grep -v /skp)  # a node also sees the machine's mounts
 for namespace in $namespaces; do echo "namespace $namespace"; done
 for namespace in /proc/self/ns/net $namespaces; do
   nsenter --net=$namespace ip -4 neigh show nud permanent | sed 's/^/neighbour /'

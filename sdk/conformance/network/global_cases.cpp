@@ -151,6 +151,35 @@ Status entries_outlive_the_driver(Run& run, GlobalNode& near, GlobalNode& far) {
   return check_reached(run, near, far);
 }
 
+Status beacons_answer(Run& run, GlobalNode& near, GlobalNode& far) {
+  if (!near.driver.has(network("reach"))) return run.skip("the driver has no reach");
+  const auto probe = [](GlobalNode& from, const GlobalNode& to) {
+    json request{{"network", "beacon"}, {"note", "of " + from.name}, {"address", from.address}};
+    request["tunnel"] = from.net.create.at("tunnel");
+    request["tunnel"]["id"] = 0;
+    request["nodes"] = json::array({to.name});
+    return from.driver.call(network("reach"), request);
+  };
+  const auto gets = [&](const char* answers) -> Status {
+    const Outcome outcome = probe(near, far);
+    SKEP_TRY(run.ok(outcome));
+    return run.that(outcome.member("answers") == json::parse(answers), answers, described(outcome),
+                    outcome);
+  };
+  run.when("the other node has no beacon");
+  SKEP_TRY(gets("[]"));
+  run.when("the other node has set up its beacon");
+  SKEP_TRY(run.ok(probe(far, near)));
+  SKEP_TRY(gets(R"([{"node": "far", "note": "of far"}])"));
+  run.when("the other node's driver was killed");
+  far.driver.kill();
+  SKEP_TRY(gets(R"([{"node": "far"}])"));
+  run.when("the beacon was removed");
+  SKEP_TRY(run.ok(near.driver.call(network("remove"), {{"network", "beacon"}})));
+  const json note_only{{"network", "beacon"}, {"note", ""}};
+  return run.fails(near.driver.call(network("reach"), note_only), {SKEP_E_NOTFOUND});
+}
+
 Status on_two_nodes(Run& run, GlobalCase check) {
   SKEP_TRY(wiring_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -200,6 +229,9 @@ std::vector<Case> network_global_cases() {
       global_case("fabric",
                   {"network.h fabric", "the fabric is a device of this node, with its address"},
                   fabrics_exist),
+      global_case("reach",
+                  {"network.h reach", "a beacon answers probes, also while its driver is down"},
+                  beacons_answer),
       restarted,
   };
 }

@@ -113,7 +113,7 @@ foreach(mistake
     only-claims-weights second-attach-detaches)
   wrong_driver(ebpf ${mistake})
 endforeach()
-foreach(mistake never-removes invents-a-fabric adopts-nothing)
+foreach(mistake never-removes invents-a-fabric reaches-nobody adopts-nothing)
   wrong_driver(vxlan ${mistake})
 endforeach()
 foreach(mistake

@@ -21,6 +21,9 @@ const skep_instance* make(const skep_host* host) {
     Tampered::pretend<Table, &Table::fabric>(SKEP_NETWORK_1, R"({
       "kind": "vxlan-external", "device": "none", "address": "192.0.2.1", "mtu": 1450})");
   }
+  if (wrong("reaches-nobody")) {
+    Tampered::pretend<Table, &Table::reach>(SKEP_NETWORK_1, R"({"answers": []})");
+  }
   if (wrong("adopts-nothing")) {
     Tampered::pretend<skep_base_1, &skep_base_1::restore>(SKEP_BASE_1, "{}");
     Tampered::misread<skep_base_1, &skep_base_1::restore_done>(SKEP_BASE_1, "kit-", "other-");

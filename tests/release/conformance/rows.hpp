@@ -394,6 +394,7 @@ inline Group tampered_group() {
               row("vxlan-never-removes",
                   {"network.global.peers", "network.global.nodes", "network.global.vips"}),
               row("vxlan-invents-a-fabric", {"network.global.fabric"}),
+              row("vxlan-reaches-nobody", {"network.global.reach"}),
               row("vxlan-adopts-nothing", {"network.global.restart"}),
           }};
 }

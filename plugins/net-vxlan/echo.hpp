@@ -1,0 +1,48 @@
+// The packets of a probe, inside a beacon's namespace (docs/drivers/tunnel.md has their format).
+//
+// ICMP echoes show whether a node is reached, and with what size. Its kernel answers them. A UDP
+// request fetches its note, which only a running driver can send. Every request has random bytes
+// that only its receiver learns, so no third node can forge the answer. Throws sdk::Failure.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "sdk/os/descriptor.hpp"
+#include "skep/cpp/network.hpp"
+
+namespace skep::net_vxlan {
+
+// Answers requests for the note, on a thread of its own. Thread-safe.
+class NoteServer {
+ public:
+  // `netns` is a descriptor, borrowed for the call.
+  explicit NoteServer(int netns);
+  ~NoteServer();
+  NoteServer(const NoteServer&) = delete;
+  NoteServer& operator=(const NoteServer&) = delete;
+
+  // Nothing is answered before the first call.
+  void set_note(const std::string& note);
+
+ private:
+  void serve();
+
+  Descriptor socket_;
+  std::mutex mutex_;
+  std::string answer_;  // room for the request, then the note
+  std::atomic<bool> ending_ = false;
+  std::thread thread_;
+};
+
+// Probes the nodes, which are addresses by id, with packets of up to `mtu` bytes. Returns when all
+// have answered in full, or after 0.8 s.
+std::vector<sdk::Reached> probe_nodes(int netns, uint32_t mtu,
+                                      const std::map<std::string, std::string>& nodes);
+
+}  // namespace skep::net_vxlan
