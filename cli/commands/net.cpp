@@ -61,10 +61,17 @@ Result<int> net_check(const NetCheckOptions& options, const Session& session) {
   const size_t present = print_findings(nodes, "present", {"NODE", "NETWORK", "DIFFERENCE"});
   print_findings(nodes, "repaired", {"NODE", "NETWORK", "REPAIRED", "WHEN"});
   const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
+  const size_t closed = print_findings(nodes, "unreachable", {"NODE", "NETWORK", "UNREACHABLE"});
+  const size_t narrow = print_findings(nodes, "small_mtu", {"NODE", "NETWORK", "SMALL MTU"});
+  if (closed > 0) std::puts("Open that port between the nodes, in both directions.");
+  if (narrow > 0) {
+    std::puts(
+        "Raise the MTU between the nodes, or create all networks, ingress too, with that one.");
+  }
   if (present > 0) {
     std::puts("The repair has begun. Check again to see whether it helped.");
-    return 1;
   }
+  if (present + closed + narrow > 0) return 1;
   if (unchecked > 0) {
     std::puts("No differences in what could be checked.");
     return kExitCannotTell;

@@ -162,9 +162,12 @@ Result<int> join(const NodeAddresses& addresses, const std::string& token,
   body["JoinToken"] = token;
   body["RemoteAddrs"] = Json::array({remote});
   SKEP_TRY(daemon.post("/swarm/join", body));
-  SKEP_TRY_ASSIGN(const Json info, local_node_info(daemon));
+  SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   std::printf("This node joined a swarm as a %s.\n",
-              flag_at(info, "/ControlAvailable") ? "manager" : "worker");
+              flag_at(info, "/Swarm/ControlAvailable") ? "manager" : "worker");
+  for (const Json& warning : array_at(info, "/Warnings")) {
+    if (warning.is_string()) std::fprintf(stderr, "%s\n", warning.get<std::string>().c_str());
+  }
   return 0;
 }
 

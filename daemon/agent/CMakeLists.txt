@@ -21,8 +21,9 @@ skep_library(skep_agent
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/reserved_ports.cpp
     networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
-    networks/overlay_guests.cpp networks/plain_networks.cpp networks/user_bridges.cpp
-  LINK skep_async skep_model skep_endpoints skep_health skep_images skep_netcheck skep_ports skep_drivers Boost::headers Threads::Threads
+    networks/overlay_guests.cpp networks/plain_networks.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
+  LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
+    Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 

@@ -40,6 +40,8 @@ namespace asio = boost::asio;
 
 namespace {
 
+constexpr std::chrono::seconds kProbingLimit{10};
+
 // The volumes that these containers hold or are about to hold.
 VolumeHolders holders_of(const OwnedContainers& containers) {
   VolumeHolders holders;
@@ -94,12 +96,14 @@ class Agent::Core {
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
   NetworkAudit& audit() { return *audit_; }
+  TunnelProbes& probes() { return networks_->cluster().probes(); }
   bool disk_full() const { return collector_ && collector_->full(); }
 
  private:
   void add_task(const StoredTask& stored, bool adopted);
   void begin(StoredTask stored, bool adopted);
   void reconcile(const AssignmentSet& wanted);
+  std::set<model::TaskId> lost_tasks() const;
   asio::awaitable<void> adopt_existing();
   asio::awaitable<void> run(model::TaskId id);
   asio::awaitable<void> restore();
@@ -180,6 +184,7 @@ asio::awaitable<Status> Agent::Core::start() {
   SKEP_CO_TRY_ASSIGN(std::vector<StoredTask> tasks, db_->tasks());
   networks_.emplace(loop_, options_, *db_, network_drivers_, group_);
   audit_.emplace(loop_, options_, *networks_);
+  probes().watch_tasks([this] { return lost_tasks(); });
   volumes_ =
       std::make_unique<NodeVolumes>(loop_, volume_drivers_, *db_, disk_, events_, options_, group_);
   SKEP_CO_TRY(volumes_->load());
@@ -387,6 +392,15 @@ std::vector<TaskReport> Agent::Core::reports() const {
   return all;
 }
 
+std::set<model::TaskId> Agent::Core::lost_tasks() const {
+  std::set<model::TaskId> lost;
+  for (const auto& [id, task] : tasks_) {
+    const model::TaskStatus& status = task->stored().status;
+    if (status.state > model::TaskState::running || status.unhealthy) lost.insert(id);
+  }
+  return lost;
+}
+
 bool Agent::Core::has_container_of(const std::string& image_id) const {
   return std::ranges::any_of(containers_->list(),
                              [&](const auto& row) { return row->image_id == image_id; });
@@ -539,8 +553,25 @@ void Agent::assign_nothing() {
   core_->assign_nothing();
 }
 
-asio::awaitable<netcheck::NodeReport> Agent::check_networks() {
-  return core_->audit().report();
+asio::awaitable<netcheck::NodeReport> Agent::check_networks(netcheck::NodeChoice peers) {
+  const base::MonoTime deadline = base::mono_time() + kProbingLimit;
+  netcheck::NodeReport report = co_await core_->audit().report();
+  const auto faults = co_await core_->probes().examine(std::move(peers), deadline);
+  report.findings.insert(report.findings.end(), faults.begin(), faults.end());
+  co_return report;
+}
+
+asio::awaitable<void> Agent::probe_nodes() {
+  const netcheck::NodeChoice sample;
+  co_await core_->probes().examine(sample, base::mono_time() + kProbingLimit);
+}
+
+std::string Agent::tunnel_trouble() const {
+  return core_->probes().trouble();
+}
+
+void Agent::set_managed(bool managed) {
+  core_->probes().set_managed(managed);
 }
 
 void Agent::take(const NetworkChanges& news) {
@@ -577,6 +608,7 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   node.ports_in_use.assign(in_use.begin(), in_use.end());
   const drivers::NodeKey& key = core_->networks().cluster().plane().key();
   if (key.obstacle.empty()) node.public_key = key.public_key;
+  core_->probes().describe(node);
   return node;
 }
 

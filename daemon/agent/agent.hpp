@@ -59,8 +59,16 @@ class Agent {
   void take(const NetworkChanges& news);
   // Takes this node's row, as the leader has it. Requires: start() has succeeded.
   void take_row(const model::Node& row);
-  // Audits the networks now and starts repairing them. Requires: start() has succeeded.
-  boost::asio::awaitable<netcheck::NodeReport> check_networks();
+  // Audits the networks now and starts repairing them. Also probes `peers`, or a sample of all
+  // nodes if there are none. Takes at most ten seconds. Requires: start() has succeeded.
+  boost::asio::awaitable<netcheck::NodeReport> check_networks(
+      netcheck::NodeChoice peers = netcheck::NodeChoice());
+  // Probes that sample alone, so that tunnel_trouble() is up to date.
+  boost::asio::awaitable<void> probe_nodes();
+  // Such as "node1 can't reach node2 on UDP 4789"; empty if the tunnels work.
+  std::string tunnel_trouble() const;
+  // Whether this node has a session with a leader. Without one, it stops traffic to the dead itself.
+  void set_managed(bool managed);
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the
   // previous one. Errors: conflict if only the release failed; any other error means the new
   // balancer is incomplete. The agent keeps retrying in both cases.

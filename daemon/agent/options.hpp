@@ -56,6 +56,9 @@ struct AgentOptions {
   std::chrono::milliseconds disk_period{5'000};  // between two measurements
   // Interval between network audits. Allows a second repair attempt within 10 s.
   std::chrono::milliseconds audit_period{4'000};
+  // From one round of probes to the next; the second applies in doubt and without a manager.
+  std::chrono::milliseconds probe_period{5'000};
+  std::chrono::milliseconds urgent_probe_period{1'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
   // The same for an update's task that listens on none of them, since it replaces one that serves.

@@ -53,6 +53,7 @@ struct Membership {
     std::string address;  // host:port
   };
   std::vector<Manager> managers;  // known managers
+  std::string tunnel_trouble{};   // what its probes have found; empty: nothing
 };
 
 struct InitRequest {
@@ -164,8 +165,9 @@ class Control {
   // Sets who serves the tunnels to this node. While nobody does, they are closed.
   virtual void serve_tunnels(transport::TunnelHandler handler) = 0;
 
-  // Audits this node's networks and starts repairs. Returns within ten seconds.
-  virtual asio::awaitable<netcheck::NodeReport> audit_networks() = 0;
+  // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
+  // there are none. Returns within ten seconds.
+  virtual asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) = 0;
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;
 

@@ -45,6 +45,7 @@ manager::Membership NodeControl::membership() const {
   out.cluster = state_.identity().cluster;
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
+  out.tunnel_trouble = host_.agent().tunnel_trouble();
   out.state = LocalState::active;
   if (!state_.error().empty()) {
     out.state = LocalState::error;
@@ -97,7 +98,9 @@ asio::awaitable<Result<model::NodeId>> NodeControl::init(manager::InitRequest re
 }
 
 asio::awaitable<Status> NodeControl::join(manager::JoinRequest request) {
-  return lifecycle_.join(std::move(request));
+  SKEP_CO_TRY(co_await lifecycle_.join(std::move(request)));
+  co_await host_.agent().probe_nodes();
+  co_return Status();
 }
 
 asio::awaitable<Status> NodeControl::leave(bool force) {
@@ -149,8 +152,8 @@ void NodeControl::serve_tunnels(transport::TunnelHandler handler) {
   session_.serve_tunnels(std::move(handler));
 }
 
-asio::awaitable<netcheck::NodeReport> NodeControl::audit_networks() {
-  return host_.agent().check_networks();
+asio::awaitable<netcheck::NodeReport> NodeControl::audit_networks(netcheck::NodeChoice peers) {
+  return host_.agent().check_networks(std::move(peers));
 }
 
 void NodeControl::renew_session() {

@@ -50,7 +50,7 @@ class NodeControl final : public manager::Control {
   }
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
   void serve_tunnels(transport::TunnelHandler handler) override;
-  asio::awaitable<netcheck::NodeReport> audit_networks() override;
+  asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;
   void renew_session() override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;

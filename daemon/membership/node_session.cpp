@@ -188,6 +188,7 @@ agent::SessionEvents NodeSession::session_events() {
   };
   events.warn = [](std::string_view line) { base::log_warning("session", line); };
   events.on_connected = [this](bool connected, const std::string& why) {
+    host_.agent().set_managed(connected);
     if (!connected) {
       base::log_info("node", "no session with a manager: " + why);
       return;

@@ -20,15 +20,19 @@ namespace skep::netcheck {
 
 struct Finding {
   enum class State : uint8_t {
-    present,    // a difference that was there at the time of the check
-    repaired,   // a recently resolved difference
-    unchecked,  // `text` says why nothing is known
+    present,      // a difference that was there at the time of the check
+    repaired,     // a recently resolved difference
+    unchecked,    // `text` says why nothing is known
+    unreachable,  // `peer` doesn't answer the node's probes
+    small_mtu,    // it answers only small ones
   };
 
   std::string network;  // its name; empty: the resolver, or the node as a whole
   std::string text;     // one sentence
   State state = State::present;
   std::chrono::milliseconds age{0};  // since the repair
+  model::NodeId peer{};
+  bool encrypted = false;  // the tunnel to `peer`
   auto operator<=>(const Finding&) const = default;
 };
 

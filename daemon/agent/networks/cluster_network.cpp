@@ -64,8 +64,18 @@ void ClusterNetwork::take(const endpoints::Change& change) {
     stored_.name = entry->ingress ? drivers::kIngressScope : entry->spec.name;
   }
   feed_ = Feed::open;
+  change_table(change);
+}
+
+void ClusterNetwork::withdraw(const probes::Losses& losses) {
+  if (losses == losses_) return;
+  losses_ = losses;
+  if (!table_.empty()) change_table(endpoints::Change());
+}
+
+void ClusterNetwork::change_table(const endpoints::Change& change) {
   const bool was_empty = table_.empty();
-  const std::vector<endpoints::Entry> touched = table_.apply(change);
+  const std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, change, losses_);
   for (const endpoints::Entry& one : touched) mark(one);
   if (is_ingress()) mark_former_owners(touched);
   if (!is_ingress()) {

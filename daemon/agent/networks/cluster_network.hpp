@@ -13,6 +13,7 @@
 #include <set>
 #include <string>
 
+#include "core/probes/withdrawals.hpp"
 #include "daemon/agent/networks/data_plane.hpp"
 #include "daemon/agent/networks/host_ports.hpp"
 #include "daemon/agent/networks/local_network.hpp"
@@ -52,6 +53,8 @@ class ClusterNetwork {
   // Called when the managers stop sending the topic. Tasks that still hold the network keep its
   // last state.
   void close();
+  // Takes these tasks out of service, and puts all others back.
+  void withdraw(const probes::Losses& losses);
   void hold(model::TaskId task);
   void release(model::TaskId task);
   // For `ingress`: the context's host ports have changed for this task.
@@ -86,6 +89,8 @@ class ClusterNetwork {
   std::string scope() const;
   const StoredNetwork& stored() const { return stored_; }
   const endpoints::Table& table() const { return table_; }
+  // A copy of table() without the effect of withdraw().
+  endpoints::Table table_as_sent() const { return withdrawals_.as_sent(table_); }
 
  private:
   enum class Feed : uint8_t { awaited, open, closed };
@@ -95,6 +100,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
   boost::asio::awaitable<void> reserve_ports();
+  void change_table(const endpoints::Change& change);
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
   void mark_former_owners(const std::vector<endpoints::Entry>& touched);
@@ -104,6 +110,8 @@ class ClusterNetwork {
   std::optional<endpoints::NetworkEntry> entry_;  // kept when the directory drops it
   Feed feed_ = Feed::awaited;
   endpoints::Table table_;
+  probes::Losses losses_;
+  probes::Withdrawals withdrawals_;
   std::set<model::TaskId> holders_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::NamedAddress> virtual_ips_;

@@ -48,6 +48,7 @@ asio::awaitable<Status> ClusterNetworks::start() {
   started_ = true;
   for (const auto& [id, network] : networks_) background_.start(run(id));
   background_.start(keep_tunnels_guarded());
+  probes_.start(background_);
   if (context_.options.local_address) background_.start(watch_local_address());
   co_return Status();
 }
@@ -62,6 +63,7 @@ drivers::RestorePlan ClusterNetworks::overlay_plan() {
   for (const auto& [id, network] : networks_) {
     if (network.present() || network.wanted()) add(id.str(), network.stored().handle);
   }
+  for (const char* beacon : kBeacons) add(beacon, "");
   const LocalNetwork::KnownEndpoints known = callbacks_.endpoints();
   for (const StoredEndpoint& endpoint : known.endpoints) add(endpoint.endpoint, endpoint.handle);
   if (!known.all) plan.ids.reset();
@@ -116,7 +118,9 @@ asio::awaitable<void> ClusterNetworks::watch_local_address() {
   async::Signal never(context_.loop);
   while (true) {
     co_await never.changed_within(kLocalAddressPeriod);
-    if (plane_.follow_address()) resend();
+    if (!plane_.follow_address()) continue;
+    resend();
+    probes_.take_directory();
   }
 }
 
@@ -136,6 +140,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     bool moved = plane_.follow_address() || (inner && inner != plane_.inner_address());
     for (auto& [id, network] : networks_) moved = network.follow_directory() || moved;
     if (moved) resend();
+    probes_.take_directory();
   }
   if (!plane_.configured()) return;
   for (const endpoints::Change& change : news.changes) {
@@ -256,6 +261,7 @@ asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds li
     }
     co_await removed_.changed_within(left);
   }
+  SKEP_CO_TRY(co_await probes_.unwanted_removed(deadline));
   co_await plane_.end_guard();
   co_return Status();
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "daemon/agent/networks/cluster_network.hpp"
+#include "daemon/agent/networks/tunnel_probes.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
 
@@ -53,6 +54,7 @@ class ClusterNetworks {
   const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
   const DataPlane& plane() const { return plane_; }
+  TunnelProbes& probes() { return probes_; }
 
   // The last known list of the cluster's networks.
   std::vector<model::Network> list() const;
@@ -99,6 +101,7 @@ class ClusterNetworks {
   DataPlane plane_;
   NetworkContext context_;
   std::map<model::NetworkId, ClusterNetwork> networks_;
+  TunnelProbes probes_{context_, networks_};
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
   bool started_ = false;
   bool informed_ = false;

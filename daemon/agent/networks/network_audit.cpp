@@ -103,7 +103,7 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
   if (!cluster_.plane().configured() || !cluster_.informed()) co_return report;
   report.views[endpoints::kDirectory] = netcheck::digest_of(cluster_.plane().directory());
   for (const auto& [id, network] : cluster_.all()) {
-    report.views[id] = netcheck::digest_of(network.table());
+    report.views[id] = netcheck::digest_of(network.table_as_sent());
   }
   co_return report;
 }
@@ -171,6 +171,13 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
     // A driver from before 0.5 takes the word for an unknown network.
     if (guard || guard.error().kind != ErrorKind::not_found)
       add_drift(drivers::kIngressScope, guard, found);
+  }
+  const std::vector<std::string> beacons = cluster_.probes().beacons();
+  for (const std::string& beacon : beacons) {
+    const auto drift = co_await cluster_.plane().overlay().check(beacon, "");
+    // A driver that has just started learns of it with the next probe.
+    if (drift || drift.error().kind != ErrorKind::not_found)
+      add_drift(drivers::kIngressScope, drift, found);
   }
   const auto names = co_await cluster_.plane().resolver().check();
   add_drift("", names, found);

@@ -159,8 +159,9 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["ContainerdCommit"] = json["RuncCommit"] = json["InitCommit"] = Json{{"ID", ""}};
   json["SecurityOptions"] = Json::array();
   json["Warnings"] = Json::array();
-  if (const std::string trouble = context.containers.runtime_problem(); !trouble.empty()) {
-    json["Warnings"].push_back("WARNING: " + trouble);
+  for (const std::string& trouble :
+       {context.containers.runtime_problem(), context.control.membership().tunnel_trouble}) {
+    if (!trouble.empty()) json["Warnings"].push_back("WARNING: " + trouble);
   }
   co_return Response::json(json_text(json));
 }

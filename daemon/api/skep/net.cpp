@@ -1,7 +1,7 @@
 // skep's own endpoints for network diagnostics. All are POST, because they trigger repairs.
 //
 //   POST /skep/v1/net/check             {"nodes": [REPORT..]}; on a manager, of all nodes
-//   POST /skep/v1/net/audit             this node's REPORT (net_check.hpp)
+//   POST /skep/v1/net/audit?peers=ID,.. this node's REPORT (net_check.hpp); it probes those nodes
 //   POST /skep/v1/session/renew         makes this node fetch its whole state again
 //   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
 //
@@ -23,8 +23,15 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
 
 namespace {
 
-asio::awaitable<Result<Response>> net_audit(Context& context, const Request&, Exchange&) {
-  const netcheck::NodeReport report = co_await context.control.audit_networks();
+asio::awaitable<Result<Response>> net_audit(Context& context, const Request& request, Exchange&) {
+  netcheck::NodeChoice peers;
+  const std::string_view list = request.query_value("peers");
+  for (size_t at = 0; at < list.size(); at += model::kIdLength + 1) {
+    const auto id = model::NodeId::parse(list.substr(at, model::kIdLength));
+    if (!id) co_return fail(ErrorKind::invalid, "query peers: expected nodes' ids, with commas");
+    peers.insert(*id);
+  }
+  const netcheck::NodeReport report = co_await context.control.audit_networks(std::move(peers));
   co_return Response::json(report_to_json(report));
 }
 
@@ -36,11 +43,11 @@ asio::awaitable<Result<Response>> renew_session(Context& context, const Request&
 asio::awaitable<Result<Response>> net_check(Context& context, const Request& request,
                                             Exchange& exchange) {
   netcheck::Reports reports;
+  const netcheck::NodeChoice all;
   if (context.control.store()) {
-    const netcheck::NodeChoice all;
     SKEP_CO_TRY_ASSIGN(reports, co_await check_nodes(context, request, all));
   } else {
-    reports.push_back(co_await context.control.audit_networks());
+    reports.push_back(co_await context.control.audit_networks(all));
   }
   const auto select = [&] {
     List list = list_of(std::move(reports), &report_to_json);

@@ -14,7 +14,9 @@ namespace skep::netcheck {
 // An unknown word reads as the first.
 NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unchecked"},
                                               {Finding::State::present, "present"},
-                                              {Finding::State::repaired, "repaired"}})
+                                              {Finding::State::repaired, "repaired"},
+                                              {Finding::State::unreachable, "unreachable"},
+                                              {Finding::State::small_mtu, "small_mtu"}})
 }  // namespace skep::netcheck
 
 namespace skep::api {
@@ -24,6 +26,7 @@ using netcheck::Finding;
 
 constexpr size_t kReportBytesMax = 256 * 1024;  // of one node; usually less than 1 KiB
 constexpr size_t kReportsBytesMax = 64 << 20;   // of all nodes
+constexpr size_t kPeersNamedMax = 64;           // in a request's line
 
 struct NodeCheck {
   netcheck::NodeReport report;
@@ -36,6 +39,7 @@ struct ClusterCheck {
   Request asker;
   std::vector<NodeCheck> nodes;
   size_t bytes = 0;
+  std::string audit_target = "/skep/v1/net/audit?peers=";
 };
 
 std::set<endpoints::Topic> topics_of_tasks(const store::View& store, model::NodeId node) {
@@ -57,7 +61,9 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
       findings.push_back({model::printable(one.at("network").get<std::string>()),
                           model::printable(one.at("text").get<std::string>()),
                           one.at("state").get<Finding::State>(),
-                          std::chrono::milliseconds(one.at("age_ms").get<uint32_t>())});
+                          std::chrono::milliseconds(one.at("age_ms").get<uint32_t>()),
+                          model::NodeId::parse(one.value("peer", "")).value_or(model::NodeId()),
+                          one.value("encrypted", false)});
     }
     if (json.contains("views")) {
       for (const auto& view : json.at("views").items()) {
@@ -94,7 +100,7 @@ void note_unchecked(netcheck::NodeReport& report, const std::string& why) {
 
 asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
   const Result<std::string> text =
-      co_await post_to_node(check, node.report.node, "/skep/v1/net/audit");
+      co_await post_to_node(check, node.report.node, check.audit_target.c_str());
   node.report.findings.clear();
   if (!text) co_return note_unchecked(node.report, text.error().message);
   check.bytes += text->size();
@@ -150,6 +156,9 @@ std::string report_to_json(const netcheck::NodeReport& report) {
                                 {"text", one.text},
                                 {"state", one.state},
                                 {"age_ms", one.age.count()}});
+    if (!one.peer) continue;
+    json["findings"].back()["peer"] = one.peer.str();
+    json["findings"].back()["encrypted"] = one.encrypted;
   }
   for (const auto& [topic, digest] : report.views) json["views"][topic.str()] = digest;
   for (const auto& [name, table] : report.tables) {
@@ -164,6 +173,10 @@ std::string report_to_json(const netcheck::NodeReport& report) {
 asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const Request& asker,
                                                        netcheck::NodeChoice nodes) {
   ClusterCheck check{context, asker};
+  size_t named = 0;
+  for (const model::NodeId id : nodes) {
+    if (++named <= kPeersNamedMax) check.audit_target += id.str() + ",";
+  }
   netcheck::StoreDigests digests;
   const std::function<void(const store::View&)> before = [&](const store::View& store) {
     digests.before = netcheck::digests_of(store);

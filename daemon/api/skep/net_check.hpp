@@ -14,8 +14,8 @@
 namespace skep::api {
 
 // {"id", "name", "findings": [FINDING..]}, and "views": {TOPIC: DIGEST} if it has any. FINDING is
-// {"network", "text", "state": "present" | "repaired" | "unchecked", "age_ms"}. "tables" lists the
-// balancer's, if it has any: [{"name", "used", "capacity"?, "evicted"?}].
+// {"network", "text", "state": a Finding::State, "age_ms"}, with "peer" and "encrypted" if it has a
+// peer. "tables" lists the balancer's, if it has any: [{"name", "used", "capacity"?, "evicted"?}].
 std::string report_to_json(const netcheck::NodeReport& report);
 
 // A report for each of these nodes, including those that don't answer, within about 20 s. Errors:

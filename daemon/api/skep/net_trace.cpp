@@ -249,6 +249,13 @@ class Tracer {
     say("The connection leaves the task through eth0, on the node's bridge.");
   }
 
+  void cross(const Network& network, const endpoints::TaskEntry& task) {
+    trace_.nodes.insert(task.node.id);
+    trace_.entry = here_;
+    trace_.exits.insert(task.node.id);
+    trace_.encrypted = network.encrypted;
+  }
+
   Outcome on_overlay(const Network& network, model::Ipv4 address) {
     trace_.networks.insert(network.spec.name);
     const endpoints::Table& table = topics_.at(network.id);
@@ -260,7 +267,7 @@ class Tracer {
     }
     for (const auto* task : table.all<endpoints::TaskEntry>()) {
       if (task->address != address) continue;
-      trace_.nodes.insert(task->node.id);
+      cross(network, *task);
       say("Network {} leads to {}.", network.spec.name, way_to(network, *task, to_.port));
       const store::Row<model::Task> row = store_.task(task->id);  // null: a plain container
       if (!row || row->status.state == model::TaskState::running) return Outcome::arrives;
@@ -364,7 +371,7 @@ class Tracer {
     std::ranges::sort(backends, {}, [&](const auto* task) { return store_.task(task->id)->slot; });
     say("The balancer of {} ({}) picks a backend:", hostname(here_), balancer->name);
     for (size_t at = 0; at < backends.size(); ++at) {
-      trace_.nodes.insert(backends[at]->node.id);
+      cross(network, *backends[at]);
       if (at < kBackendsShownMax)
         say("  {}", way_to(network, *backends[at], targets[backends[at]->id]));
     }
@@ -421,17 +428,26 @@ Result<Trace> trace_connection(const store::View& store, TraceRequest request) {
 
 void add_findings(Trace& trace, const netcheck::Reports& reports) {
   using State = netcheck::Finding::State;
+  std::set<model::NodeId> reachable = trace.exits;
   for (const netcheck::NodeReport& report : reports) {
     if (!trace.nodes.contains(report.node)) continue;
     for (const netcheck::Finding& one : report.findings) {
       if (one.state == State::repaired) continue;
       if (!one.network.empty() && !trace.networks.contains(one.network)) continue;
-      trace.steps.push_back(fmt::format(
-          "{} on {}{}: {}", one.state == State::present ? "Drift" : "Not checked", report.name,
-          one.network.empty() ? "" : ", network " + one.network, one.text));
+      if (one.state == State::unreachable || one.state == State::small_mtu) {
+        const bool on_way = report.node == trace.entry && trace.exits.contains(one.peer);
+        if (!on_way || one.encrypted != trace.encrypted) continue;
+        trace.steps.push_back(one.text + ".");
+        if (one.state == State::unreachable) reachable.erase(one.peer);
+      } else {
+        trace.steps.push_back(fmt::format(
+            "{} on {}{}: {}", one.state == State::present ? "Drift" : "Not checked", report.name,
+            one.network.empty() ? "" : ", network " + one.network, one.text));
+      }
       if (trace.outcome != Trace::Outcome::fails) trace.outcome = Trace::Outcome::uncertain;
     }
   }
+  if (!trace.exits.empty() && reachable.empty()) trace.outcome = Trace::Outcome::fails;
 }
 
 }  // namespace skep::api

@@ -1,9 +1,9 @@
 // `skep net trace`: describes a connection's path step by step. No I/O.
 //
-// No packet is sent. The path is derived from the store by the code that feeds the nodes, and names
+// The path is derived from the store by the code that feeds the nodes, and names
 // are looked up by the resolver's own table. So a trace says what should happen; add_findings()
-// adds where the nodes on the path differ from that. A trace can't tell whether a process listens at the destination,
-// or what firewalls between the nodes do.
+// adds where the nodes on the path differ from that, and what their probes of each other find. A
+// trace can't tell whether a process listens at the destination.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,6 +34,10 @@ struct Trace {
   Outcome outcome = Outcome::fails;
   netcheck::NodeChoice nodes;      // on the way
   std::set<std::string> networks;  // on the way, by name
+  // The node at which the connection enters a network, and the nodes of the tasks that it may lead to.
+  model::NodeId entry{};
+  std::set<model::NodeId> exits{};
+  bool encrypted = false;  // that network
 };
 
 // Errors: not_found for an unknown FROM; invalid for an ambiguous one, and for a malformed TO.

@@ -554,5 +554,70 @@ TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the nod
   CHECK(world.run(container.remove({.force = true})));
 }
 
+// The remote node answers probes until `silent` is set.
+struct ProbingNode : NetworkedNode {
+  ProbingNode() {
+    remote.node.probed_clear = true;
+    remote.node.name = "node-2";
+    overlay.reached = [this](const drivers::ReachRequest& request) {
+      std::vector<drivers::Reached> answers;
+      if (request.tunnel) note = request.note;
+      if (!silent && !request.nodes.empty()) answers.push_back({request.nodes.at(0), mtu});
+      return Result<std::vector<drivers::Reached>>(answers);
+    };
+  }
+
+  bool silent = false;
+  uint32_t mtu = 0;
+  std::string note;  // this node's
+};
+
+TEST_CASE_METHOD(ProbingNode, "without a manager a node stops traffic to the dead by itself") {
+  skep::testing::need_root();
+  start();
+  const endpoints::TaskEntry own{task.task.id, service.id, "web.1", self, ip("10.0.1.3"), true};
+  tell({net, false, {own}});
+  const auto names = [&](const Addresses& wanted) {
+    return world.until([&] { return resolver.lookup("tasks.web") == wanted; });
+  };
+  const netcheck::ViewDigests views = world.run(world.agent->check_networks()).views;
+  world.agent->set_managed(false);
+  silent = true;
+  REQUIRE(names({"10.0.1.3"}));
+  CHECK(world.until([&] {
+    return std::ranges::count(backends(), true, &FakeBalancer::Service::Backend::draining) == 1;
+  }));
+  CHECK(balancer.cuts.empty());
+  CHECK(world.run(world.agent->check_networks()).views == views);
+  silent = false;
+  REQUIRE(names({"10.0.1.3", "10.0.1.4"}));
+  world.runtime.end(World::id(task), 1);
+  CHECK(names({"10.0.1.4"}));
+  CHECK(note.starts_with(task.task.id.str()));
+}
+
+TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port that cuts it off") {
+  skep::testing::need_root();
+  start();
+  mtu = 1350;
+  world.run(world.agent->probe_nodes());
+  const std::string closed = "node-1 can't reach node-2 on UDP 4789";
+  CHECK(world.agent->tunnel_trouble() == closed + " with large packets: an MTU of 1350 works");
+  silent = true;
+  CHECK(world.run(world.agent->check_networks()).findings.at(0).text == closed);
+  CHECK(world.agent->description({}).clear_tunnel == model::TunnelState::cut_off);
+  CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
+}
+
+TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accuses nobody") {
+  skep::testing::need_root();
+  overlay.reached = nullptr;
+  start();
+  const netcheck::NodeReport report = world.run(world.agent->check_networks());
+  CHECK(report.findings.at(0).state == netcheck::Finding::State::unchecked);
+  CHECK(world.agent->description({}).clear_tunnel == model::TunnelState::unprobed);
+  CHECK(world.agent->tunnel_trouble().empty());
+}
+
 }  // namespace
 }  // namespace skep::agent::test

@@ -348,6 +348,7 @@ void World::start_agent() {
   };
   options.local_address = local_address;
   options.audit_period = audit_period;
+  options.probe_period = options.urgent_probe_period = std::chrono::milliseconds(20);
   options.sweep_period = sweep_period;
   options.pull_silence_max = pull_silence_max;
   options.listen_wait_max = listen_wait_max;

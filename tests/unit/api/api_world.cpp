@@ -79,7 +79,7 @@ class FakeControl final : public manager::Control {
     co_return manager::ImageCopies();
   }
   void serve_tunnels(transport::TunnelHandler) override {}
-  asio::awaitable<netcheck::NodeReport> audit_networks() override {
+  asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice) override {
     co_return netcheck::NodeReport();
   }
   void renew_session() override {}

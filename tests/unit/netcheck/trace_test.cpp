@@ -160,6 +160,25 @@ TEST_CASE_METHOD(TracedCluster, "only current drift on the path makes a trace un
   CHECK(trace.steps.back() == "Drift on n2, network front: br0 is down");
 }
 
+TEST_CASE_METHOD(TracedCluster, "a trace names a closed port, and fails if no backend is left") {
+  const model::NodeId n1{{2, 1}};
+  const netcheck::Finding closed{.text = "n1 can't reach n2 on UDP 4789",
+                                 .state = netcheck::Finding::State::unreachable,
+                                 .peer = n2};
+  const auto outcome = [&](const char* to, const netcheck::Finding& finding) {
+    Trace trace = trace_connection(rows, {"web", to}).value();
+    add_findings(trace, {netcheck::NodeReport{n1, "n1", {finding}}});
+    CHECK((trace.outcome == Outcome::arrives) == (trace.steps.back() != closed.text + "."));
+    return trace.outcome;
+  };
+  CHECK(outcome("10.0.1.3", closed) == Outcome::arrives);
+  CHECK(outcome("web", closed) == Outcome::uncertain);
+  CHECK(outcome("10.0.1.4", closed) == Outcome::fails);
+  netcheck::Finding other = closed;
+  other.encrypted = true;
+  CHECK(outcome("10.0.1.4", other) == Outcome::arrives);
+}
+
 TEST_CASE_METHOD(TracedCluster,
                  "a stale view is a difference unless the change came during the check") {
   const netcheck::ViewDigests old = netcheck::digests_of(rows);

@@ -1,0 +1,279 @@
+// The directory may change during any call of the driver; a survey ignores nodes that have gone.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/tunnel_probes.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <limits>
+#include <utility>
+
+#include "core/model/encryption.hpp"
+#include "core/model/networks.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+
+namespace asio = boost::asio;
+
+namespace {
+
+// After this many failed calls in a row, the node tells the others not to expect answers.
+constexpr uint32_t kFailedProbeCallsMax = 3;
+// Of one tunnel, in one report.
+constexpr size_t kFaultsListedMax = 20;
+
+// Without the option, a network needs all that the probes try.
+uint32_t mtu_needed_by(const model::NetworkSpec& network) {
+  uint32_t mtu = std::numeric_limits<uint32_t>::max();
+  const auto option = network.options.find(std::string(model::kMtuOption));
+  if (option != network.options.end())
+    std::from_chars(option->second.data(), option->second.data() + option->second.size(), mtu);
+  return mtu;
+}
+
+void add_clause(std::string& text, const std::string& clause) {
+  if (!clause.empty()) text += (text.empty() ? "" : "; ") + clause;
+}
+
+}  // namespace
+
+TunnelProbes::TunnelProbes(const NetworkContext& context,
+                           std::map<model::NetworkId, ClusterNetwork>& networks)
+    : context_(context), networks_(networks), woken_(context.loop), advanced_(context.loop) {
+  lanes_.back().encrypted = true;
+}
+
+void TunnelProbes::start(async::CoroutineGroup& background) {
+  for (Lane& lane : lanes_) background.start(run(lane));
+}
+
+void TunnelProbes::wake() {
+  ++wakes_;
+  woken_.notify();
+}
+
+void TunnelProbes::set_managed(bool managed) {
+  awaits_directory_ = managed;
+  for (Lane& lane : lanes_) lane.survey.set_managed(managed);
+  wake();
+}
+
+void TunnelProbes::take_directory() {
+  informed_ = true;
+  awaits_directory_ = false;
+  for (Lane& lane : lanes_) follow_directory(lane);
+  wake();
+  advanced_.notify();
+}
+
+void TunnelProbes::follow_directory(Lane& lane) const {
+  const DataPlane& plane = context_.plane;
+  drivers::Tunnel tunnel{0, 0, plane.own_address().str()};
+  lane.mtu_needed = 0;
+  for (const auto* network : plane.directory().all<endpoints::NetworkEntry>()) {
+    if (network->stands_in() || network->encrypted != lane.encrypted) continue;
+    tunnel.port = network->tunnel_port - (network->ingress ? 1 : 0);
+    lane.mtu_needed = std::max(lane.mtu_needed, mtu_needed_by(network->spec));
+  }
+  const auto address_of = [&lane](const endpoints::NodeEntry& node) {
+    return lane.encrypted ? node.inner_address : node.address;
+  };
+  const auto nodes = plane.directory().all<endpoints::NodeEntry>();
+  const auto* self = plane.directory().find<endpoints::NodeEntry>(plane.self().bits);
+  lane.wanted.reset();
+  lane.peers.clear();
+  if (lane.mtu_needed != 0 && nodes.size() > 1 && self != nullptr && address_of(*self)) {
+    lane.wanted = drivers::ReachRequest{kBeacons[lane.encrypted], "", tunnel};
+    lane.wanted->address = address_of(*self).str();
+    if (lane.encrypted)
+      lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
+    for (const endpoints::NodeEntry* node : nodes) {
+      // Its own address also leaves out this machine's earlier memberships.
+      const bool probed = lane.encrypted ? node->probed_encrypted : node->probed_clear;
+      if (probed && address_of(*node) != address_of(*self)) lane.peers.insert(node->id);
+    }
+  }
+  const bool able = lane.state != model::TunnelState::unprobed;
+  lane.survey.set_nodes(plane.self(), able ? lane.peers : std::set<model::NodeId>());
+}
+
+asio::awaitable<void> TunnelProbes::run(Lane& lane) {
+  const Status adopted = co_await keep_note(lane);
+  conclude(lane, adopted);
+  while (true) {
+    const uint64_t wakes = wakes_;
+    const base::MonoTime began = base::mono_time();
+    const Status called = co_await run_round(lane);
+    conclude(lane, called);
+    const bool urgent = lane.survey.urgent() || !informed_;
+    const base::MonoTime next =
+        began + (urgent ? context_.options.urgent_probe_period : context_.options.probe_period);
+    while (wakes == wakes_ && !lane.wanted && !lane.present) co_await woken_.changed();
+    while (wakes == wakes_ && base::mono_time() < next)
+      co_await woken_.changed_within(next - base::mono_time());
+  }
+}
+
+// For a beacon of an earlier skepd.
+asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
+  const drivers::ReachRequest request{kBeacons[lane.encrypted], lane.survey.note()};
+  const auto kept = co_await context_.plane.overlay().reach(request);
+  if (kept) co_return Status();
+  const ErrorKind kind = kept.error().kind;
+  if (kind == ErrorKind::not_found || kind == ErrorKind::unimplemented) lane.present = false;
+  if (kind == ErrorKind::not_found) co_return Status();
+  co_return fail(kept.error());
+}
+
+asio::awaitable<Status> TunnelProbes::run_round(Lane& lane) {
+  if (lost_) lane.survey.set_own_losses(lost_());
+  if (!lane.wanted && !lane.present) co_return Status();
+  if (!informed_) co_return co_await keep_note(lane);
+  if (!lane.wanted) {
+    SKEP_CO_TRY(co_await context_.plane.overlay().remove(kBeacons[lane.encrypted]));
+    lane.present = false;
+    co_return Status();
+  }
+  std::set<model::NodeId> probed = lane.survey.begin_round();
+  drivers::ReachRequest request = *lane.wanted;
+  request.note = lane.survey.note();
+  for (const model::NodeId id : probed) request.nodes.push_back(id.str());
+  lane.present = true;
+  Status called = co_await context_.plane.guard_tunnels();
+  std::vector<probes::Answer> answers;
+  if (called) {
+    const auto reached = co_await context_.plane.overlay().reach(std::move(request));
+    if (!reached) called = fail(reached.error());
+    for (const drivers::Reached& one : reached.value_or(std::vector<drivers::Reached>())) {
+      if (const auto id = model::NodeId::parse(one.node))
+        answers.push_back({*id, one.mtu, one.note});
+    }
+  }
+  if (!called) probed.clear();
+  lane.survey.end_round(probed, answers);
+  co_return called;
+}
+
+void TunnelProbes::conclude(Lane& lane, const Status& called) {
+  using model::TunnelState;
+  if (called) {
+    if (lane.wanted) lane.failed_calls = 0;
+  } else if (called.error().kind == ErrorKind::unimplemented) {
+    lane.failed_calls = kFailedProbeCallsMax;
+  } else if (++lane.failed_calls == kFailedProbeCallsMax) {
+    base::log_warning("agent", "can't probe the other nodes: " + called.error().message);
+  }
+  if (!called) lane.failure = called.error();
+  const bool able = lane.failed_calls < kFailedProbeCallsMax;
+  const TunnelState before = lane.state;
+  lane.state = able ? TunnelState::probed : TunnelState::unprobed;
+  if (able != (before != TunnelState::unprobed)) follow_directory(lane);
+  if (lane.survey.cut_off()) lane.state = TunnelState::cut_off;
+
+  std::array<std::vector<probes::Fault>, 2> by_kind;  // the silent nodes, and those with an MTU
+  for (const probes::Fault& fault : faults_of(lane)) {
+    if (fault.lasting) by_kind[fault.mtu != 0].push_back(fault);
+  }
+  std::string text;
+  for (const auto& faults : by_kind) add_clause(text, sentence(lane, faults));
+  const bool is_new = std::exchange(lane.trouble, text) != text;
+  if (is_new && !text.empty()) base::log_warning("agent", text);
+  if ((is_new || lane.state != before) && context_.options.description_changed)
+    context_.options.description_changed();
+
+  const probes::Losses losses = lane.wanted ? lane.survey.losses() : probes::Losses();
+  for (auto& [id, network] : networks_) {
+    const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(id.bits);
+    if (entry != nullptr && entry->encrypted == lane.encrypted) network.withdraw(losses);
+  }
+  advanced_.notify();
+}
+
+// A small MTU is no fault if all networks have been told of it.
+std::vector<probes::Fault> TunnelProbes::faults_of(const Lane& lane) const {
+  std::vector<probes::Fault> faults = lane.survey.faults();
+  std::erase_if(faults, [&lane](const probes::Fault& one) { return one.mtu >= lane.mtu_needed; });
+  return faults;
+}
+
+// `faults` are of one kind. Each change of the text is a write on every manager, so it doesn't count
+// the nodes.
+std::string TunnelProbes::sentence(const Lane& lane,
+                                   const std::vector<probes::Fault>& faults) const {
+  if (faults.empty()) return "";
+  std::set<std::string> names;
+  uint32_t mtu = faults.front().mtu;
+  for (const probes::Fault& fault : faults) {
+    names.insert(context_.plane.directory().find<endpoints::NodeEntry>(fault.node.bits)->name);
+    mtu = std::min(mtu, fault.mtu);
+  }
+  const int64_t port = lane.encrypted ? model::kEncryptionPort : lane.wanted->tunnel->port;
+  std::string text = context_.options.hostname + " can't reach " + *names.begin() +
+                     (faults.size() > 1 ? " and other nodes" : "") + " on UDP " +
+                     std::to_string(port);
+  if (mtu != 0) text += " with large packets: an MTU of " + std::to_string(mtu) + " works";
+  return text;
+}
+
+std::vector<std::string> TunnelProbes::beacons() const {
+  std::vector<std::string> names;
+  for (const Lane& lane : lanes_) {
+    if (lane.wanted && lane.present && lane.failed_calls == 0)
+      names.push_back(lane.wanted->network);
+  }
+  return names;
+}
+
+std::string TunnelProbes::trouble() const {
+  std::string text;
+  for (const Lane& lane : lanes_) add_clause(text, lane.trouble);
+  return text;
+}
+
+void TunnelProbes::describe(model::NodeDescription& node) const {
+  if (!context_.plane.configured()) return;
+  node.clear_tunnel = lanes_.front().state;
+  node.encrypted_tunnel = lanes_.back().state;
+  add_clause(node.trouble, trouble());
+}
+
+asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::NodeChoice nodes,
+                                                                      base::MonoTime deadline) {
+  using State = netcheck::Finding::State;
+  std::vector<netcheck::Finding> findings;
+  if (!context_.plane.configured()) co_return findings;
+  while (awaits_directory_ && base::mono_time() < deadline)
+    co_await advanced_.changed_within(deadline - base::mono_time());
+  for (Lane& lane : lanes_) lane.survey.examine(nodes);
+  wake();
+  for (const Lane& lane : lanes_) {
+    while (lane.survey.examining() && base::mono_time() < deadline)
+      co_await advanced_.changed_within(deadline - base::mono_time());
+    if (lane.survey.examining())
+      findings.push_back({"", "its probes didn't end in time", State::unchecked});
+    if (lane.state == model::TunnelState::unprobed && !lane.peers.empty())
+      findings.push_back({"", "it can't probe: " + lane.failure.message, State::unchecked});
+    size_t listed = 0;
+    for (const probes::Fault& fault : faults_of(lane)) {
+      if ((!nodes.empty() && !nodes.contains(fault.node)) || ++listed > kFaultsListedMax) continue;
+      const State state = fault.mtu == 0 ? State::unreachable : State::small_mtu;
+      findings.push_back({"", sentence(lane, {fault}), state, {}, fault.node, lane.encrypted});
+    }
+  }
+  co_return findings;
+}
+
+asio::awaitable<Status> TunnelProbes::unwanted_removed(base::MonoTime deadline) {
+  if (!context_.plane.configured() || !informed_) co_return Status();
+  for (const Lane& lane : lanes_) {
+    while (lane.present && !lane.wanted) {
+      if (base::mono_time() >= deadline)
+        co_return fail(ErrorKind::unavailable, "the beacon for probes could not be removed yet");
+      co_await advanced_.changed_within(deadline - base::mono_time());
+    }
+  }
+  co_return Status();
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,94 @@
+// Probes the other nodes through this node's tunnels, and passes on what the probes find.
+//
+// The rules are in core/probes/survey.hpp. The clear and the encrypted tunnel each have a survey, a
+// beacon in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed while some
+// network of the cluster uses it and the cluster has another node, even if this node has no task.
+//
+// After a restart the directory is unknown until a manager answers. The beacons then keep answering,
+// with this node's lost tasks, but nothing is probed. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <array>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "core/probes/survey.hpp"
+#include "daemon/agent/networks/cluster_network.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/netcheck/report.hpp"
+
+namespace skep::agent {
+
+// The overlay driver's names for the beacons of the clear and the encrypted tunnel.
+inline constexpr std::array<const char*, 2> kBeacons = {"probes", "encrypted-probes"};
+
+class TunnelProbes {
+ public:
+  // Both must outlive this object.
+  TunnelProbes(const NetworkContext& context, std::map<model::NetworkId, ClusterNetwork>& networks);
+
+  // Requires: an overlay driver. This object must outlive the coroutines of `background`.
+  void start(async::CoroutineGroup& background);
+  // `lost` returns this node's tasks that have ended or are unhealthy.
+  void watch_tasks(std::function<std::set<model::TaskId>()> lost) { lost_ = std::move(lost); }
+  // Call it when the directory or this node's address has changed.
+  void take_directory();
+  // Whether this node has a session with a leader.
+  void set_managed(bool managed);
+
+  // Probes these nodes now, or up to 128 of all if `nodes` is empty. Returns the faults, and why
+  // nothing is known if that is so. Takes a moment if all answer, and 6 s if not.
+  boost::asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
+                                                                 base::MonoTime deadline);
+  // Waits until the beacons that are no longer wanted are gone. Errors: unavailable at `deadline`.
+  boost::asio::awaitable<Status> unwanted_removed(base::MonoTime deadline);
+  // The beacons that the driver has set up.
+  std::vector<std::string> beacons() const;
+
+  // Sets the states of the tunnels, and adds trouble().
+  void describe(model::NodeDescription& node) const;
+  // The lasting faults, such as "node1 can't reach node2 on UDP 4789"; empty if there are none.
+  std::string trouble() const;
+
+ private:
+  struct Lane {
+    bool encrypted = false;
+    probes::Survey survey{};
+    // These three follow the directory.
+    std::optional<drivers::ReachRequest> wanted{};  // without note and nodes; none: no beacon
+    std::set<model::NodeId> peers{};
+    uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does
+
+    bool present = true;  // the driver may have the beacon
+    uint32_t failed_calls = 0;
+    Error failure{};  // of the last call, if that failed
+    model::TunnelState state = model::TunnelState::probed;
+    std::string trouble{};
+  };
+
+  void follow_directory(Lane& lane) const;
+  boost::asio::awaitable<void> run(Lane& lane);
+  boost::asio::awaitable<Status> run_round(Lane& lane);
+  boost::asio::awaitable<Status> keep_note(Lane& lane);
+  void conclude(Lane& lane, const Status& called);
+  std::vector<probes::Fault> faults_of(const Lane& lane) const;
+  std::string sentence(const Lane& lane, const std::vector<probes::Fault>& faults) const;
+  void wake();
+
+  const NetworkContext& context_;
+  std::map<model::NetworkId, ClusterNetwork>& networks_;
+  std::function<std::set<model::TaskId>()> lost_;
+  std::array<Lane, 2> lanes_;      // in the order of kBeacons
+  bool informed_ = false;          // take_directory() was called
+  bool awaits_directory_ = false;  // a session has begun, and will bring it
+  uint64_t wakes_ = 0;
+  async::Signal woken_;
+  async::Signal advanced_;  // a round has ended, or the directory has come
+};
+
+}  // namespace skep::agent
