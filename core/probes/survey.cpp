@@ -169,7 +169,7 @@ std::string Survey::note() const {
 }
 
 bool Survey::urgent() const {
-  return !managed_ || withdraws_ || examining() ||
+  return !managed_ || withdraws_ || examining() || cut_off() ||
          std::ranges::any_of(peers_, [this](const auto& one) { return in_doubt(one.second); });
 }
 

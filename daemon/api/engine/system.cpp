@@ -159,10 +159,10 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["ContainerdCommit"] = json["RuncCommit"] = json["InitCommit"] = Json{{"ID", ""}};
   json["SecurityOptions"] = Json::array();
   json["Warnings"] = Json::array();
-  for (const std::string& trouble :
-       {context.containers.runtime_problem(), context.control.membership().tunnel_trouble}) {
-    if (!trouble.empty()) json["Warnings"].push_back("WARNING: " + trouble);
-  }
+  const std::string runtime = context.containers.runtime_problem();
+  const std::string tunnels = context.control.membership().tunnel_trouble;
+  if (!runtime.empty()) json["Warnings"].push_back("WARNING: " + runtime);
+  if (!tunnels.empty()) json["Warnings"].push_back("WARNING: " + tunnels);
   co_return Response::json(json_text(json));
 }
 
