@@ -261,7 +261,7 @@ asio::awaitable<Status> ClusterNetworks::all_removed(std::chrono::nanoseconds li
     }
     co_await removed_.changed_within(left);
   }
-  SKEP_CO_TRY(co_await probes_.unwanted_removed(deadline));
+  co_await probes_.unwanted_removed(deadline);
   co_await plane_.end_guard();
   co_return Status();
 }

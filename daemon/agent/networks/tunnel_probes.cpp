@@ -106,7 +106,9 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
     const base::MonoTime began = base::mono_time();
     const Status called = co_await run_round(lane);
     conclude(lane, called);
-    const bool urgent = lane.survey.urgent() || !informed_;
+    // The others must hear that this node can't answer before they take it for unreachable.
+    const bool failing = !called && lane.failed_calls < kFailedProbeCallsMax;
+    const bool urgent = lane.survey.urgent() || !informed_ || failing;
     const base::MonoTime next =
         began + (urgent ? context_.options.urgent_probe_period : context_.options.probe_period);
     while (wakes == wakes_ && !lane.wanted && !lane.present) co_await woken_.changed();
@@ -264,16 +266,12 @@ asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::
   co_return findings;
 }
 
-asio::awaitable<Status> TunnelProbes::unwanted_removed(base::MonoTime deadline) {
-  if (!context_.plane.configured() || !informed_) co_return Status();
+asio::awaitable<void> TunnelProbes::unwanted_removed(base::MonoTime deadline) {
+  if (!context_.plane.configured() || !informed_) co_return;
   for (const Lane& lane : lanes_) {
-    while (lane.present && !lane.wanted) {
-      if (base::mono_time() >= deadline)
-        co_return fail(ErrorKind::unavailable, "the beacon for probes could not be removed yet");
+    while (lane.present && !lane.wanted && lane.failed_calls == 0 && base::mono_time() < deadline)
       co_await advanced_.changed_within(deadline - base::mono_time());
-    }
   }
-  co_return Status();
 }
 
 }  // namespace skep::agent

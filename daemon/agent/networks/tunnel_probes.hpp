@@ -45,8 +45,8 @@ class TunnelProbes {
   // nothing is known if that is so. Takes a moment if all answer, and 6 s if not.
   boost::asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
                                                                  base::MonoTime deadline);
-  // Waits until the beacons that are no longer wanted are gone. Errors: unavailable at `deadline`.
-  boost::asio::awaitable<Status> unwanted_removed(base::MonoTime deadline);
+  // Waits until the beacons that are no longer wanted are gone, unless the driver is failing.
+  boost::asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
   // The beacons that the driver has set up.
   std::vector<std::string> beacons() const;
 
