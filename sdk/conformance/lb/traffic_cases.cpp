@@ -1,10 +1,11 @@
 // Connections through a balancer: which backend they reach, and which changes they survive.
 //
 // Each case is written once and runs on both testbeds (testbed.hpp), as lb.vip.* and lb.port.*,
-// with TCP and UDP if the driver supports them. Nothing waits for a change to settle: it must be
-// in force when apply returns.
+// with TCP and UDP if the driver supports them. Those about who reaches a port exist as lb.port.*
+// only. Nothing waits for a change to settle: it must be in force when apply returns.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -13,6 +14,7 @@
 #include "sdk/conformance/lb/lb_kind.hpp"
 #include "sdk/conformance/lb/testbed.hpp"
 #include "sdk/conformance/network/wiring.hpp"
+#include "skep/lb.h"
 
 namespace skep::conformance {
 namespace {
@@ -139,6 +141,56 @@ class TrafficRun {
     SKEP_TRY(check_closed());
     run_.when("the scope was set up again after its release");
     SKEP_TRY(tell_everything());
+    return hold_flows();
+  }
+
+  Status allowed() {
+    run_.when("the client's network is allowed");
+    bed_.service["allow"] = json::array({"198.51.100.0/24", "192.0.0.0/16", "192.0.2.0/24"});
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(hold_flows());
+    run_.when("only other networks are allowed");
+    bed_.service["allow"] = json::array({"198.51.100.0/24", "192.0.2.3/32"});
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(check_closed());
+    for (const auto& [protocol, servers] : servers_) {
+      SKEP_TRY(run_.that(!held_.find(protocol)->second.exchange(kPacketSilence),
+                         "silence on an open " + flow_text(protocol), "the backend still answers"));
+    }
+    run_.when("the list was removed");
+    bed_.service.erase("allow");
+    SKEP_TRY(apply(generation_));
+    return hold_flows();
+  }
+
+  Status excepted() {
+    run_.when("another address is excepted");
+    for (json& port : bed_.service["ports"]) port["except"] = json::array({"127.0.0.1"});
+    SKEP_TRY(apply(generation_));
+    SKEP_TRY(hold_flows());
+    run_.when("the address that the client calls is excepted");
+    for (json& port : bed_.service["ports"]) port["except"].push_back(bed_.address);
+    SKEP_TRY(apply(generation_));
+    return check_closed();
+  }
+
+  Status closed() {
+    SKEP_TRY(hold_flows());
+    run_.when("the ports became closed ports");
+    bed_.service["closed_ports"] = bed_.service.at("ports");
+    bed_.service["ports"] = json::array();
+    SKEP_TRY(apply(generation_));
+    return check_closed();
+  }
+
+  Status reserved() {
+    const Station node{kNodeNetns, "0.0.0.0"};
+    SKEP_TRY_ASSIGN(const Socket stream, Socket::bound(node, Transport::tcp, bed_.port));
+    SKEP_TRY_ASSIGN(const Socket datagrams, Socket::bound(node, Transport::udp, bed_.port));
+    const uint32_t mark = SKEP_LB_RESERVED_MARK;
+    if (setsockopt(datagrams.get(), SOL_SOCKET, SO_MARK, &mark, sizeof mark) != 0)
+      return run_.skip("the kit may not mark a socket");
+    run_.when("the host has reserved the port");
     return hold_flows();
   }
 
@@ -271,8 +323,8 @@ struct TrafficCase {
   const char* capability = nullptr;
 };
 
-constexpr TrafficPath kTrafficPaths[] = {{"vip", "east_west", virtual_ip_testbed},
-                                         {"port", "ingress", published_port_testbed}};
+constexpr TrafficPath kVipPath = {"vip", "east_west", virtual_ip_testbed};
+constexpr TrafficPath kPortPath = {"port", "ingress", published_port_testbed};
 
 constexpr TrafficCase kTrafficTable[] = {
     {"spread", &TrafficRun::spread, {"lb.h apply", "new flows are spread evenly"}},
@@ -290,6 +342,21 @@ constexpr TrafficCase kTrafficTable[] = {
     {"reapply", &TrafficRun::reapplied, {"lb.h apply", "unchanged entries keep their flows"}},
     {"restart", &TrafficRun::restarted, {"lb.h restart", "flows outlive the driver"}},
     {"release", &TrafficRun::released, {"lb.h release", "a released scope balances nothing"}},
+};
+
+constexpr TrafficCase kPortTable[] = {
+    {"allow",
+     &TrafficRun::allowed,
+     {"lb.h allow", "only allowed clients reach a port, also on open flows"},
+     "allow_lists"},
+    {"except",
+     &TrafficRun::excepted,
+     {"lb.h except", "a port takes no new flow at an excepted address"},
+     "port_exceptions"},
+    {"closed", &TrafficRun::closed, {"lb.h closed_ports", "a closed port doesn't answer"}},
+    {"reserved",
+     &TrafficRun::reserved,
+     {"lb.h SKEP_LB_RESERVED_MARK", "the host's own sockets take no flows from a port"}},
 };
 
 Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
@@ -312,15 +379,16 @@ Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
 
 std::vector<Case> lb_traffic_cases() {
   std::vector<Case> all;
-  for (const TrafficPath& path : kTrafficPaths) {
-    for (const TrafficCase& one : kTrafficTable) {
-      all.push_back({fmt::format("lb.{}.{}", path.name, one.name),
-                     std::string(one.upheld.sentence),
-                     {one.upheld},
-                     [path, one](Run& run) { return run_traffic(run, path, one); }});
-      all.back().limit_s = kTrafficLimitS;
-    }
-  }
+  const auto add = [&all](const TrafficPath& path, const TrafficCase& one) {
+    all.push_back({fmt::format("lb.{}.{}", path.name, one.name),
+                   std::string(one.upheld.sentence),
+                   {one.upheld},
+                   [path, one](Run& run) { return run_traffic(run, path, one); }});
+    all.back().limit_s = kTrafficLimitS;
+  };
+  for (const TrafficCase& one : kTrafficTable) add(kVipPath, one);
+  for (const TrafficCase& one : kTrafficTable) add(kPortPath, one);
+  for (const TrafficCase& one : kPortTable) add(kPortPath, one);
   return all;
 }
 

@@ -110,7 +110,7 @@ foreach(mistake
 endforeach()
 foreach(mistake
     starves-a-backend draining-is-active never-removes never-cuts never-releases forgets-flows-at-start
-    only-claims-weights second-attach-detaches)
+    only-claims-weights second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
   wrong_driver(ebpf ${mistake})
 endforeach()
 foreach(mistake never-removes invents-a-fabric reaches-nobody adopts-nothing)

@@ -19,6 +19,12 @@ const skep_instance* make(const skep_host* host) {
     misapply(SKEP_LB_1, R"("task-13")", R"("task-13","state":"draining")");
   if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "active");
   if (wrong("never-removes")) misapply(SKEP_LB_1, "remove", "ignored");
+  if (wrong("allows-everybody")) misapply(SKEP_LB_1, R"("allow")", R"("ignored")");
+  if (wrong("excepts-nothing")) misapply(SKEP_LB_1, R"("except")", R"("ignored")");
+  if (wrong("opens-closed-ports")) {
+    misapply(SKEP_LB_1, R"("ports":[])", R"("ignored":[])");
+    misapply(SKEP_LB_1, "closed_ports", "ports");
+  }
   if (wrong("never-cuts")) {
     // The removal before the cut would end the flows too, so it is treated as a repeated call.
     misapply(SKEP_LB_1, R"("generation":2)", R"("generation":1)");

@@ -391,6 +391,9 @@ inline Group tampered_group() {
               row("ebpf-second-attach-detaches", {"lb.vip.reapply", "lb.port.reapply"}),
               row("ebpf-forgets-flows-at-start", {"lb.vip.restart", "lb.port.restart"}),
               row("ebpf-never-releases", {"lb.vip.release", "lb.port.release"}),
+              row("ebpf-allows-everybody", {"lb.port.allow"}),
+              row("ebpf-excepts-nothing", {"lb.port.except"}),
+              row("ebpf-opens-closed-ports", {"lb.port.closed"}),
               row("vxlan-never-removes",
                   {"network.global.peers", "network.global.nodes", "network.global.vips"}),
               row("vxlan-invents-a-fabric", {"network.global.fabric"}),
@@ -614,6 +617,7 @@ struct Exception {
 
 inline std::vector<Exception> exceptions() {
   return {{"lb.*.source", "the test of docs/drivers/balancer.md fails it, by masquerading"},
+          {"lb.port.reserved", "no request can make a driver mistake the host's socket"},
           {"runtime.content.*", "no fake has this optional interface"}};
 }
 
