@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 """
 import itertools
 import pathlib
+import socket
+import struct
 import sys
 import unittest
 from collections import Counter
@@ -13,9 +15,21 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integratio
 import cluster
 import published_ports_test
 import virtual_ips_test
-from balancing import TCP, UDP, echoes, serve, who
+from balancing import TCP, UDP, echoes, eventually, serve, who
 
 cluster.TIMEOUT_S = 30  # the guest is emulated
+HALF_OPEN_MAX = 8192
+STRANGER = "198.51.100.1"  # answers nothing
+
+
+def send_syns(namespace, source, destination, port, source_ports, sequence=1):
+    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
+    with namespace.entered(), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
+        for source_port in source_ports:
+            segment = struct.pack("!2H2I2BH", source_port, port, sequence, 0, 0x50, 2, 1000)
+            checksum = -(sum(struct.unpack("!12H", addresses + segment)) + socket.IPPROTO_TCP + 20) % 0xffff
+            header = struct.pack("!2B3H2BH", 0x45, 0, 40, 0, 0, 64, socket.IPPROTO_TCP, 0) + addresses
+            raw.sendto(header + segment + struct.pack("!2H", checksum, 0), (destination, 0))
 
 
 class Ipvs:
@@ -28,6 +42,20 @@ class Ipvs:
 
     def drift(self):
         return self.node.balancer("check", scope=self.scope)["drift"]
+
+    def table(self, name):
+        (found,) = (one for one in self.node.balancer("stats", scope=self.scope)["tables"] if one["name"].startswith(name))
+        return found
+
+    def fill_half_open(self, run):
+        """An emulated processor can't send SYNs faster than their places expire."""
+        elements = ",".join(f"{STRANGER} . {port} . 1 timeout 1h" for port in range(HALF_OPEN_MAX))
+        pathlib.Path("/run/elements").write_text(f"add element ip skep_ipvs half_open {{ {elements} }}\n")
+        self.addCleanup(run, "nft flush set ip skep_ipvs half_open")
+        run("nft flush set ip skep_ipvs half_open")
+        # The kernel frees the places of completed handshakes a moment later.
+        eventually(lambda: run("nft -f /run/elements 2>/dev/null || echo full") == "")
+        self.assertEqual(self.table("half-open")["used"], HALF_OPEN_MAX)
 
     def expect_repair(self, run, damages):
         for damage, words in damages.items():
@@ -60,6 +88,13 @@ class Ipvs:
         flows = [line.split() for line in self.director("grep ESTABLISHED /proc/net/ip_vs_conn").splitlines()]
         self.assertGreater(min(int(flow[8]) for flow in flows if flow[2] == port), 4 * 24 * 3600)
 
+    def test_a_completed_handshake_frees_its_place(self):
+        connection = self.connect(TCP)
+        who(connection)
+        self.assertNotIn(f" . {connection.getsockname()[1]} . ", self.rules("nft list set ip skep_ipvs half_open"))
+        self.assertGreater(self.table("IPVS flows")["used"], 0)
+        self.assertGreater(self.table("conntrack")["used"], 0)
+
     def test_damage_to_the_table_is_named_and_repaired(self):
         self.expect_repair(self.director, {"ipvsadm --clear": "service web",
                                            "ipvsadm -A -t 10.9.9.9:1 -s rr": "no service",
@@ -78,6 +113,79 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
     test_without_conntrack_only_ephemeral_ports_are_refused = None
     test_a_removed_filter_is_reported_and_repaired = None
     test_programs_that_the_host_no_longer_names_are_removed_after_a_restart = None
+
+    def rules(self, script):
+        return self.node.run(script)
+
+    def send_syns(self, source_ports, **more):
+        self.node.run(f"ip route replace {STRANGER} via {cluster.CLIENT}")
+        self.client.run(f"ip route replace blackhole {STRANGER}")
+        send_syns(self.client, STRANGER, self.node.address, 8080, source_ports, **more)
+
+    def states_in_ipvs(self, source_port):
+        flows = map(str.split, self.director("cat /proc/net/ip_vs_conn").splitlines())
+        return [flow[7] for flow in flows if flow[1:3] == [socket.inet_aton(STRANGER).hex().upper(), f"{source_port:04X}"]]
+
+    def test_conntrack_soon_forgets_a_half_open_flow_on_both_nodes(self):
+        def seconds_left():
+            lines = "".join(node.run("cat /proc/net/nf_conntrack") for node in (self.node, self.far.node)).splitlines()
+            return [int(line.split()[4]) for line in lines if f"src={STRANGER}" in line and "sport=1001 " in line]
+
+        self.send_syns([1001])
+        eventually(lambda: len(seconds_left()) == 3)
+        self.assertLessEqual(max(seconds_left()), 5)
+
+    def test_no_sequence_of_syns_establishes_a_flow_in_ipvs(self):
+        """The backend answers the second one with a bare ACK."""
+        self.send_syns([1002])
+        self.send_syns([1002], sequence=1 << 30)
+        who(self.connect(TCP))  # takes the same way, behind them
+        self.assertEqual(self.states_in_ipvs(1002), ["SYN_RECV"])
+
+    def test_without_a_free_place_syns_cost_nothing_and_clients_still_connect(self):
+        idle = self.connect(TCP)
+        who(idle)
+        before = self.table("half-open")["evicted"]
+        self.fill_half_open(self.rules)
+        self.addCleanup(self.rules, "nft flush set ip skep_ipvs flooded")
+        self.send_syns(range(2000, 2100))
+        for task in (self.far, self.near):
+            self.balance([task], [self.far] if task is self.near else [])
+            connection = self.connect(TCP)
+            self.assertEqual(who(connection), (task.name, cluster.CLIENT))
+            self.assertTrue(echoes(connection, 200_000))
+        for client in (self.node, self.near):
+            who(client.connect(self.node.address, 8080))
+        self.assertEqual(who(idle)[0], self.far.name)
+        self.assertEqual(self.states_in_ipvs(2099), [])
+        self.assertGreaterEqual(self.table("half-open")["evicted"], before + 100)
+        self.assertEqual(self.drift(), [])
+
+    def test_what_the_tunnel_teaches_expires(self):
+        who(self.connect(TCP))
+        for name in ("entry_nodes", "target_ports"):
+            self.assertIn("expires", self.far.node.run(f"nft list map ip skep_ipvs {name}"))
+
+    def test_an_upgrade_keeps_the_senders_of_idle_flows(self):
+        self.node.run("""nft 'table ip skep_ipvs {
+            map senders { type mark : ipv4_addr; flags dynamic; size 65536; elements = { 7 : 192.0.2.7 }; }
+            map targets { typeof meta priority : tcp dport; flags dynamic; size 65536; }
+        }'""")
+        self.node.restart_balancer()
+        self.balance([self.far])
+        self.assertIn("192.0.2.7", self.node.run("nft list map ip skep_ipvs entry_nodes"))
+        self.assertNotRegex(self.node.run("nft list table ip skep_ipvs"), "map (senders|targets)")
+
+    def test_a_target_stays_open_while_one_of_its_services_has_it(self):
+        balancer = self.far.node.balancer
+        state = balancer("dump", scope="ingress")
+        twin = state["services"][0] | {"service": "twin", "ports": [{"protocol": "tcp", "published": 8081, "target": 80}]}
+        generation = state["generation"]
+        for change in ({"upsert": [twin]}, {"remove": ["twin"]}):
+            generation = balancer("apply", scope="ingress", base_generation=generation,
+                                  generation=next(cluster.numbers), **change)["generation"]
+        self.assertEqual(balancer("check", scope="ingress")["drift"], [])
+        self.assertEqual(who(self.connect(TCP))[0], self.far.name)
 
     def test_every_node_leads_to_every_backend_whatever_their_balancers(self):
         for task in self.tasks:
@@ -131,6 +239,21 @@ class VirtualIps(Ipvs, virtual_ips_test.VirtualIps):
     test_frames_between_nodes_skip_the_bridge_while_their_task_is_attached = None
     test_a_table_of_many_pages_is_used = None
     test_a_task_is_not_served_when_detached_or_in_another_scope = None
+
+    def rules(self, script):
+        return self.director(script)
+
+    def test_without_a_free_place_a_task_gets_only_its_share(self):
+        idle = self.connect(TCP)
+        who(idle)
+        self.fill_half_open(self.rules)
+        self.near.run("nft 'table ip deaf { chain in { type filter hook input priority 0; tcp sport 81 drop; }; }'")
+        self.addCleanup(self.near.run, "nft delete table ip deaf")
+        before = self.table("IPVS flows")["evicted"]
+        send_syns(self.near, self.near.place("overlay")["address"], cluster.VIP, 81, range(2000, 4000))
+        self.assertGreater(self.table("IPVS flows")["evicted"], before)
+        self.assertEqual(who(idle)[0], self.far.name)
+        self.assertEqual(who(self.connect(TCP))[0], self.far.name)
 
     def shares(self, scheduler, tasks, draining=()):
         """How 8 connections, which stay open, are spread. The first backend has the weight 3."""
