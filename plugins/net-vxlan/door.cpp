@@ -85,8 +85,9 @@ std::string Door::write_rules(const char* chains, int64_t port) const {
   return nftables.list(table_);
 }
 
+// The prefix covers the vault's address, or a strict rp_filter would drop its ARP requests.
 net::LinkSpec Door::near_spec(const NetworkSettings& ingress, uint32_t mtu) const {
-  return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/16"};
+  return {.name = name_, .mtu = mtu, .address = ingress.encryption->address + "/15"};
 }
 
 void Door::build(const NetworkSettings& ingress, uint32_t mtu) {

@@ -123,8 +123,13 @@ void Vault::build(const NetworkSettings& network, uint32_t underlay_mtu) {
   OpenVault vault(path_);
   if (!wireguard_link(vault.netlink)) {
     const std::optional<net::LinkInfo> offered = wireguard_link(node_);
-    if (offered) move_link(node_, offered->index, vault.file.descriptor());
-    if (!offered) add_wireguard_link(node_, vault.file.descriptor());
+    if (offered) {
+      WireGuard::open(*offered, vault.file.descriptor())
+          ->read();  // it dies if moved while it starts
+      move_link(node_, offered->index, vault.file.descriptor());
+    } else {
+      add_wireguard_link(node_, vault.file.descriptor());
+    }
   }
   try {
     update_device();
