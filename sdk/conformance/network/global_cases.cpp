@@ -180,6 +180,24 @@ Status beacons_answer(Run& run, GlobalNode& near, GlobalNode& far) {
   return run.fails(near.driver.call(network("reach"), note_only), {SKEP_E_NOTFOUND});
 }
 
+Status keys_follow_their_names(Run& run, GlobalNode& near, GlobalNode& far) {
+  if (!near.driver.has(network("key"))) return run.skip("the driver has no key");
+  const auto key_of = [&](GlobalNode& node, const char* name) -> Result<std::string> {
+    const Outcome outcome = node.driver.call(network("key"), {{"name", name}});
+    SKEP_TRY(run.ok(outcome));
+    return outcome.text("public_key");
+  };
+  SKEP_TRY_ASSIGN(const std::string first, key_of(far, "first"));
+  SKEP_TRY_ASSIGN(const std::string other, key_of(near, "first"));
+  SKEP_TRY(run.that(other != first, "another key on another node", "the same key"));
+  run.when("the driver was killed and restored");
+  SKEP_TRY(restart(run, far.driver, {far.net}, {far.endpoint}));
+  SKEP_TRY_ASSIGN(const std::string kept, key_of(far, "first"));
+  SKEP_TRY(run.that(kept == first, "the same key for the same name", "another key"));
+  SKEP_TRY_ASSIGN(const std::string second, key_of(far, "second"));
+  return run.that(second != first, "a new key for a new name", "the same key");
+}
+
 Status on_two_nodes(Run& run, GlobalCase check) {
   SKEP_TRY(wiring_possible(run));
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -232,6 +250,8 @@ std::vector<Case> network_global_cases() {
       global_case("reach",
                   {"network.h reach", "a beacon answers probes, also while its driver is down"},
                   beacons_answer),
+      global_case("key", {"network.h key", "a node's key stays the same until its name changes"},
+                  keys_follow_their_names),
       restarted,
   };
 }

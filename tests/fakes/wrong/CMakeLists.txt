@@ -113,7 +113,7 @@ foreach(mistake
     only-claims-weights second-attach-detaches allows-everybody excepts-nothing opens-closed-ports)
   wrong_driver(ebpf ${mistake})
 endforeach()
-foreach(mistake never-removes invents-a-fabric reaches-nobody adopts-nothing)
+foreach(mistake never-removes invents-a-fabric reaches-nobody has-one-key adopts-nothing)
   wrong_driver(vxlan ${mistake})
 endforeach()
 foreach(mistake

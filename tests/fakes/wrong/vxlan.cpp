@@ -24,6 +24,9 @@ const skep_instance* make(const skep_host* host) {
   if (wrong("reaches-nobody")) {
     Tampered::pretend<Table, &Table::reach>(SKEP_NETWORK_1, R"({"answers": []})");
   }
+  if (wrong("has-one-key")) {
+    Tampered::pretend<Table, &Table::key>(SKEP_NETWORK_1, R"({"public_key": "0a"})");
+  }
   if (wrong("adopts-nothing")) {
     Tampered::pretend<skep_base_1, &skep_base_1::restore>(SKEP_BASE_1, "{}");
     Tampered::misread<skep_base_1, &skep_base_1::restore_done>(SKEP_BASE_1, "kit-", "other-");

@@ -398,6 +398,7 @@ inline Group tampered_group() {
                   {"network.global.peers", "network.global.nodes", "network.global.vips"}),
               row("vxlan-invents-a-fabric", {"network.global.fabric"}),
               row("vxlan-reaches-nobody", {"network.global.reach"}),
+              row("vxlan-has-one-key", {"network.global.key"}),
               row("vxlan-adopts-nothing", {"network.global.restart"}),
           }};
 }
