@@ -134,9 +134,9 @@ constexpr Filter kFilters[] = {
     {&has_overlay, "no overlay network driver on {}"},
     {&has_balancer, "no load balancer for published ports on {}"},
     {&reads_spec, "skep is too old on {}"},
-    {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
     {&has_grants, "not allowed by services_may_use on {}"},
     {&has_tunnels, "no working tunnel to other nodes on {}"},
+    {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
 };
 
 }  // namespace

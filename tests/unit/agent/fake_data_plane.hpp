@@ -33,6 +33,11 @@ struct FakeSet {
 struct FakeOverlay final : FakeNetwork {
   using Addresses = drivers::NumberedChange<drivers::NamedAddress>;
 
+  Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override {
+    if (request.encryption && !obstacle.empty()) co_return fail(ErrorKind::unavailable, obstacle);
+    inner_addresses[request.network] = request.encryption ? request.encryption->address : "";
+    co_return co_await FakeNetwork::create(std::move(request));
+  }
   Reply<void> remove(std::string network) override {
     networks.erase(network);
     peers.erase(network);
@@ -53,8 +58,9 @@ struct FakeOverlay final : FakeNetwork {
     co_return own;
   }
 
-  std::string refusal;   // of peers; empty: accepted
-  std::string obstacle;  // to encryption; empty: none
+  std::string refusal;                                 // of peers; empty: accepted
+  std::string obstacle;                                // to encryption; empty: none
+  std::map<std::string, std::string> inner_addresses;  // by network; empty: it is clear
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
   FakeSet<drivers::NamedAddress, &drivers::NamedAddress::id> nodes, vips;
 };

@@ -161,6 +161,40 @@ TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its lo
   world.stop_agent();
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a network that becomes encrypted has inner addresses only") {
+  skep::testing::need_root();
+  start();
+  const auto reported = [&] { return world.agent->description({}).public_key; };
+  CHECK(reported() == self.id.str() + "/0");
+  endpoints::NodeEntry keyed = self;
+  keyed.inner_address = ip("241.0.0.1");
+  keyed.key_generation = 1;
+  const endpoints::NetworkEntry secret{{.id = net, .spec = {"app"}}, 4789, true};
+  tell({endpoints::kDirectory, false, {keyed, secret}});
+  REQUIRE(world.until([&] { return overlay.inner_addresses[net.str()] == "241.0.0.1"; }));
+  CHECK(reported() == self.id.str() + "/1");
+  CHECK(world.until([&] { return peers().entries.empty() && backends().empty(); }));
+  remote.node.inner_address = ip("241.0.0.2");
+  tell({net, false, {remote}});
+  REQUIRE(world.until([&] { return backends().size() == 1; }));
+  CHECK(backends()[0].node_address == "241.0.0.2");
+  CHECK(peers().entries.at(remote.id.str()).node_address == "241.0.0.2");
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with the reason") {
+  skep::testing::need_root();
+  overlay.obstacle = "it has no WireGuard";
+  world.start_agent();
+  const endpoints::NetworkEntry secret{{.id = net, .spec = {"app"}}, 4789, true};
+  tell({endpoints::kDirectory, true, {self, secret}});
+  tell({net, true, {service, remote}});
+  world.assign({task});
+  REQUIRE(world.is(task, TaskState::rejected));
+  CHECK_THAT(world.last(task).error, Catch::EndsWith("network app: it has no WireGuard"));
+  CHECK(overlay.networks.empty());
+  CHECK(world.agent->description({}).public_key.empty());
+}
+
 model::PortConfig in_host_mode(uint16_t published) {
   return {.protocol = model::PortProtocol::udp,
           .target = 53,

@@ -126,6 +126,33 @@ TEST_CASE_METHOD(FedNode, "a node follows the ingress network when it is replace
   check_against_rows();
 }
 
+TEST_CASE_METHOD(FedNode, "encryption reaches every entry, and an old node loses the endpoints") {
+  const bool is_old = GENERATE(false, true);
+  here.description.feature_level =
+      is_old ? model::FeatureLevel::operations : model::FeatureLevel::networks;
+  apply({store::upsert(here), store::upsert(task(2, there)), store::upsert(task(3, here))});
+  deliver();
+  model::Cluster cluster = *rows.cluster();
+  cluster.spec.encrypt_networks = true;
+  cluster.spec.network_key_generation = 4;
+  there.public_key = "a";
+  there.inner_address = {0xf1000002};
+  apply({store::upsert(cluster), store::upsert(there)});
+  deliver();
+  check_against_rows();
+  const endpoints::Table& directory = tables.at(endpoints::kDirectory);
+  CHECK(directory.find<endpoints::NetworkEntry>(net.id.bits)->encrypted);
+  CHECK(directory.find<endpoints::NodeEntry>(here.id.bits)->key_generation == 4);
+  CHECK(directory.find<endpoints::NodeEntry>(there.id.bits)->public_key == "a");
+  CHECK(session.follows(net.id) == !is_old);
+  CHECK(session.follows(ingress.id) == !is_old);
+  cluster.spec.encrypt_networks = false;
+  apply({store::upsert(cluster)});
+  deliver();
+  CHECK(tables.at(net.id).find<TaskEntry>(task(2, there).id.bits)->node.inner_address ==
+        there.inner_address);
+}
+
 TEST_CASE_METHOD(FedNode, "peers learn a task's host name with its template expanded") {
   model::ServiceSpec spec = *rows.spec_of(web);
   spec.labels = {{"zone", "a"}};

@@ -1,4 +1,4 @@
-add_executable(planner_test addresses_test.cpp data_paths_test.cpp network_requests_test.cpp
+add_executable(planner_test addresses_test.cpp data_paths_test.cpp encryption_test.cpp network_requests_test.cpp
   file_requests_test.cpp deadlines_test.cpp feature_level_test.cpp generic_resources_test.cpp
   image_requests_test.cpp leases_test.cpp lock_test.cpp
   modes_test.cpp placement_test.cpp planner_test.cpp recovery_test.cpp root_rotation_test.cpp store_test.cpp
