@@ -10,6 +10,10 @@ Each path has its own two nodes, A and B, and ends in a container on B. The base
   virtual IP      the same through the service's address
 Figures are medians of shuffled rounds; ratios are taken within each round. Exits with 1 if a goal is missed.
 
+The first table has the throughput of one TCP connection, each path beside its baseline:
+  encrypted       an encrypted overlay; its baseline is plain WireGuard, between the devices of such an overlay
+A kernel without WireGuard needs wireguard-go, which is then the bottleneck of both.
+
 Where the kernel has IPVS, both balanced paths are also measured with lb-ipvs. `--guest` runs in such a kernel
 (tests/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged.
 SPDX-License-Identifier: Apache-2.0
@@ -19,16 +23,19 @@ import pathlib
 import random
 import subprocess
 import sys
+import threading
+import time
 from statistics import median
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/integration/lb_ebpf"))
-from cluster import CLIENT, VIP, Cluster, isolate
+from cluster import CLIENT, VIP, Cluster, Namespace, isolate
 
 EMULATED = "--emulated" in sys.argv
 ROUNDS = 9
 TURNS = 2 if EMULATED else 10  # of each path in a round: a shared machine's speed changes within a second
 CONNECTIONS = 30 if EMULATED else 200  # in a turn
+STREAM_S = 0.5  # of each path in a round
 
 
 def routed(cluster):
@@ -109,10 +116,57 @@ def measure(server, client, address, port):
     return [float(word) for word in subprocess.check_output(words).split()]
 
 
+def encrypted(cluster):
+    cluster.add_overlay(encrypted=True)
+    return *cluster.tasks, cluster.tasks[1].place("overlay")["address"]
+
+
+def plain_wireguard(cluster):
+    cluster.add_overlay(encrypted=True)
+    return *(Namespace(node.vxlan.folder / "vault") for node in cluster.nodes), "241.1.0.2"
+
+
+# name: how it is built, how its baseline is, and the lowest ratio. Both return client, server and address.
+STREAMS = {"encrypted": (encrypted, plain_wireguard, 0.85)}
+
+
+def bits_per_second(client, server, address):
+    with server.new_socket(port=81) as listener:
+        listener.listen()
+        sender, (receiver, _) = client.connect(address, 81), listener.accept()
+    block, received, begun = bytes(1 << 20), 0, time.monotonic()
+
+    def send():
+        with sender:
+            while time.monotonic() < begun + STREAM_S:
+                sender.sendall(block)
+    threading.Thread(target=send).start()
+    with receiver:
+        buffer = bytearray(len(block))
+        while count := receiver.recv_into(buffer):
+            received += count
+    return 8 * received / (time.monotonic() - begun)
+
+
+def compare_streams():
+    """Returns whether a goal was missed."""
+    print(f"{'':16}{'Mbit/s':>11}{'baseline':>11}{'ratio':>7}")
+    missed = False
+    for name, (*builders, goal) in STREAMS.items():
+        ways = [build(Cluster(2)) for build in builders]
+        rounds = [[bits_per_second(*way) / 1e6 for way in ways] for _ in range(ROUNDS)]
+        ratio = median(own / base for own, base in rounds)
+        verdict = "" if EMULATED else f"   goal {goal:.2f}: {'met' if ratio >= goal else 'MISSED'}"
+        missed |= ratio < goal and not EMULATED
+        print(f"{name:16}" + "".join(f"{median(column):11.0f}" for column in zip(*rounds)) + f"{ratio:7.3f}{verdict}")
+    return missed
+
+
 def main():
     if sys.argv[1:] == ["--guest"]:
         return subprocess.call([ROOT / "tests/vm/run", "--timeout", "900", sys.executable, "-B", __file__, "--emulated"])
     isolate()
+    missed = compare_streams()  # on all processors
     clusters = {name: Cluster(2, ["lb-ipvs" if name in IPVS_PATHS else "lb-ebpf"]) for name in PATHS}
     ways = {name: PATHS[name][0](cluster) for name, cluster in clusters.items()}
     os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
@@ -125,7 +179,6 @@ def main():
         for name in PATHS:
             times[name].append([median(column) for column in zip(*turns[name])])
     print(f"{'':16}{'connect µs':>11}{'ratio':>7}{'send µs':>11}{'ratio':>7}")
-    missed = False
     for name, (_, baseline, goals) in PATHS.items():
         ratios = [median(own[i] / base[i] for own, base in zip(times[name], times[baseline])) for i in (0, 1)]
         line = "".join(f"{median(own[i] for own in times[name]):11.1f}{ratios[i]:7.3f}" for i in (0, 1))

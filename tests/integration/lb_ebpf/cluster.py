@@ -43,9 +43,11 @@ def isolate():
 
 
 class Namespace:
-    def __init__(self):
+    def __init__(self, existing=None):
         self.name = f"n{next(numbers)}"
-        self.path = f"/run/netns/{self.name}"
+        self.path = existing or f"/run/netns/{self.name}"
+        if existing:
+            return
         subprocess.run(["ip", "netns", "add", self.name], check=True)
         self.run("ip link set lo up; echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
 
@@ -186,17 +188,33 @@ class Cluster:
             node.vxlan.replace("nodes_apply", [{"node": one.name, "address": one.address} for one in self.nodes])
         self.tasks = [Task(node) for node in self.nodes]
 
-    def add_overlay(self):
+    def exchange_keys(self):
+        """Returns the nodes' inner addresses. A kernel without WireGuard gets wireguard-go."""
+        entries = []
+        for number, node in enumerate(self.nodes, start=1):
+            key = node.vxlan("key", name="first")
+            if "obstacle" in key:
+                node.run(f"wireguard-go skepwg{node.name} </dev/null >/dev/null 2>&1")
+            entries.append({"node": node.name, "address": node.address, "public_key": key["public_key"],
+                            "inner_address": f"241.0.0.{number}"})
+        for node in self.nodes:
+            node.vxlan.replace("nodes_apply", entries)
+        return {node: entry["inner_address"] for node, entry in zip(self.nodes, entries)}
+
+    def add_overlay(self, encrypted=False):
+        ends = self.exchange_keys() if encrypted else {node: node.address for node in self.nodes}
         for host, task in enumerate(self.tasks, start=11):
             vxlan = task.node.vxlan
+            more = {"encryption": {"address": ends[task.node], "port": 7946}} if encrypted else {}
             vxlan("create", network="overlay", name="overlay", subnet="10.0.1.0/24", gateway="10.0.1.1",
-                  tunnel={"id": 4097, "port": 4789, "local": task.node.address})
+                  tunnel={"id": 4097, "port": 4789, "local": task.node.address}, **more)
             ids = {"network": "overlay", "endpoint": task.name}
             task.endpoints["overlay"] = vxlan("endpoint_create", address=f"10.0.1.{host}/24",
                                               mac=f"02:42:0a:00:01:{host:02x}", **ids)
             vxlan("join", netns=task.path, interface="eth1", default_route=False, **ids)
         for node in self.nodes:
-            peers = [{"endpoint": task.name, **task.place("overlay")} for task in self.tasks if task.node != node]
+            peers = [{"endpoint": task.name, **task.place("overlay"), "node_address": ends[task.node]}
+                     for task in self.tasks if task.node != node]
             node.vxlan.replace("peers_apply", peers, network="overlay")
             node.vxlan.replace("vips_apply", [{"service": "web", "address": VIP}], network="overlay")
 
