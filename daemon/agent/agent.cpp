@@ -606,8 +606,7 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   const std::set<model::Port> in_use =
       taken_beyond_loopback(core_->networks().cluster().reserved().yielded());
   node.ports_in_use.assign(in_use.begin(), in_use.end());
-  const drivers::NodeKey& key = core_->networks().cluster().plane().key();
-  if (key.obstacle.empty()) node.public_key = key.public_key;
+  core_->networks().cluster().plane().describe_key(node);
   core_->probes().describe(node);
   return node;
 }

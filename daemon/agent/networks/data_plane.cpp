@@ -72,6 +72,17 @@ boost::asio::awaitable<void> DataPlane::ask_for_key() {
   if (std::exchange(key_, now) != now && key_changed_) key_changed_();
 }
 
+void DataPlane::describe_key(model::NodeDescription& node) const {
+  if (key_.obstacle.empty()) {
+    node.public_key = key_.public_key;
+    return;
+  }
+  for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {
+    if (network->ingress && network->encrypted)
+      node.trouble += (node.trouble.empty() ? "" : "; ") + key_.obstacle;
+  }
+}
+
 model::Ipv4 DataPlane::inner_address() const {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
   return node ? node->inner_address : model::Ipv4();

@@ -60,6 +60,8 @@ class DataPlane {
   void mark_key() { key_due_ = true; }
   // The last answer; blank before the first.
   const drivers::NodeKey& key() const { return key_; }
+  // Adds the key if the node can encrypt, or else the reason if it serves no port because of that.
+  void describe_key(model::NodeDescription& node) const;
   // This node's address in encrypted networks. Unset until the managers have accepted its key.
   model::Ipv4 inner_address() const;
   // For the request of an encrypted network. Errors, without an inner address: precondition, with
