@@ -107,6 +107,8 @@ def every_part_of_the_tunnel_is_repaired():
         for node in NODES:
             in_vault(node, "ip link delete skepwg")
             playground("exec", node, "--", "nft", "flush", "ruleset")
+            shown = skep("net check", node=node, check=False)
+            expect(f"the drift in {shown}", "the WireGuard device is missing" in shown, True)
             offer_wireguard(node)
             wait_for_repair(node)
             wait_until_connected(60)

@@ -107,19 +107,17 @@ def a_forged_clear_packet_enters_a_clear_network_only():  # CVE-2023-28840
 
 
 @step
-def nothing_goes_out_in_clear_while_keys_change_and_a_device_is_gone():
+def nothing_goes_out_in_clear_while_keys_change():
     one, other = web()
     before = [private_key(node) for node in NODES]
     with Capture(b"secret-marker") as capture, Chatter(b"secret-marker", one.namespace, other.addresses["secret"]):
         skep("swarm update --rotate-network-keys")
         wait_until(10, "new keys", lambda: {private_key(node) for node in NODES} & set(before))
         wait_until(20, "the overlay with new keys", lambda: wrong_overlay([one, other], "secret"))
-        in_vault(1, "ip link delete skepwg")
-        shown = skep("net check", check=False)
-        expect(f"the drift in {shown}", "the WireGuard device is missing" in shown, True)
-        offer_wireguard(1)
-        wait_for_repair(1)
-        wait_until(20, "the overlay with a new device", lambda: wrong_overlay([one, other], "secret"))
+        if IN_KERNEL:  # with wireguard-go it takes longer, and is in tests/endurance
+            in_vault(1, "ip link delete skepwg")
+            wait_for_repair(1)
+            wait_until(20, "the overlay with a new device", lambda: wrong_overlay([one, other], "secret"))
     expect("markers", capture.seen[b"secret-marker"], 0)
 
 
