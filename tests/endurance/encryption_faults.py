@@ -82,7 +82,7 @@ def traffic_passes_after_each_power_cut():  # moby 30727, cilium 25492
 @step
 def traffic_passes_after_a_change_of_keys_that_a_node_has_missed():  # cilium 35644
     before = {private_key(node) for node in NODES}
-    with markers():
+    with markers(among=(1, 3)):  # the task of node 2 may be replaced
         playground("pause", 2)
         skep("swarm update --rotate-network-keys")
         wait_until(10, "new keys", lambda: {private_key(1), private_key(3)} & before)
