@@ -36,6 +36,7 @@ NodeSession::NodeSession(asio::any_io_executor loop, State& state, AddressBook& 
 
 void NodeSession::start(transport::NodeCredentials credentials,
                         std::vector<agent::ManagerAddress> managers) {
+  if (session_) host_.agent().set_managed(false);  // a session that is replaced reports no end
   state_.become_member(credentials);
   loops_.lock.wake();
   agent::SessionOptions options;

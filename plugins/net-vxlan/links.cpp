@@ -102,7 +102,7 @@ uint32_t mtu_at(net::Netlink& netlink, const std::string& address) {
     if (link.index == index) return link.mtu;
   }
   throw sdk::Failure(SKEP_E_UNAVAILABLE, "no interface of this node has its address " + address +
-                                             "; tunnels don't work through NAT");
+                                             "; behind NAT it needs a route to it");
 }
 
 std::set<std::string> single_addresses(net::Netlink& netlink, int link) {

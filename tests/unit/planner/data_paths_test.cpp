@@ -11,7 +11,7 @@ namespace {
 
 // Node 0 is the manager. Node N connects from 10.0.0.N unless a test says otherwise.
 struct Claimants {
-  void connect(size_t node, const char* claim, std::string from = "") {
+  void connect(size_t node, const std::string& claim, std::string from = "") {
     if (from.empty()) from = "10.0.0." + std::to_string(node);
     model::NodeDescription description;
     description.data_path = model::Ipv4::parse(claim).value_or(model::Ipv4());
@@ -40,7 +40,7 @@ struct Claimants {
 TEST_CASE_METHOD(Claimants, "a worker's tunnels end at its claim, or else where it connects from") {
   connect(1, "192.0.2.1");
   CHECK(tunnel_of(1) == "192.0.2.1");
-  connect(1, GENERATE("", "127.0.0.1", "224.0.0.1", "240.0.0.2"));
+  connect(1, GENERATE(as<std::string>{}, "", "127.0.0.1", "224.0.0.1", "240.0.0.2"));
   CHECK(tunnel_of(1) == "10.0.0.1");
 }
 
@@ -50,7 +50,7 @@ TEST_CASE_METHOD(Claimants,
   const size_t thief = 3 - victim;
   connect(victim, "192.0.2.1", "10.0.0.7");
   if (GENERATE(false, true)) world.lose(victim);
-  connect(thief, GENERATE("192.0.2.1", "10.0.0.7"), "10.0.0.8");
+  connect(thief, GENERATE(as<std::string>{}, "192.0.2.1", "10.0.0.7"), "10.0.0.8");
   world.forget_and_replan();
   CHECK(tunnel_of(victim) == "192.0.2.1");
   CHECK(tunnel_of(thief) == "10.0.0.8");
