@@ -86,13 +86,15 @@ class Overlays(unittest.TestCase):
     def test_only_nodes_send_into_a_tunnel(self):
         protocol = 0x88b5  # for experiments
         with self.near.entered():
-            listener = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(protocol))
+            listener = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3))  # all, before any filter
         listener.settimeout(5)
         head = bytes.fromhex(f"08000000 {4097:06x}00 ffffffffffff 020000000001 {protocol:x}")
         for sender in (self.cluster.client, self.near, self.far, self.far.node):
             sender.run(PING + self.node.address)
             sender.new_socket(socket.SOCK_DGRAM).sendto(head + sender.name.encode(), (self.node.address, 4789))
-        self.assertEqual(listener.recv(100).decode(), self.far.node.name)
+        while (arrived := listener.recvfrom(100))[1][1] != protocol:
+            pass
+        self.assertEqual(arrived[0].decode(), self.far.node.name)
 
     def test_a_port_in_use_is_named_and_nothing_is_left(self):
         with self.node.new_socket(socket.SOCK_DGRAM, 5555):
