@@ -99,7 +99,7 @@ def containers_stay_out_of_the_tunnels():
             for bridge_calls_iptables in (0, 1):
                 switch = "/proc/sys/net/bridge/bridge-nf-call-iptables"
                 run_in(namespace_of(1), f"[ ! -e {switch} ] || echo {bridge_calls_iptables} >{switch}")
-                # A process of a node may send into a tunnel. That shows that the packet is well-formed.
+                # Root on a node may send into a tunnel. That shows that the packet is well-formed.
                 expect("through the tunnel", arrivals(server, sender(plain.namespace, TUNNEL_PORT),
                                                       sender(namespace_of(1), TUNNEL_PORT)), [b"allowed"])
                 expect("from the tunnel's port", arrivals(on_node, sender(plain.namespace, 7, TUNNEL_PORT),
