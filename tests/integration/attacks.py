@@ -231,6 +231,9 @@ def no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback():
         "from the tunnel's port": to_port(8053, plainly(thief.namespace, address_of(1), TUNNEL_PORT)),
         "honest": to_port(8053, plainly(thief.namespace, address_of(1))),
         "a user": to_port(8053, plainly(NODE, "127.0.0.1", user=NOBODY))})
+    expect_arrivals(NODE, {"the gateway"}, {"loopback": frame(loose, bridge, "127.0.0.1"),
+                                            "by another bridge": frame(gate, own_bridge, "127.0.0.1"),
+                                            "the gateway": frame(loose, bridge)})
     ways = {"honest": frame(loose, bridge, address_of(2))}
     for source in (address_of(1), "127.0.0.1"):
         for name, sender, via in (("container", loose, bridge), ("task", thief.bridge, bridge), ("router", gate, own_bridge)):

@@ -24,6 +24,7 @@ run plain
 expect "$((inherited + 1)) $((inherited + 1))" status plain Seccomp_filters
 expect '0 0' status plain NoNewPrivs
 expect_match 'not permitted' inside plain unshare -U true
+expect_match 'ermission denied' inside plain mount -t tmpfs none /tmp
 expect '' inside plain cat /proc/interrupts
 for path in /proc/{acpi,kcore,keys,scsi,timer_list} /sys/firmware; do
   [[ ! -e $path ]] || expect_match " $path .* - (dev)?tmpfs " inside plain cat /proc/1/mountinfo
