@@ -30,7 +30,7 @@ struct Entries {
   void add(const Entries& other);
 };
 
-// For each task, its addresses on overlays, with their prefixes.
+// For each task, the ranges that it reaches through its overlays, as CIDRs.
 using TaskNetworks = std::map<std::string, std::set<std::string>>;
 
 class Translator {

@@ -2,12 +2,20 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "overlay.hpp"
 
+#include <bit>
+#include <fstream>
+#include <sstream>
+
 #include "admission.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/net/netlink.hpp"
+#include "skep/cpp/network.hpp"
 
 namespace skep::lb_ipvs {
 namespace {
+
+// An overlay has at most 32 subnets. More routes are the task's own doing.
+constexpr size_t kTaskRoutesMax = 64;
 
 constexpr const char* kOverlayIpRules = R"(
   map marks { type ipv4_addr : mark; }
@@ -58,6 +66,27 @@ Tables overlay_tables(const sdk::LbFabric& fabric) {
             {"bridge", filled(kOverlayBridgeRules, {{"bridge_mac", link.mac}})}};
   }
   throw sdk::Failure(SKEP_E_UNAVAILABLE, "link " + fabric.device + " is not a port of a bridge");
+}
+
+std::set<std::string> ranges_behind(const sdk::LbEndpoint& endpoint) {
+  std::set<std::string> ranges;
+  if (!net::is_namespace(endpoint.netns)) return ranges;
+  net::in_namespace(net::NamespaceFile(endpoint.netns).descriptor(), [&] {
+    std::ifstream routes("/proc/thread-self/net/route");
+    if (!routes) throw sdk::Failure(SKEP_E_INTERNAL, "can't list the routes");
+    for (std::string line; ranges.size() < kTaskRoutesMax && std::getline(routes, line);) {
+      std::string link;
+      std::string other;
+      uint32_t first = 0;
+      uint32_t mask = 0;
+      // Between destination and mask are gateway, flags, two counts and the metric.
+      std::istringstream(line) >> link >> std::hex >> first >> other >> other >> other >> other >>
+          other >> mask;
+      if (link == endpoint.interface)
+        ranges.insert(sdk::Ipv4Subnet{ntohl(first), std::popcount(mask)}.text());
+    }
+  });
+  return ranges;
 }
 
 }  // namespace skep::lb_ipvs

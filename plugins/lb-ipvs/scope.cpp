@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <iterator>
 
+#include "overlay.hpp"
+
 namespace skep::lb_ipvs {
 namespace {
 
@@ -47,11 +49,13 @@ void Scope::attach(const sdk::LbEndpoint& endpoint) {
     throw sdk::Failure(SKEP_E_EXISTS,
                        "endpoint " + endpoint.endpoint + " is attached with other arguments");
   }
+  if (!endpoint.task.empty()) ranges_[endpoint.endpoint] = ranges_behind(endpoint);
   if (place_.is_ingress() && std::exchange(place_.bridge, endpoint) != endpoint) rebuild();
 }
 
 void Scope::detach(const std::string& endpoint) {
   endpoints_.erase(endpoint);
+  ranges_.erase(endpoint);
   if (!place_.bridge || place_.bridge->endpoint != endpoint) return;
   place_.bridge.reset();
   Director::remove(place_.file);
@@ -109,12 +113,8 @@ void Scope::replace(std::set<std::string> gone, std::map<std::string, Service> c
 }
 
 void Scope::list_networks(TaskNetworks& networks) const {
-  for (const auto& [id, endpoint] : endpoints_) {
-    for (const std::string& cidr : endpoint.addresses) {
-      if (!endpoint.task.empty() && cidr.find(':') == std::string::npos)
-        networks[endpoint.task].insert(cidr);
-    }
-  }
+  for (const auto& [endpoint, cidrs] : ranges_)
+    networks[endpoints_.at(endpoint).task].insert(cidrs.begin(), cidrs.end());
 }
 
 void Scope::set_networks(TaskNetworks networks) {

@@ -17,11 +17,11 @@ class Scope {
   Scope(std::filesystem::path file, std::string scheduler);
 
   void set_fabric(const sdk::LbFabric& fabric);
-  // Every task on an overlay's bridge is served, so only the node's own endpoint has an effect.
+  // Every task on an overlay's bridge is served, so a task's endpoint is only remembered.
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);
   int64_t apply(const sdk::LbApply& request);
-  // Adds the IPv4 networks of the attached tasks.
+  // Adds the ranges that the attached tasks reach through this scope.
   void list_networks(TaskNetworks& networks) const;
   // For ingress: the networks of this node's tasks, from all scopes.
   void set_networks(TaskNetworks networks);
@@ -51,6 +51,7 @@ class Scope {
   std::string scheduler_;
   Translator translator_;
   std::map<std::string, sdk::LbEndpoint> endpoints_;
+  std::map<std::string, std::set<std::string>> ranges_;  // behind each endpoint of a task
   TaskNetworks networks_;
   std::map<std::string, Service> services_;
   bool applied_ = false;
