@@ -32,7 +32,7 @@ constexpr const char* kConfigSchema = R"({
   "additionalProperties": false,
   "properties": {
     "flows": {"type": "integer", "default": 65536, "minimum": 1024, "maximum": 16777216,
-              "description": "entries for open connections, 180 bytes each; a connection takes 1 to 3"},
+              "description": "entries for open connections, 210 bytes each, once for published ports and once for overlays; a connection takes 1 to 3"},
     "conntrack": {"type": "boolean", "default": true,
                   "description": "use conntrack if the kernel offers it; needed for ports from 32768 up"}
   }
@@ -62,6 +62,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .needs_fabric = true,
             .max_backends = kLargeTableSlots,
             .port_addresses = true,
+            .allow_lists = true,
             .port_exceptions = true};
   }
 
@@ -144,10 +145,11 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     if (!has_services(request.scope)) request.step(0);  // Rejects a delta without a base.
     Scope& scope = scopes_[request.scope];
     if (!maps_) maps_.emplace(options_.run_dir, flows_max_);
-    const int64_t port_max =
-        request.scope == kIngressScope ? mesh_of(scope).port_max() : UINT16_MAX;
+    Services::Node node;
+    if (request.scope == kIngressScope) node.port_max = mesh_of(scope).port_max();
+    if (scope.fabric) node.address = scope.fabric->address;
     if (!scope.services) scope.services = std::make_unique<Services>(request.scope, *maps_);
-    const std::vector<sdk::LbFailedService> failed = scope.services->apply(request, port_max);
+    const std::vector<sdk::LbFailedService> failed = scope.services->apply(request, node);
     if (request.base_generation == 0) attach_all(scope);
     if (!failed.empty()) throw sdk::some_services_failed(failed);
     return scope.services->generation();
@@ -157,7 +159,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     const std::scoped_lock lock(mutex_);
     if (!has_services(id)) return 0;
     const Scope& scope = scopes_.at(id);
-    const EndedFlows ended = end_flows(*maps_, scope.services->take_backends(task));
+    const EndedFlows ended = end_flows(flows_of(id), scope.services->take_backends(task));
     if (ended.established.empty()) return ended.count;
     if (id == kIngressScope) send_resets(ended.established);
     for_each_task(scope,
@@ -199,12 +201,21 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return all;
   }
 
+  std::vector<sdk::LbTableStats> table_stats(const std::string& id) override {
+    const std::scoped_lock lock(mutex_);
+    if (!has_services(id)) return {};
+    return flows_of(id).stats(id == kIngressScope ? "published ports" : "overlays");
+  }
+
   void release(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     Scope& scope = scopes_[id];
     scope.mesh.reset();
     if (id == kIngressScope) Mesh::detach(options_.run_dir);
     for_each_task(scope, Overlay::detach);
+    for (const auto& entry : scope.endpoints) {
+      if (scope.overlay) scope.overlay->forget(entry.first);
+    }
     if (id != kIngressScope && scope.fabric)
       absent_is_done([&] { Overlay::detach_fabric(*scope.fabric); });
     if (scope.services) scope.services->clear();
@@ -225,6 +236,10 @@ class EbpfBalancer final : public sdk::BalancerDriver {
   const Scope& applied_scope(const std::string& id) const {
     if (!has_services(id)) throw Failure(SKEP_E_NOTFOUND, "nothing was applied to scope " + id);
     return scopes_.at(id);
+  }
+
+  FlowTables& flows_of(const std::string& id) {
+    return id == kIngressScope ? maps_->port_flows() : maps_->overlay_flows();
   }
 
   Mesh& mesh_of(Scope& scope) {

@@ -7,11 +7,15 @@
 #include <bpf/libbpf.h>
 #include <linux/if_ether.h>
 #include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
 #include <net/if_arp.h>
+#include <netlink/attr.h>
+#include <netlink/msg.h>
 #include <netlink/route/addr.h>
 #include <netlink/route/classifier.h>
 #include <netlink/route/link.h>
 #include <netlink/route/qdisc.h>
+#include <sys/socket.h>
 
 #include <cstring>
 #include <map>
@@ -58,7 +62,53 @@ std::unique_ptr<rtnl_qdisc, void (*)(rtnl_qdisc*)> clsact_of(uint32_t device) {
   return {qdisc, rtnl_qdisc_put};
 }
 
+int add_destination(nl_msg* message, void* ranges) {
+  nlmsghdr* const header = nlmsg_hdr(message);
+  const nlattr* const address = nlmsg_find_attr(header, sizeof(rtmsg), RTA_DST);
+  const Range range = {address != nullptr ? nla_get_u32(address) : 0u,
+                       static_cast<const rtmsg*>(nlmsg_data(header))->rtm_dst_len};
+  static_cast<Ranges*>(ranges)->insert(range);
+  return NL_OK;
+}
+
+// The kernel filters, since a router's other routes may be many. It does so only on a strict socket,
+// which would refuse libnl's own requests. `device` 0 is any.
+Ranges route_destinations(uint8_t table, uint8_t type, uint32_t device) {
+  const std::unique_ptr<nl_sock, void (*)(nl_sock*)> strict(nl_socket_alloc(), nl_socket_free);
+  if (!strict) throw std::bad_alloc();
+  check_netlink(nl_connect(strict.get(), NETLINK_ROUTE), "open a netlink socket");
+  const int on = 1;
+  checked(setsockopt(nl_socket_get_fd(strict.get()), SOL_NETLINK, NETLINK_GET_STRICT_CHK, &on,
+                     sizeof on),
+          "filter a list of routes");
+  struct {
+    rtmsg route;
+    rtattr attribute;
+    uint32_t device;
+  } request = {};
+  request.route.rtm_family = AF_INET;
+  request.route.rtm_table = table;
+  request.route.rtm_type = type;
+  request.attribute = {sizeof(rtattr) + sizeof device, RTA_OIF};
+  request.device = device;
+  Ranges ranges;
+  nl_socket_modify_cb(strict.get(), NL_CB_VALID, NL_CB_CUSTOM, add_destination, &ranges);
+  check_netlink(nl_send_simple(strict.get(), RTM_GETROUTE, NLM_F_DUMP, &request,
+                               device != 0 ? sizeof request : sizeof request.route),
+                "ask for routes");
+  check_netlink(nl_recvmsgs_default(strict.get()), "list routes");
+  return ranges;
+}
+
 }  // namespace
+
+Ranges local_ranges() {
+  return route_destinations(RT_TABLE_LOCAL, RTN_LOCAL, 0);
+}
+
+Ranges ranges_behind(uint32_t device) {
+  return route_destinations(RT_TABLE_MAIN, RTN_UNICAST, device);
+}
 
 Hooks::Hooks() : socket_(nl_socket_alloc(), nl_socket_free) {
   if (!socket_) throw std::bad_alloc();
@@ -81,6 +131,7 @@ std::vector<Device> Hooks::devices() {
     const int index = rtnl_link_get_ifindex(link);
     all.push_back({static_cast<uint32_t>(index), rtnl_link_get_arptype(link) == ARPHRD_ETHER,
                    addresses[index]});
+    all.back().mtu = rtnl_link_get_mtu(link);
     const nl_addr* const mac = rtnl_link_get_addr(link);
     if (!all.back().ethernet || mac == nullptr) return;
     std::memcpy(&all.back().mac, nl_addr_get_binary_addr(mac), ETH_ALEN);

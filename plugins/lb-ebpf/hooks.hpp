@@ -12,6 +12,8 @@
 #include <memory>
 #include <vector>
 
+#include "system.hpp"
+
 struct nl_sock;
 
 namespace skep::lb_ebpf {
@@ -24,7 +26,13 @@ struct Device {
   std::vector<uint32_t> addresses;  // IPv4, in network byte order
   uint64_t mac = 0;                 // its bytes, padded with zeros
   uint32_t peer = 0;                // of a veth: the other end's index in its own namespace
+  uint32_t mtu = 0;
 };
+
+// The addresses that are local in the thread's namespace, also those that are so by a route only.
+Ranges local_ranges();
+// The destinations of the main table's routes through a device.
+Ranges ranges_behind(uint32_t device);
 
 class Hooks {
  public:

@@ -2,6 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "maps.hpp"
 
+#include <bpf/libbpf.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
 #include <fstream>
 
 #include "maglev.hpp"
@@ -9,23 +14,32 @@
 namespace skep::lb_ebpf {
 namespace {
 
-static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32, "the flow tables are frozen");
+static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32 && sizeof(half_open) == 48 &&
+                  sizeof(flow_counts) == 48,
+              "the flow tables are frozen");
 
-// An unused entry of these three costs 16 bytes.
+// An unused entry of these four costs 16 bytes.
 constexpr uint32_t kFrontendsMax = 32'768;
 constexpr uint32_t kPagesMax = 16'384;
 constexpr uint32_t kBackendsMax = 131'072;
+constexpr uint32_t kTargetsMax = 65'536;
 // Fragmented datagrams in transit at one time.
 constexpr uint32_t kFragmentsMax = 4'096;
 
+// The overlays have the names that all flows had before 0.8.
+constexpr const char* kPortsPrefix = "ports-";
 constexpr const char* kOpenFlowsFile = "open-flows.id";
 constexpr const char* kBriefFlowsFile = "brief-flows.id";
+constexpr const char* kHalfOpenFlowsFile = "half-open-flows.id";
+constexpr const char* kFlowCountsFile = "flow-counts.id";
 constexpr const char* kTargetPortsFile = "target-ports.id";
+constexpr const char* kFlowsApartFile =
+    "flows-apart";  // the overlays' tables have no others' flows
 
-bpf_map_info describe_map(const Descriptor& map) {
+bpf_map_info describe_map(int map) {
   bpf_map_info info = {};
   uint32_t bytes = sizeof info;
-  checked(bpf_obj_get_info_by_fd(map.get(), &info, &bytes), "inspect an eBPF map");
+  checked(bpf_obj_get_info_by_fd(map, &info, &bytes), "inspect an eBPF map");
   return info;
 }
 
@@ -35,43 +49,179 @@ Descriptor lasting_map(const std::filesystem::path& id_file, const MapShape& sha
       "skep_" + std::to_string(static_cast<uint32_t>(stable_hash(id_file.native())));
   if (uint32_t id = 0; std::ifstream(id_file) >> id) {
     Descriptor kept(bpf_map_get_fd_by_id(id));
-    if (kept.get() >= 0 && describe_map(kept).name == name) return kept;
+    if (kept.get() >= 0 && describe_map(kept.get()).name == name) return kept;
   }
   Descriptor map = create_map(name, shape);
-  write_number(id_file, describe_map(map).id);
+  write_number(id_file, describe_map(map.get()).id);
   return map;
 }
 
-Descriptor flow_table(const std::filesystem::path& id_file, uint32_t entries_max) {
-  return lasting_map(id_file,
-                     {BPF_MAP_TYPE_LRU_HASH, sizeof(flow_key), sizeof(flow_state), entries_max});
+Descriptor flow_table(const std::string& id_file, uint32_t value_bytes, uint32_t entries_max) {
+  return lasting_map(id_file, {BPF_MAP_TYPE_LRU_HASH, sizeof(flow_key), value_bytes, entries_max});
+}
+
+range_key key_of_range(uint64_t owner, const Range& range) {
+  return {uint32_t{owner_bits} + range.prefix, owner, range.address};
+}
+
+// As now_s() of the programs.
+uint32_t kernel_seconds() {
+  const std::chrono::nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
+  return static_cast<uint32_t>(now.count() >> seconds_shift);
 }
 
 }  // namespace
 
 Descriptor create_map(const std::string& name, const MapShape& shape) {
   bpf_map_create_opts options = {.sz = sizeof options};
-  if (shape.type == BPF_MAP_TYPE_HASH) options.map_flags = BPF_F_NO_PREALLOC;
+  if (shape.type == BPF_MAP_TYPE_HASH || shape.type == BPF_MAP_TYPE_LPM_TRIE)
+    options.map_flags = BPF_F_NO_PREALLOC;
   return Descriptor(checked(bpf_map_create(shape.type, name.c_str(), shape.key_bytes,
                                            shape.value_bytes, shape.entries_max, &options),
                             "create an eBPF map"));
 }
 
-SharedMaps::SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max)
-    : adopted(std::filesystem::exists(run_dir / kOpenFlowsFile)),
-      open_flows(flow_table(run_dir / kOpenFlowsFile, flows_max)),
-      brief_flows(flow_table(run_dir / kBriefFlowsFile, flows_max / 2)),
+void RangeTrie::replace(uint64_t owner, const Ranges& before, const Ranges& after) {
+  for (const Range& range : after) map_.put(key_of_range(owner, range), range.prefix);
+  for (const Range& range : before) {
+    if (!after.contains(range)) map_.erase(key_of_range(owner, range));
+  }
+}
+
+bool RangeTrie::holds(uint64_t owner, const Ranges& ranges) const {
+  return std::ranges::all_of(ranges, [&](const Range& range) {
+    return map_.holds(key_of_range(owner, range), range.prefix);
+  });
+}
+
+FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
+    : open(flow_table(prefix + kOpenFlowsFile, sizeof(flow_state), flows_max)),
+      brief(flow_table(prefix + kBriefFlowsFile, sizeof(flow_state), flows_max / 2)),
+      unproven(flow_table(prefix + kHalfOpenFlowsFile, sizeof(half_open), flows_max / 4)),
+      fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, kFragmentsMax),
+      counts(lasting_map(prefix + kFlowCountsFile, {BPF_MAP_TYPE_PERCPU_ARRAY, sizeof(uint32_t),
+                                                    sizeof(flow_counts), counters})),
+      own_counts_(counts_by_cpu(counted_by_driver)) {}
+
+std::vector<flow_counts> FlowTables::counts_by_cpu(uint32_t counter) const {
+  const int cpus = checked(libbpf_num_possible_cpus(), "count the processors");
+  std::vector<flow_counts> by_cpu(static_cast<size_t>(cpus));
+  checked(bpf_map_lookup_elem(counts.get(), &counter, by_cpu.data()), "read an eBPF map");
+  return by_cpu;
+}
+
+flow_counts FlowTables::total() const {
+  flow_counts sum = own_counts_.front();
+  for (const flow_counts& one : counts_by_cpu(counted_by_programs)) {
+    for (size_t phase = 0; phase < size_t{flow_phases}; ++phase) {
+      sum.added[phase] += one.added[phase];
+      sum.deleted[phase] += one.deleted[phase];
+    }
+  }
+  return sum;
+}
+
+void FlowTables::save_own_counts() const {
+  const uint32_t counter = counted_by_driver;
+  checked(bpf_map_update_elem(counts.get(), &counter, own_counts_.data(), BPF_ANY),
+          "write to an eBPF map");
+}
+
+bool FlowTables::add(flow_phase phase, const flow_key& key, const flow_state& state) {
+  const int result = bpf_map_update_elem(table(phase).descriptor(), &key, &state, BPF_NOEXIST);
+  if (result == -EEXIST) return false;
+  checked(result, "write to an eBPF map");
+  ++own_counts_.front().added[phase];
+  save_own_counts();
+  return true;
+}
+
+void FlowTables::erase(flow_phase phase, const flow_key& key) {
+  if (bpf_map_delete_elem(table(phase).descriptor(), &key) != 0) return;
+  ++own_counts_.front().deleted[phase];
+  save_own_counts();
+}
+
+// An entry that was added before the scan is found by it, deleted before its end, or evicted.
+std::vector<sdk::LbTableStats> FlowTables::stats(const std::string& owner) const {
+  const flow_counts before = total();
+  const uint32_t now_s = kernel_seconds();
+  std::array<int64_t, flow_phases> entries = {};
+  int64_t expired = 0;
+  open.for_each([&](const flow_key&, const flow_state&) { ++entries[phase_open]; });
+  brief.for_each([&](const flow_key&, const flow_state&) { ++entries[phase_brief]; });
+  unproven.for_each([&](const flow_key&, const half_open& flow) {
+    ++entries[phase_half_open];
+    if (static_cast<int32_t>(now_s - flow.seen_s) > half_open_s_max) ++expired;
+  });
+  const flow_counts after = total();
+  const auto of = [&](flow_phase phase, int map, const char* name) {
+    const int64_t kept = static_cast<int64_t>(before.added[phase] - after.deleted[phase]);
+    const int64_t capacity = describe_map(map).max_entries;
+    return sdk::LbTableStats{owner + ": " + name,
+                             entries[phase] - (phase == phase_half_open ? expired : 0), capacity,
+                             std::max<int64_t>(0, kept - entries[phase])};
+  };
+  return {of(phase_open, open.descriptor(), "connections"),
+          of(phase_half_open, unproven.descriptor(), "half-open"),
+          of(phase_brief, brief.descriptor(), "UDP and closed")};
+}
+
+SharedMaps::SharedMaps(std::filesystem::path run_dir, uint32_t flows_max)
+    : adopted(std::filesystem::exists(run_dir / kTargetPortsFile)),
       target_ports(lasting_map(run_dir / kTargetPortsFile,
                                {BPF_MAP_TYPE_ARRAY, sizeof(uint32_t), sizeof(port_flags), 1})),
-      fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, kFragmentsMax),
       frontends("skep_frontends", BPF_MAP_TYPE_HASH, kFrontendsMax),
       pages("skep_pages", BPF_MAP_TYPE_HASH, kPagesMax),
-      backends("skep_backends", BPF_MAP_TYPE_HASH, kBackendsMax) {}
+      backends("skep_backends", BPF_MAP_TYPE_HASH, kBackendsMax),
+      targets("skep_targets", BPF_MAP_TYPE_HASH, kTargetsMax),
+      ranges("skep_ranges"),
+      run_dir_(std::move(run_dir)),
+      flows_max_(flows_max) {
+  if (!adopted) write_number(run_dir_ / kFlowsApartFile, 1);
+}
 
 void SharedMaps::forget(const std::filesystem::path& run_dir) {
-  std::filesystem::remove(run_dir / kOpenFlowsFile);
-  std::filesystem::remove(run_dir / kBriefFlowsFile);
+  for (const char* const file :
+       {kOpenFlowsFile, kBriefFlowsFile, kHalfOpenFlowsFile, kFlowCountsFile}) {
+    std::filesystem::remove(run_dir / file);
+    std::filesystem::remove(run_dir / (std::string(kPortsPrefix) + file));
+  }
   std::filesystem::remove(run_dir / kTargetPortsFile);
+  std::filesystem::remove(run_dir / kFlowsApartFile);
+}
+
+FlowTables& SharedMaps::port_flows() {
+  if (!port_flows_) port_flows_.emplace((run_dir_ / kPortsPrefix).string(), flows_max_);
+  return *port_flows_;
+}
+
+FlowTables& SharedMaps::overlay_flows() {
+  if (!overlay_flows_) overlay_flows_.emplace((run_dir_ / "").string(), flows_max_);
+  return *overlay_flows_;
+}
+
+bool SharedMaps::has_former_flows() const {
+  return !std::filesystem::exists(run_dir_ / kFlowsApartFile);
+}
+
+void SharedMaps::copy_former_flows(uint32_t scope) {
+  for (const flow_phase phase : {phase_open, phase_brief}) {
+    overlay_flows().table(phase).for_each([&](const flow_key& key, const flow_state& state) {
+      if (key.scope == scope) port_flows().add(phase, key, state);
+    });
+  }
+}
+
+void SharedMaps::move_former_flows(uint32_t scope) {
+  copy_former_flows(scope);
+  for (const flow_phase phase : {phase_open, phase_brief}) {
+    Map<flow_key, flow_state>& former = overlay_flows().table(phase);
+    former.for_each([&](const flow_key& key, const flow_state&) {
+      if (key.scope == scope) former.erase(key);  // not counted, as it never was
+    });
+  }
+  write_number(run_dir_ / kFlowsApartFile, 1);
 }
 
 }  // namespace skep::lb_ebpf

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "bpf/layout.h"
+#include "skep/cpp/lb.hpp"
 #include "system.hpp"
 
 namespace skep::lb_ebpf {
@@ -28,7 +29,7 @@ struct MapShape {
   uint32_t entries_max;
 };
 
-// A plain hash map allocates its entries on demand; the other types do so at once.
+// A plain hash map and a trie allocate their entries on demand; the other types do so at once.
 Descriptor create_map(const std::string& name, const MapShape& shape);
 
 template <class Key, class Value>
@@ -95,21 +96,80 @@ class Map {
   Descriptor map_;
 };
 
-// See bpf/flows.h and bpf/choice.h for what they mean.
-struct SharedMaps {
-  // Adopts the flow tables of an earlier driver, with their size, if they still exist.
-  SharedMaps(const std::filesystem::path& run_dir, uint32_t flows_max);
+// A trie of address ranges. Each owner has its own.
+class RangeTrie {
+ public:
+  explicit RangeTrie(const std::string& name) : map_(name, BPF_MAP_TYPE_LPM_TRIE, kRangesMax) {}
+
+  // Adds before it erases, so that an address in both sets is never missing.
+  void replace(uint64_t owner, const Ranges& before, const Ranges& after);
+  bool holds(uint64_t owner, const Ranges& ranges) const;
+  int descriptor() const { return map_.descriptor(); }
+
+ private:
+  static constexpr uint32_t kRangesMax = 1 << 20;  // unused entries cost nothing
+  Map<range_key, uint32_t> map_;
+};
+
+// The tables of bpf/flows.h, for the published ports or for all overlays.
+class FlowTables {
+ public:
+  // Adopts the tables of an earlier driver, with their size, if they still exist. The names of the
+  // files with their ids begin with `prefix`.
+  FlowTables(const std::string& prefix, uint32_t flows_max);
+
+  // These change `open` or `brief`, and count the change. add() is false if the key exists.
+  bool add(flow_phase phase, const flow_key& key, const flow_state& state);
+  void erase(flow_phase phase, const flow_key& key);
+  Map<flow_key, flow_state>& table(flow_phase phase) { return phase == phase_open ? open : brief; }
+  // Reads all entries. Evictions may be too low while flows come and go, but not too high.
+  std::vector<sdk::LbTableStats> stats(const std::string& owner) const;
+
+  Map<flow_key, flow_state> open;
+  Map<flow_key, flow_state> brief;
+  Map<flow_key, half_open> unproven;
+  Map<flow_key, tuple> fragments;
+  Descriptor counts;
+
+ private:
+  std::vector<flow_counts> counts_by_cpu(uint32_t counter) const;
+  flow_counts total() const;
+  void save_own_counts() const;
+
+  std::vector<flow_counts> own_counts_;
+};
+
+// See bpf/choice.h and bpf/mesh.c for what they mean.
+class SharedMaps {
+ public:
+  SharedMaps(std::filesystem::path run_dir, uint32_t flows_max);
   // Removes the ids from run_dir: the next driver starts with empty flow tables.
   static void forget(const std::filesystem::path& run_dir);
 
+  // Each is created, or adopted, at its first use.
+  FlowTables& port_flows();
+  FlowTables& overlay_flows();
+
+  // Whether the overlays' tables are from before 0.8, and still have the published ports' flows.
+  bool has_former_flows() const;
+  // Copies those, which have this number in their keys, to port_flows().
+  void copy_former_flows(uint32_t scope);
+  // The same for the last time. Requires: no program adds any more of them.
+  void move_former_flows(uint32_t scope);
+
   bool adopted;  // there may be flows that this driver's backends have not counted
-  Map<flow_key, flow_state> open_flows;
-  Map<flow_key, flow_state> brief_flows;
   Map<uint32_t, port_flags> target_ports;
-  Map<flow_key, tuple> fragments;
   Map<frontend_key, frontend> frontends;
   Map<page_key, slot_page> pages;
   Map<backend_key, backend> backends;
+  Map<uint64_t, uint64_t> targets;  // by the bytes of a target_key
+  RangeTrie ranges;
+
+ private:
+  std::filesystem::path run_dir_;
+  uint32_t flows_max_;
+  std::optional<FlowTables> port_flows_;
+  std::optional<FlowTables> overlay_flows_;
 };
 
 }  // namespace skep::lb_ebpf

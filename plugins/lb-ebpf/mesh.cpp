@@ -16,30 +16,54 @@
 namespace skep::lb_ebpf {
 namespace {
 
-constexpr uint32_t kNodeAddressesMax = 4'096;
+constexpr uint32_t kBareLinksMax = 4'096;
 constexpr uint32_t kLoopbackIndex = 1;
 constexpr int64_t kTcpIpHeaderBytes = 40;
 constexpr int64_t kEphemeralPortMin = 32'768;
 constexpr const char* kAttachedFile = "mesh-attached";
-constexpr std::array kLoopbackSwitches = {"route_localnet", "accept_local"};
+
+struct LoopbackSwitch {
+  const char* name;
+  uint32_t value;
+};
+constexpr std::array<LoopbackSwitch, 3> kLoopbackSwitches = {
+    {{"route_localnet", 1}, {"accept_local", 1}, {"rp_filter", 2}}};
 
 std::string switch_path(const char* name) {
   return std::string("/proc/sys/net/ipv4/conf/lo/") + name;
 }
 
-bool is_switched_on(const char* name) {
-  int value = 0;
-  return std::ifstream(switch_path(name)) >> value && value != 0;
+// 0 if the file is missing.
+uint32_t number_in(const std::string& path) {
+  uint32_t number = 0;
+  std::ifstream(path) >> number;
+  return number;
 }
 
 Descriptor subscribe_to_addresses() {
   Descriptor events(
       checked(socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE),
               "open a netlink socket"));
-  const sockaddr_nl groups = {.nl_family = AF_NETLINK, .nl_groups = RTMGRP_IPV4_IFADDR};
+  const sockaddr_nl groups = {.nl_family = AF_NETLINK,
+                              .nl_groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV4_ROUTE};
   checked(bind(events.get(), reinterpret_cast<const sockaddr*>(&groups), sizeof groups),
           "follow the node's addresses");
   return events;
+}
+
+// Reads all events. Those of routes matter only for the local table.
+bool addresses_may_differ(int events) {
+  struct {
+    nlmsghdr header;
+    rtmsg route;
+  } event = {};
+  bool differ = false;
+  while (recv(events, &event, sizeof event, 0) > 0) {
+    const uint16_t type = event.header.nlmsg_type;
+    const bool of_route = type == RTM_NEWROUTE || type == RTM_DELROUTE;
+    differ = differ || !of_route || event.route.rtm_table == RT_TABLE_LOCAL;
+  }
+  return differ || errno == ENOBUFS;
 }
 
 bool is_loopback(uint32_t address) {
@@ -49,7 +73,6 @@ bool is_loopback(uint32_t address) {
 settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
   const uint32_t gateway = ipv4_address(cidr);
-  const int prefix = std::stoi(cidr.substr(cidr.find('/') + 1));
   const uint32_t node = ipv4_address(fabric.address);
   return {.scope = scope_number(kIngressScope),
           .node = node,
@@ -57,7 +80,7 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
           // address.
           .local_source = is_loopback(node) ? gateway : node,
           .bridge_address = gateway,
-          .bridge_mask = htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - prefix))),
+          .bridge_mask = ipv4_range(cidr).mask(),
           .bridge_index = device_index(bridge.interface),
           .tunnel_index = device_index(fabric.device),
           .segment_bytes_max = static_cast<uint32_t>(fabric.mtu - kTcpIpHeaderBytes)};
@@ -65,12 +88,13 @@ settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge)
 
 }  // namespace
 
-Mesh::Mesh(const SharedMaps& maps, Options options)
-    : options_(std::move(options)),
+Mesh::Mesh(SharedMaps& maps, Options options)
+    : maps_(maps),
+      options_(std::move(options)),
       settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
-      addresses_("skep_addresses", BPF_MAP_TYPE_HASH, kNodeAddressesMax),
-      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, kNodeAddressesMax),
-      programs_(load(maps)),
+      addresses_("skep_addresses"),
+      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, kBareLinksMax),
+      programs_(load()),
       address_events_(subscribe_to_addresses()),
       stop_(checked(eventfd(0, EFD_CLOEXEC), "create an eventfd")),
       follower_([this] { follow_addresses(); }) {}
@@ -80,19 +104,19 @@ Mesh::~Mesh() {
   follower_.join();
 }
 
-Programs Mesh::load(const SharedMaps& maps) {
+Programs Mesh::load() {
   const std::map<std::string, int> own = {{"settings", settings_.descriptor()},
                                           {"addresses", addresses_.descriptor()},
                                           {"bare_links", bare_links_.descriptor()}};
   try {
-    if (options_.conntrack) return Programs(Programs::Object::mesh_conntrack, maps, own);
+    if (options_.conntrack) return Programs(Programs::Object::mesh_conntrack, maps_, own);
   } catch (const sdk::Failure& failure) {
     options_.conntrack = false;
     options_.warn(
         std::string("no access to conntrack, so ports from 32768 up can't be published: ") +
         failure.what());
   }
-  return Programs(Programs::Object::mesh, maps, own);
+  return Programs(Programs::Object::mesh, maps_, own);
 }
 
 int64_t Mesh::port_max() const {
@@ -102,23 +126,30 @@ int64_t Mesh::port_max() const {
 void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::scoped_lock lock(mutex_);
   node_ = settings_of(fabric, bridge);
-  settings_.put(0, *node_);
+  node_->inherits = maps_.has_former_flows() ? 1 : 0;
+  if (node_->inherits != 0) maps_.copy_former_flows(node_->scope);
   write_number(options_.run_dir / kAttachedFile, 1);
-  for (const char* const name : kLoopbackSwitches) {
-    if (is_switched_on(name)) continue;
-    write_number(options_.run_dir / name, 0);
-    write_number(switch_path(name), 1);
+  for (const auto& [name, value] : kLoopbackSwitches) {
+    const uint32_t before = number_in(switch_path(name));
+    if (before == value) continue;
+    write_number(options_.run_dir / name, before);
+    write_number(switch_path(name), value);
   }
   reconcile_devices();
+  if (node_->inherits == 0) return;
+  maps_.move_former_flows(node_->scope);
+  node_->inherits = 0;
+  settings_.put(0, *node_);
 }
 
 void Mesh::detach(const std::filesystem::path& run_dir) {
   if (!std::filesystem::exists(run_dir / kAttachedFile)) return;
   Hooks hooks;
   for (const Device& device : hooks.devices()) hooks.detach(device.index);
-  for (const char* const name : kLoopbackSwitches) {
-    if (std::filesystem::exists(run_dir / name)) write_number(switch_path(name), 0);
-    std::filesystem::remove(run_dir / name);
+  for (const LoopbackSwitch& one : kLoopbackSwitches) {
+    const std::filesystem::path before = run_dir / one.name;
+    if (std::filesystem::exists(before)) write_number(switch_path(one.name), number_in(before));
+    std::filesystem::remove(before);
   }
   std::filesystem::remove(run_dir / kAttachedFile);
 }
@@ -139,16 +170,15 @@ std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices
 void Mesh::reconcile_devices() {
   Hooks hooks;
   const std::vector<Device> devices = hooks.devices();
-  wanted_addresses_.clear();
   wanted_bare_links_.clear();
   for (const Device& device : devices) {
-    for (const uint32_t address : device.addresses) {
-      // Only the node itself may connect to its loopback addresses.
-      if (!is_loopback(address)) wanted_addresses_[address] = 1;
-    }
+    if (device.index == node_->bridge_index) node_->bridge_mtu = device.mtu;
     if (!device.ethernet) wanted_bare_links_[device.index] = 1;
   }
-  addresses_.assign(wanted_addresses_);
+  settings_.put(0, *node_);
+  Ranges local = local_ranges();
+  addresses_.replace(node_owner, local_ranges_, local);
+  local_ranges_ = std::move(local);
   bare_links_.assign(wanted_bare_links_);
   for (const Placement& one : placements(devices)) {
     try {
@@ -164,8 +194,7 @@ void Mesh::follow_addresses() {
   while (true) {
     if (poll(sources.data(), sources.size(), -1) < 0) continue;
     if (sources[0].revents != 0) return;
-    while (recv(address_events_.get(), nullptr, 0, MSG_TRUNC) > 0) {
-    }
+    if (!addresses_may_differ(address_events_.get())) continue;
     try {
       const std::scoped_lock lock(mutex_);
       if (node_) reconcile_devices();
@@ -188,12 +217,13 @@ std::vector<std::string> Mesh::drift() {
                              : std::string("the device of program ") + one.program + " is gone");
   }
   if (!settings_.holds(0, *node_)) sentences.push_back("map skep_settings was changed");
-  if (addresses_.entries() != wanted_addresses_)
+  if (!addresses_.holds(node_owner, local_ranges_))
     sentences.push_back("map skep_addresses was changed");
   if (bare_links_.entries() != wanted_bare_links_)
     sentences.push_back("map skep_bare_links was changed");
-  for (const char* const name : kLoopbackSwitches) {
-    if (!is_switched_on(name)) sentences.push_back(switch_path(name) + " is 0");
+  for (const auto& [name, value] : kLoopbackSwitches) {
+    const uint32_t found = number_in(switch_path(name));
+    if (found != value) sentences.push_back(switch_path(name) + " is " + std::to_string(found));
   }
   return sentences;
 }

@@ -1,8 +1,10 @@
 // The programs of bpf/mesh.c on the devices of the node: loopback, the bridge, the fabric, and
-// every other device that has an IPv4 address. A thread then tracks changes to the node's addresses.
+// every other device that has an IPv4 address. A thread then tracks changes to the node's addresses
+// and local routes.
 //
-// Replies to the node's own processes arrive on loopback with a local source. That needs
-// route_localnet and accept_local, which are switched on for loopback only, until detach().
+// Replies to the node's own processes arrive on loopback with a local source, and datagrams that need
+// fragmenting with any source. That needs route_localnet, accept_local and a loose rp_filter, which
+// are set for loopback only, until detach().
 //
 // Destroying this object leaves everything attached.
 // SPDX-License-Identifier: Apache-2.0
@@ -25,8 +27,8 @@ class Mesh {
     std::function<void(const std::string&)> warn;  // called on any thread
   };
 
-  // Loads the programs, and attaches nothing yet.
-  Mesh(const SharedMaps& maps, Options options);
+  // Loads the programs, and attaches nothing yet. `maps` must outlive this object.
+  Mesh(SharedMaps& maps, Options options);
   ~Mesh();
 
   // Replaces the programs of an earlier driver, and repairs what is missing. Idempotent.
@@ -46,21 +48,22 @@ class Mesh {
     Direction direction;
     const char* program;
   };
-  Programs load(const SharedMaps& maps);
+  Programs load();
   std::vector<Placement> placements(const std::vector<Device>& devices) const;
   void reconcile_devices();
   void follow_addresses();
 
+  SharedMaps& maps_;
   Options options_;
   Map<uint32_t, settings> settings_;
-  Map<uint32_t, uint8_t> addresses_;
+  RangeTrie addresses_;
   Map<uint32_t, uint8_t> bare_links_;
   Programs programs_;
   Descriptor address_events_;
   Descriptor stop_;
   std::mutex mutex_;              // held while the devices are read or changed
   std::optional<settings> node_;  // set by attach()
-  std::map<uint32_t, uint8_t> wanted_addresses_;
+  Ranges local_ranges_;
   std::map<uint32_t, uint8_t> wanted_bare_links_;
   std::thread follower_;
 };

@@ -21,8 +21,9 @@ std::optional<uint64_t> mac_number(const std::string& text) {
 
 }  // namespace
 
-Overlay::Overlay(const std::string& scope, const SharedMaps& maps)
-    : wanted_settings_{.scope = scope_number(scope)},
+Overlay::Overlay(const std::string& scope, SharedMaps& maps)
+    : trie_(maps.ranges),
+      wanted_settings_{.scope = scope_number(scope)},
       settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
       programs_(Programs::Object::overlay, maps,
                 {{"settings", settings_.descriptor()},
@@ -36,10 +37,21 @@ std::map<uint64_t, uint32_t> Overlay::wanted_ports() const {
   return wanted;
 }
 
+void Overlay::note_neighbours(const sdk::LbEndpoint& endpoint, uint32_t device) {
+  if (endpoint.task.empty()) return;
+  Ranges ranges = ranges_behind(device);
+  while (ranges.size() > kTaskRoutesMax) ranges.erase(ranges.begin());  // the task's own doing
+  Neighbours& known = neighbours_[endpoint.endpoint];
+  known.owner = task_owner(endpoint.task);
+  trie_.replace(known.owner, known.ranges, ranges);
+  known.ranges = std::move(ranges);
+}
+
 void Overlay::attach(const sdk::LbEndpoint& endpoint) {
   settings_.put(0, wanted_settings_);
   in_namespace(endpoint.netns, [&] {
     const uint32_t device = device_index(endpoint.interface);
+    note_neighbours(endpoint, device);
     Hooks hooks;
     // Attach the reply path first, so that the reply to every translated request is translated too.
     hooks.attach(device, Direction::ingress, programs_.descriptor("skep_task_in"));
@@ -80,6 +92,8 @@ void Overlay::detach_fabric(const sdk::LbFabric& fabric) {
 }
 
 void Overlay::forget(const std::string& endpoint) {
+  if (const auto gone = neighbours_.extract(endpoint))
+    trie_.replace(gone.mapped().owner, gone.mapped().ranges, Ranges());
   ports_.erase(endpoint);
   task_ports_.assign(wanted_ports());
 }
@@ -88,6 +102,10 @@ void Overlay::compare(const std::optional<sdk::LbFabric>& fabric,
                       std::vector<std::string>& drift) const {
   if (!settings_.holds(0, wanted_settings_)) drift.push_back("map skep_settings was changed");
   if (task_ports_.entries() != wanted_ports()) drift.push_back("map skep_task_ports was changed");
+  for (const auto& [endpoint, known] : neighbours_) {
+    if (!trie_.holds(known.owner, known.ranges))
+      drift.push_back("map skep_ranges lacks a subnet of endpoint " + endpoint);
+  }
   if (!fabric) return;
   in_namespace(fabric->netns, [&] {
     Hooks hooks;

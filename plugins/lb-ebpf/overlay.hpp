@@ -16,7 +16,8 @@ namespace skep::lb_ebpf {
 
 class Overlay {
  public:
-  Overlay(const std::string& scope, const SharedMaps& maps);
+  // `maps` must outlive this object.
+  Overlay(const std::string& scope, SharedMaps& maps);
 
   // Replaces the programs of an earlier driver. Idempotent.
   void attach(const sdk::LbEndpoint& endpoint);
@@ -29,21 +30,30 @@ class Overlay {
   // From now on frames between this attached task and other nodes skip the bridge. Idempotent.
   void attach_fabric(const sdk::LbFabric& fabric, const std::string& endpoint);
   static void detach_fabric(const sdk::LbFabric& fabric);
-  // Frames to this endpoint go through the overlay's bridge again.
+  // Frames to this endpoint go through the overlay's bridge again, and its ranges are erased.
   void forget(const std::string& endpoint);
   // Adds a message for each changed map, and for each program that is missing on the fabric or on a
   // task's port. Attaching the tasks again repairs them.
   void compare(const std::optional<sdk::LbFabric>& fabric, std::vector<std::string>& drift) const;
 
  private:
-  static constexpr uint32_t kTasksMax = 1024;  // a Linux bridge's port limit
+  static constexpr uint32_t kTasksMax = 1024;   // a Linux bridge's port limit
+  static constexpr size_t kTaskRoutesMax = 64;  // an overlay has at most 32 subnets
 
   struct Port {
     uint64_t mac;  // the task's
     uint32_t index;
   };
+  // What a task reaches through its interface. Clients from there get an alias (bpf/mesh.c).
+  struct Neighbours {
+    uint64_t owner = 0;
+    Ranges ranges = {};
+  };
   std::map<uint64_t, uint32_t> wanted_ports() const;
+  void note_neighbours(const sdk::LbEndpoint& endpoint, uint32_t device);
 
+  RangeTrie& trie_;
+  std::map<std::string, Neighbours> neighbours_;  // by endpoint
   settings wanted_settings_;
   std::map<std::string, Port> ports_;  // by endpoint
   std::optional<uint64_t> bridge_mac_;

@@ -26,14 +26,22 @@ std::span<const char> bytes_of(Programs::Object object) {
 
 }  // namespace
 
-Programs::Programs(Object object, const SharedMaps& shared, std::map<std::string, int> maps)
+Programs::Programs(Object object, SharedMaps& shared, std::map<std::string, int> maps)
     : object_(bpf_object__open_mem(bytes_of(object).data(), bytes_of(object).size(), nullptr),
               bpf_object__close) {
   checked(object_ ? 0 : -1, "read the embedded eBPF programs");
-  maps.insert({{"open_flows", shared.open_flows.descriptor()},
-               {"brief_flows", shared.brief_flows.descriptor()},
+  const FlowTables& flows =
+      object == Object::overlay ? shared.overlay_flows() : shared.port_flows();
+  const FlowTables& former = shared.has_former_flows() ? shared.overlay_flows() : flows;
+  maps.insert({{"open_flows", flows.open.descriptor()},
+               {"brief_flows", flows.brief.descriptor()},
+               {"half_open_flows", flows.unproven.descriptor()},
+               {"flow_counts", flows.counts.get()},
+               {"fragments", flows.fragments.descriptor()},
+               {"former_flows", former.open.descriptor()},
                {"target_ports", shared.target_ports.descriptor()},
-               {"fragments", shared.fragments.descriptor()},
+               {"targets", shared.targets.descriptor()},
+               {"ranges", shared.ranges.descriptor()},
                {"frontends", shared.frontends.descriptor()},
                {"pages", shared.pages.descriptor()},
                {"backends", shared.backends.descriptor()}});

@@ -20,7 +20,7 @@ class Programs {
   enum class Object { mesh, mesh_conntrack, overlay };
 
   // `maps` has the descriptors of those maps that aren't shared, by their names in the source.
-  Programs(Object object, const SharedMaps& shared, std::map<std::string, int> maps);
+  Programs(Object object, SharedMaps& shared, std::map<std::string, int> maps);
 
   // The descriptor of the program with this function name; owned by this object.
   int descriptor(const char* name) const;

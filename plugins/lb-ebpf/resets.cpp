@@ -44,26 +44,26 @@ Reset reset_for(const Connection& connection) {
 
 }  // namespace
 
-EndedFlows end_flows(SharedMaps& maps, const std::vector<backend_key>& backends) {
+EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends) {
   EndedFlows ended;
   if (backends.empty()) return ended;
   const auto affected = [&](const flow_key& key, const flow_state& state) {
     return key.kind == flow_choice && std::ranges::any_of(backends, [&](const backend_key& one) {
-             return one.service == state.choice.key.service &&
-                    one.backend == state.choice.key.backend;
+             return one.service == state.choice.service && one.backend == state.choice.backend;
            });
   };
-  maps.brief_flows.for_each([&](const flow_key& key, const flow_state& state) {
+  flows.brief.for_each([&](const flow_key& key, const flow_state& state) {
     if (key.protocol != IPPROTO_UDP || !affected(key, state)) return;
-    maps.brief_flows.erase(key);
+    flows.erase(phase_brief, key);
     ++ended.count;
   });
-  maps.open_flows.for_each([&](const flow_key& key, const flow_state& state) {
+  flows.open.for_each([&](const flow_key& key, const flow_state& state) {
     if (!affected(key, state)) return;
-    maps.brief_flows.put(key, {});  // a closed flow without a backend
-    maps.open_flows.erase(key);
+    const flow_state closed = {};  // and without a backend
+    if (!flows.add(phase_brief, key, closed)) flows.brief.put(key, closed);
+    flows.erase(phase_open, key);
     ++ended.count;
-    // A client that is still connecting gets no reset: its next SYN finds another backend.
+    // A client that is connecting again gets no reset: its next SYN finds another backend.
     if (state.choice.acknowledged != 0)
       ended.established.push_back({key.tuple, state.choice.acknowledged});
   });

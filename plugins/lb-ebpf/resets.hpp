@@ -22,8 +22,9 @@ struct EndedFlows {
   std::vector<Connection> established;
 };
 
-// Detaches these backends from their flows. Reads both flow tables, unless `backends` is empty.
-EndedFlows end_flows(SharedMaps& maps, const std::vector<backend_key>& backends);
+// Detaches these backends from their flows. Reads the tables, unless `backends` is empty. A half-open
+// flow is left to expire.
+EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends);
 
 // Sends one reset per connection from the calling thread's namespace, without blocking.
 void send_resets(const std::vector<Connection>& connections);

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <set>
 #include <tuple>
 
@@ -24,6 +25,10 @@ constexpr int64_t kConnectionsUnknown = int64_t{1} << 40;
 
 uint16_t network_port(int64_t port) {
   return htons(static_cast<uint16_t>(port));
+}
+
+uint16_t protocol_number(const sdk::LbPort& port) {
+  return port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
 }
 
 uint32_t backend_id(const sdk::LbBackend& listed) {
@@ -55,6 +60,7 @@ void check_supported(const sdk::LbService& service, int64_t port_max) {
     if (asked) throw sdk::Failure(SKEP_E_INVALID, std::string("lb-ebpf doesn't support ") + what);
   };
   refuse_if(service.policy != "maglev", "policies other than maglev");
+  refuse_if(!service.allow.empty() && !service.vips.empty(), "allowed clients of a virtual IP");
   refuse_if(service.affinity_s != 0, "affinity");
   refuse_if(service.backends.size() > kLargeTableSlots, "that many backends");
   for (const sdk::LbBackend& listed : service.backends) refuse_if(listed.weight != 1, "weights");
@@ -70,6 +76,10 @@ void check_supported(const sdk::LbService& service, int64_t port_max) {
 
 uint32_t scope_number(const std::string& scope) {
   return static_cast<uint32_t>(stable_hash(scope));
+}
+
+uint64_t task_owner(const std::string& task) {
+  return stable_hash("task " + task);
 }
 
 frontend Services::add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends) {
@@ -90,7 +100,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
   std::map<std::set<uint32_t>, frontend> tables = {{{}, shared}};  // by the backends left out
   std::vector<std::pair<frontend_key, frontend>> ports;
   for (const sdk::LbPort& port : entries.applied.ports) {
-    const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+    const uint16_t protocol = protocol_number(port);
     const frontend_key key = {.port = network_port(port.published), .protocol = protocol};
     std::set<uint32_t> left_out;
     bool own_targets = false;
@@ -111,15 +121,41 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
     }
     frontend& value = ports.emplace_back(key, tables.at(left_out)).second;
     value.own_targets = own_targets;
+    value.limited = entries.allowed.empty() ? 0 : 1;
     value.target = network_port(port.target);
     if (!port.address.empty()) value.address = ipv4_address(port.address);
   }
   return ports;
 }
 
-Services::Entries Services::entries_of(const sdk::LbService& service, int64_t port_max) const {
-  check_supported(service, port_max);
+void Services::add_targets(Entries& entries, const Node& node) {
+  const sdk::LbService& service = entries.applied;
+  for (const sdk::LbBackend& listed : service.backends) {
+    if (!listed.node_address.empty() && listed.node_address != node.address) continue;
+    const uint32_t address = ipv4_address(listed.address);
+    const uint64_t owner = task_owner(listed.task);
+    for (const std::vector<sdk::LbPort>* ports : {&service.ports, &service.closed_ports}) {
+      for (const sdk::LbPort& port : *ports) {
+        const target_key key = {address, network_port(listed.target_of(port)),
+                                protocol_number(port)};
+        if (key.port != 0 && port.address.empty())
+          entries.targets[std::bit_cast<uint64_t>(key)] = owner;
+      }
+    }
+  }
+}
+
+std::map<uint64_t, uint64_t> Services::all_targets() const {
+  std::map<uint64_t, uint64_t> all;
+  for (const auto& [id, entries] : services_)
+    all.insert(entries.targets.begin(), entries.targets.end());
+  return all;
+}
+
+Services::Entries Services::entries_of(const sdk::LbService& service, const Node& node) const {
+  check_supported(service, node.port_max);
   Entries entries = {service, stable_hash(scope_ + " " + service.service)};
+  for (const std::string& cidr : service.allow) entries.allowed.insert(ipv4_range(cidr));
   std::vector<uint32_t> active;
   for (const sdk::LbBackend& listed : service.backends) {
     const uint32_t id = backend_id(listed);
@@ -135,9 +171,10 @@ Services::Entries Services::entries_of(const sdk::LbService& service, int64_t po
       entries.frontends.push_back({{scope, address, key.port, key.protocol}, value});
   };
   if (scope_ == kIngressScope) {
+    add_targets(entries, node);
     add_address(INADDR_ANY);
     for (const sdk::LbPort& port : service.ports) {
-      const uint16_t protocol = port.protocol == "tcp" ? IPPROTO_TCP : IPPROTO_UDP;
+      const uint16_t protocol = protocol_number(port);
       for (const std::string& address : port.except) {
         const frontend_key key = {scope, ipv4_address(address), network_port(port.published),
                                   protocol};
@@ -156,7 +193,7 @@ Services::Entries Services::entries_of(const sdk::LbService& service, int64_t po
   return entries;
 }
 
-std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, int64_t port_max) {
+std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, const Node& node) {
   const sdk::LbApply::Step step = request.step(generation_);
   if (step == sdk::LbApply::Step::nothing) return {};
   std::set<std::string> gone(request.remove.begin(), request.remove.end());
@@ -167,7 +204,7 @@ std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, i
   std::vector<sdk::LbFailedService> failed;
   for (const sdk::LbService& service : request.upsert) {
     try {
-      upsert(entries_of(service, port_max));
+      upsert(entries_of(service, node));
     } catch (const sdk::Failure& failure) {
       failed.push_back({service.service, failure.what()});
     }
@@ -175,6 +212,11 @@ std::vector<sdk::LbFailedService> Services::apply(const sdk::LbApply& request, i
   for (const std::string& service : gone) remove(service);
   if (step == sdk::LbApply::Step::replace) {
     for (const frontend_key& key : stray_frontends()) maps_.frontends.erase(key);
+  }
+  if (scope_ == kIngressScope) {
+    std::map<uint64_t, uint64_t> targets = all_targets();
+    if (step == sdk::LbApply::Step::replace || targets != targets_) maps_.targets.assign(targets);
+    targets_ = std::move(targets);
   }
   if (failed.empty()) generation_ = request.generation;
   return failed;
@@ -205,6 +247,7 @@ void Services::write(const Entries& entries, const Entries& before) {
       value.connections = kConnectionsUnknown;
     maps_.backends.put({entries.id, id}, value);
   }
+  maps_.ranges.replace(entries.id, Ranges(), entries.allowed);
   for (const auto& [key, page] : entries.pages) maps_.pages.put({key.first, key.second}, page);
   for (const auto& [key, value] : entries.frontends) maps_.frontends.put(key, value);
 }
@@ -218,6 +261,7 @@ void Services::erase(const Entries& stale, const Entries& kept) {
     if (!stays && maps_.frontends.holds(entry.first, entry.second))
       maps_.frontends.erase(entry.first);
   }
+  maps_.ranges.replace(stale.id, stale.allowed, kept.allowed);
   for (const auto& [key, page] : stale.pages) {
     if (!kept.pages.contains(key)) maps_.pages.erase({key.first, key.second});
   }
@@ -238,6 +282,8 @@ void Services::remove(const std::string& service) {
 void Services::clear() {
   for (const auto& [id, entries] : services_) erase(entries, {});
   services_.clear();
+  if (scope_ == kIngressScope) maps_.targets.assign({});
+  targets_.clear();
 }
 
 std::vector<backend_key> Services::take_backends(const std::string& task) {
@@ -264,6 +310,7 @@ std::optional<std::string> Services::damaged_map(const Entries& entries) const {
   for (const auto& [key, value] : entries.frontends) {
     if (!maps_.frontends.holds(key, value)) return "skep_frontends";
   }
+  if (!maps_.ranges.holds(entries.id, entries.allowed)) return "skep_ranges";
   return std::nullopt;
 }
 
@@ -296,6 +343,8 @@ std::vector<std::string> Services::drift() const {
     if (const auto map = damaged_map(entries))
       sentences.push_back("map " + *map + " has missing or wrong entries for service " + id);
   }
+  if (scope_ == kIngressScope && maps_.targets.entries() != targets_)
+    sentences.push_back("map skep_targets was changed");
   for (const frontend_key& key : stray_frontends()) {
     std::array<char, INET_ADDRSTRLEN> text{};
     const std::string address = inet_ntop(AF_INET, &key.address, text.data(), text.size());

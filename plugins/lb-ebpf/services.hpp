@@ -25,13 +25,22 @@ constexpr const char* kIngressScope = "ingress";
 // The number that identifies a scope in map keys.
 uint32_t scope_number(const std::string& scope);
 
+// The owner of a task's ranges in the trie.
+uint64_t task_owner(const std::string& task);
+
 class Services {
  public:
+  // What the node means for a scope's entries.
+  struct Node {
+    int64_t port_max = UINT16_MAX;  // the highest port that it can publish
+    std::string address = {};       // the `node_address` of its own backends
+  };
+
   // `maps` must outlive this object. The destructor leaves the entries in the kernel.
   Services(std::string scope, SharedMaps& maps) : scope_(std::move(scope)), maps_(maps) {}
 
-  // Returns the services that failed, such as those that publish a port above `port_max`.
-  std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, int64_t port_max);
+  // Returns the services that failed, such as those that publish a port above `node.port_max`.
+  std::vector<sdk::LbFailedService> apply(const sdk::LbApply& request, const Node& node);
   // Erases every entry.
   void clear();
   // The backends of a task that may have flows: those still listed, and those that were removed
@@ -55,14 +64,20 @@ class Services {
     std::map<uint64_t, Member> backends;
     std::map<std::pair<uint64_t, uint64_t>, slot_page> pages;  // by table and number
     std::vector<std::pair<frontend_key, frontend>> frontends;
+    Ranges allowed;
+    std::map<uint64_t, uint64_t> targets;  // as in SharedMaps
   };
 
-  Entries entries_of(const sdk::LbService& service, int64_t port_max) const;
+  Entries entries_of(const sdk::LbService& service, const Node& node) const;
   // Adds the pages of a table for these backends, and returns a frontend that uses it.
   static frontend add_table(Entries& entries, uint64_t table, std::vector<uint32_t> backends);
   // Adds the tables and own targets that the service's ports need. The keys lack scope and address.
   static std::vector<std::pair<frontend_key, frontend>> add_ports(
       Entries& entries, const std::vector<uint32_t>& active, const frontend& shared);
+  // The ports of this node's backends to which other nodes may send.
+  static void add_targets(Entries& entries, const Node& node);
+  // Services may share a target, so that map is written as a whole.
+  std::map<uint64_t, uint64_t> all_targets() const;
   void upsert(Entries next);
   void write(const Entries& entries, const Entries& before);
   void erase(const Entries& stale, const Entries& kept);
@@ -76,6 +91,7 @@ class Services {
   SharedMaps& maps_;
   int64_t generation_ = 0;
   std::map<std::string, Entries> services_;
+  std::map<uint64_t, uint64_t> targets_;                          // as last written
   std::deque<std::pair<std::string, backend_key>> awaiting_cut_;  // by task, oldest first
 };
 

@@ -39,6 +39,17 @@ uint32_t ipv4_address(const std::string& text) {
   return address.s_addr;
 }
 
+uint32_t Range::mask() const {
+  return htonl(static_cast<uint32_t>(~uint64_t{0} << (32 - prefix)));
+}
+
+Range ipv4_range(const std::string& cidr) {
+  Range range = {ipv4_address(cidr),
+                 static_cast<uint32_t>(std::stoi(cidr.substr(cidr.find('/') + 1)))};
+  range.address &= range.mask();
+  return range;
+}
+
 uint32_t device_index(const std::string& name) {
   const uint32_t index = if_nametoindex(name.c_str());
   if (index == 0) throw sdk::Failure(SKEP_E_NOTFOUND, "there is no interface \"" + name + "\"");

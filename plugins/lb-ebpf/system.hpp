@@ -3,9 +3,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -22,6 +24,18 @@ void write_number(const std::string& path, uint32_t number);
 
 // In network byte order; a prefix length is ignored. SKEP_E_INVALID for anything but IPv4.
 uint32_t ipv4_address(const std::string& text);
+
+// IPv4 addresses with a common prefix.
+struct Range {
+  uint32_t address = 0;  // the first, in network byte order
+  uint32_t prefix = 0;   // bits
+  uint32_t mask() const;
+  auto operator<=>(const Range&) const = default;
+};
+using Ranges = std::set<Range>;
+
+// The range around "ADDRESS/PREFIX". Requires: the SDK has checked the text. SKEP_E_INVALID for IPv6.
+Range ipv4_range(const std::string& cidr);
 
 // The index of a device in the thread's namespace, or SKEP_E_NOTFOUND.
 uint32_t device_index(const std::string& name);

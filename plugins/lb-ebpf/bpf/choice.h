@@ -31,7 +31,12 @@ static __always_inline struct flow_state* find_choice(const struct packet* packe
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
   /* A SYN can only be a retransmission for an open connection. Skipping a table saves a cache
    * miss. */
-  return is_syn(packet) ? bpf_map_lookup_elem(&open_flows, &key) : find_flow(&key);
+  return is_syn(packet) ? find_live_flow(&key) : find_flow(&key);
+}
+
+static __always_inline struct backend* backend_of(const struct choice* choice) {
+  const struct backend_key key = {choice->service, choice->backend};
+  return bpf_map_lookup_elem(&backends, &key);
 }
 
 /* Draws from the Maglev table until a backend is not on the node `avoided`. A draw also fails when
@@ -48,45 +53,48 @@ static __always_inline struct backend* draw(const struct packet* packet,
     barrier_var(
         index); /* The verifier needs this check, although the compiler can prove it redundant. */
     if (!page || index >= page_slots) continue;
-    choice->key = (struct backend_key){frontend->service, page->backends[index]};
-    struct backend* backend = bpf_map_lookup_elem(&backends, &choice->key);
+    choice->backend = page->backends[index];
+    struct backend* backend = backend_of(choice);
     /* The last draw takes any node: the earlier backend may be draining by now. */
     if (backend && (!avoided || backend->node != avoided || i == draws_max - 1)) return backend;
   }
   return NULL;
 }
 
-/* The backend for a request, or NULL if it is to be refused. `known` is from find_choice(). */
+/* The backend for a request, or NULL if it is to be refused. `known` is from find_choice(). A new
+ * choice records `device`. */
 static __always_inline const struct backend* choose(const struct packet* packet,
                                                     const struct frontend* frontend,
-                                                    struct flow_state* known) {
+                                                    struct flow_state* known, __u32 device) {
   const struct flow_key key = key_of(packet, packet->tuple, flow_choice);
-  struct backend* previous = known ? bpf_map_lookup_elem(&backends, &known->choice.key) : NULL;
-  struct flow_state state = {};
+  struct backend* previous = known ? backend_of(&known->choice) : NULL;
+  struct half_open flow = {};
+  struct choice* choice = &flow.state.choice;
   __be32 avoided = 0;
   if (!is_syn(packet)) {
     if (previous) {
-      refresh_flow(packet, known);
       if (packet->flags & tcp_ack) known->choice.acknowledged = packet->acknowledged;
-      if (is_last(packet) && close_flow(&key, known))
-        __sync_fetch_and_add(&previous->connections, -1);
+      const int change = follow_request(packet, &key, known);
+      if (change) __sync_fetch_and_add(&previous->connections, change);
       return previous;
     }
     if (known && packet->protocol == IPPROTO_TCP) return NULL;
-  } else if (previous && known->open && known->stamp == packet->sequence) {
+  } else if (previous && known->stamp == packet->sequence) {
     if (known->choice.answered) { /* The backend is alive; its reply was lost after it passed us. */
       known->choice.answered = false;
       return previous;
     }
-    state.choice.retries = known->choice.retries + 1;
+    choice->retries = known->choice.retries + 1;
     avoided = previous->node;
   }
   if (packet->form != form_plain || !frontend->slots) return NULL;
-  struct backend* backend = draw(packet, frontend, avoided, &state.choice);
+  choice->service = frontend->service;
+  struct backend* backend = draw(packet, frontend, avoided, choice);
   if (!backend) return previous;
-  state.choice.acknowledged = packet->acknowledged;
-  begin_flow(packet, &key, &state, BPF_ANY);
-  __sync_fetch_and_add(&backend->connections, state.open);
+  choice->device = device;
+  choice->acknowledged = packet->acknowledged;
+  begin_flow(packet, &key, &flow, known);
+  if (flow.state.phase == phase_open) __sync_fetch_and_add(&backend->connections, 1);
   return backend;
 }
 
@@ -103,24 +111,19 @@ static __always_inline __be16 port_of(const struct packet* packet, const struct 
   return frontend->target ? frontend->target : packet->tuple.destination_port;
 }
 
-/* Records a reply in the form that the client will see; `sender` is the backend's node or
- * address. Returns false for a late SYN-ACK or reset from a backend that a retransmitted SYN has
- * abandoned. */
-static __always_inline bool accept_reply(const struct packet* packet, __be32 sender) {
-  if (!(packet->flags & (tcp_syn | tcp_rst))) return true;
-  const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);
-  struct flow_state* state = bpf_map_lookup_elem(&open_flows, &key);
-  if (!state) return true;
-  if (!state->choice.retries && !(packet->flags & tcp_rst)) {
-    state->choice.answered = true;
-    return true;
-  }
-  struct backend* backend = bpf_map_lookup_elem(&backends, &state->choice.key);
-  if (!backend) return true;
-  if (backend->node && sender != backend->node && sender != backend->address) return false;
-  state->choice.answered = true;
-  if (packet->flags & tcp_rst && close_flow(&key, state))
-    __sync_fetch_and_add(&backend->connections, -1);
+/* Records a reply, in the form that the client will see, in its request's choice. `sender` is the
+ * backend's node or address. Returns false for a late SYN-ACK or reset from a backend that a
+ * retransmitted SYN has abandoned. `state` may be invalid afterwards. */
+static __always_inline bool accept_reply(const struct packet* packet, const struct flow_key* key,
+                                         struct flow_state* state, __be32 sender) {
+  const bool reset = packet->flags & tcp_rst;
+  const bool doubtful = reset || (packet->flags & tcp_syn && state->choice.retries);
+  struct backend* backend = doubtful ? backend_of(&state->choice) : NULL;
+  if (backend && backend->node && sender != backend->node && sender != backend->address)
+    return false;
+  if (packet->flags & (tcp_syn | tcp_rst)) state->choice.answered = true;
+  follow_reply(packet, key, state);
+  if (backend && reset && close_flow(key, state)) __sync_fetch_and_add(&backend->connections, -1);
   return true;
 }
 

@@ -1,8 +1,10 @@
 /* Flow state, and the address translation that is built on it.
  *
- * There are two tables, and both evict their least recently used entry when full. Open TCP
- * connections are in `open_flows` and never time out. Closed ones and UDP flows are in
- * `brief_flows`, so that any number of short connections doesn't evict an idle one.
+ * There are three tables, and each evicts its least recently used entry when full.
+ * - A TCP flow begins in `half_open_flows`, whatever its first packet is, and expires there.
+ * - It moves to `open_flows`, and never times out, once the client has acknowledged a reply's sequence
+ *   number. A sender of forged packets doesn't see that number, so no flood evicts a connection.
+ * - Closed connections and UDP flows are in `brief_flows`, so short ones don't evict an idle one either.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
  * chose the same backend. The second flow then gets another source port. The candidates follow from
@@ -16,18 +18,19 @@
 
 SKEP_MAP(open_flows, LRU_HASH, struct flow_key, struct flow_state);
 SKEP_MAP(brief_flows, LRU_HASH, struct flow_key, struct flow_state);
+SKEP_MAP(half_open_flows, LRU_HASH, struct flow_key, struct half_open);
+SKEP_MAP(flow_counts, PERCPU_ARRAY, __u32, struct flow_counts);
 
 enum {
-  udp_idle_s_max = 120, /* as conntrack's time-out for UDP streams */
   port_candidates = 8,
   spare_port_min = 1024,
   ephemeral_port_min = 32768, /* Linux's default */
   syn_data_bytes_max = 65535, /* a SYN-ACK may also acknowledge data (TCP Fast Open) */
+  reply_bytes_max = 65535,
 };
 
-/* In units of 1.07 s, which avoids a division. */
 static __always_inline __u32 now_s(void) {
-  return bpf_ktime_get_ns() >> 30;
+  return bpf_ktime_get_ns() >> seconds_shift;
 }
 
 /* Multiplicative hashing; each `round` gives an independent value. The same on every node. */
@@ -43,41 +46,125 @@ static __always_inline struct flow_key key_of(const struct packet* packet, struc
   return (struct flow_key){tuple, packet->scope, packet->protocol, kind};
 }
 
+static __always_inline void* table_of(enum flow_phase phase) {
+  if (phase == phase_half_open) return &half_open_flows;
+  return phase == phase_open ? (void*)&open_flows : &brief_flows;
+}
+
+static __always_inline struct flow_counts* own_counts(void) {
+  const __u32 own = counted_by_programs;
+  return bpf_map_lookup_elem(&flow_counts, &own);
+}
+
+/* Returns false, and changes nothing, if the table has the key. */
+static __always_inline bool add_entry(enum flow_phase phase, const struct flow_key* key,
+                                      const void* value) {
+  if (bpf_map_update_elem(table_of(phase), key, value, BPF_NOEXIST)) return false;
+  struct flow_counts* counts = own_counts();
+  if (counts) ++counts->added[phase];
+  return true;
+}
+
+static __always_inline bool put_entry(enum flow_phase phase, const struct flow_key* key,
+                                      const void* value) {
+  return add_entry(phase, key, value) ||
+         bpf_map_update_elem(table_of(phase), key, value, BPF_ANY) == 0;
+}
+
+static __always_inline bool delete_entry(enum flow_phase phase, const struct flow_key* key) {
+  if (bpf_map_delete_elem(table_of(phase), key)) return false;
+  struct flow_counts* counts = own_counts();
+  if (counts) ++counts->deleted[phase];
+  return true;
+}
+
+/* A TCP flow that isn't closed. */
+static __noinline struct flow_state* find_live_flow(const struct flow_key* key) {
+  struct flow_state* state = bpf_map_lookup_elem(&open_flows, key);
+  if (state) return state;
+  struct half_open* half = bpf_map_lookup_elem(&half_open_flows, key);
+  if (!half) return NULL;
+  if ((__s32)(now_s() - half->seen_s) <= half_open_s_max) return &half->state;
+  delete_entry(phase_half_open, key);
+  return NULL;
+}
+
 static __always_inline struct flow_state* find_flow(const struct flow_key* key) {
   if (key->protocol == IPPROTO_TCP) {
-    struct flow_state* state = bpf_map_lookup_elem(&open_flows, key);
+    struct flow_state* state = find_live_flow(key);
     return state ? state : bpf_map_lookup_elem(&brief_flows, key);
   }
   struct flow_state* state = bpf_map_lookup_elem(&brief_flows, key);
   return state && (__s32)(now_s() - state->stamp) <= udp_idle_s_max ? state : NULL;
 }
 
-/* Stores the state of a flow that begins with this packet. */
-static __always_inline bool begin_flow(const struct packet* packet, const struct flow_key* key,
-                                       struct flow_state* state, __u64 mode) {
-  const bool tcp = packet->protocol == IPPROTO_TCP;
-  state->stamp = tcp ? packet->sequence : now_s();
-  state->open = tcp && !is_last(packet);
-  if (state->open) return bpf_map_update_elem(&open_flows, key, state, mode) == 0;
-  return bpf_map_update_elem(&brief_flows, key, state, BPF_ANY) == 0;
+/* Keeps the flow of this packet from expiring. Returns its entry if it is half-open. */
+static __always_inline struct half_open* refresh_flow(const struct flow_key* key,
+                                                      struct flow_state* state) {
+  if (key->protocol == IPPROTO_UDP) state->stamp = now_s();
+  if (state->phase != phase_half_open) return NULL;
+  struct half_open* half = bpf_map_lookup_elem(&half_open_flows, key);
+  if (half) half->seen_s = now_s();
+  return half;
 }
 
-/* Returns whether this call closed the flow. `state` is invalid afterwards. */
+/* Stores `flow->state` for a flow that begins with this packet, in place of `known`. An open
+ * connection stays open: the SYN may be forged. */
+static __always_inline bool begin_flow(const struct packet* packet, const struct flow_key* key,
+                                       struct half_open* flow, struct flow_state* known) {
+  if (packet->protocol != IPPROTO_TCP) {
+    flow->state.stamp = now_s();
+    return put_entry(phase_brief, key, &flow->state);
+  }
+  flow->state.stamp = packet->sequence;
+  if (known && known->phase != phase_brief) {
+    flow->state.phase = known->phase;
+    *known = flow->state;
+    refresh_flow(key, known);
+    return true;
+  }
+  flow->state.phase = phase_half_open;
+  flow->seen_s = now_s();
+  return add_entry(phase_half_open, key, flow);
+}
+
+/* Returns whether this call closed an open connection. `state` is invalid then. */
 static __always_inline bool close_flow(const struct flow_key* key, struct flow_state* state) {
-  if (!state->open) return false;
-  state->open = false;
+  if (state->phase != phase_open) return false;
+  state->phase = phase_brief;
   /* In this order find_flow() on another CPU sees at least one of the two. */
-  bpf_map_update_elem(&brief_flows, key, state, BPF_ANY);
-  return bpf_map_delete_elem(&open_flows, key) == 0;
+  put_entry(phase_brief, key, state);
+  return delete_entry(phase_open, key);
 }
 
 static __always_inline void forget_flow(const struct flow_key* key) {
-  bpf_map_delete_elem(&open_flows, key);
-  bpf_map_delete_elem(&brief_flows, key);
+  delete_entry(phase_open, key);
+  delete_entry(phase_half_open, key);
+  delete_entry(phase_brief, key);
 }
 
-static __always_inline void refresh_flow(const struct packet* packet, struct flow_state* state) {
-  if (packet->protocol == IPPROTO_UDP) state->stamp = now_s();
+/* Follows a request other than a SYN. Returns the change in the number of open connections; unless
+ * that is 0, `state` is invalid. */
+static __always_inline int follow_request(const struct packet* packet, const struct flow_key* key,
+                                          struct flow_state* state) {
+  struct half_open* half = refresh_flow(key, state);
+  if (is_last(packet)) return -close_flow(key, state);
+  if (!half || !(packet->flags & tcp_ack)) return 0;
+  if (bpf_ntohl(packet->acknowledged) - half->proof >= half->proof_span) return 0;
+  half->state.phase = phase_open;
+  const bool opened = add_entry(phase_open, key, &half->state);
+  delete_entry(phase_half_open, key);
+  return opened;
+}
+
+/* Follows a reply. A reset proves nothing, because it repeats a number that the client chose. */
+static __always_inline void follow_reply(const struct packet* packet, const struct flow_key* key,
+                                         struct flow_state* state) {
+  struct half_open* half = refresh_flow(key, state);
+  if (!half || (packet->flags & (tcp_ack | tcp_rst)) != tcp_ack) return;
+  const bool syn = packet->flags & tcp_syn;
+  half->proof = packet->sequence + syn;
+  half->proof_span = syn ? 1 : reply_bytes_max + 1;
 }
 
 static __always_inline bool translates(const struct flow_state* state, const struct tuple* request,
@@ -105,13 +192,13 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
   const bool skip_closed = is_syn(packet) && key->kind == flow_reply && !node;
 #pragma unroll
   for (__u32 round = 1; round <= port_candidates; ++round) {
-    struct flow_state* state = skip_closed ? bpf_map_lookup_elem(&open_flows, key) : find_flow(key);
+    struct flow_state* state = skip_closed ? find_live_flow(key) : find_flow(key);
     if (!state) {
       if (!free) free = key->tuple.destination_port;
       if (is_syn(packet)) break;
     } else if (translates(state, &packet->tuple, node)) {
       return state;
-    } else if (!state->open) {
+    } else if (state->phase == phase_brief) {
       closed = key->tuple.destination_port;
     }
     key->tuple.destination_port = spare_port(&packet->tuple, round);
@@ -122,18 +209,18 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
 
 /* Rewrites a request to `to`, with another source port if that one is taken, and records the
  * return path through `node`. On failure the packet is unchanged. */
-static __always_inline bool translate_request(struct __sk_buff* skb, struct packet* packet,
-                                              struct tuple* to, enum flow_kind kind, __be32 node) {
+static __noinline bool translate_request(struct __sk_buff* skb, struct packet* packet,
+                                         struct tuple* to, enum flow_kind kind, __be32 node) {
   struct flow_key key = key_of(packet, reversed(to), kind);
   struct flow_state* known = find_translation(packet, &key, node);
   if (known && !is_syn(packet)) {
-    refresh_flow(packet, known);
-    if (is_last(packet)) close_flow(&key, known);
+    follow_request(packet, &key, known);
   } else {
-    if (packet->form != form_plain || !key.tuple.destination_port) return false;
-    struct flow_state state = {};
-    state.translation = (struct translation){packet->tuple, node};
-    if (!begin_flow(packet, &key, &state, known ? BPF_ANY : BPF_NOEXIST)) return false;
+    if (packet->form != form_plain || packet->known_only || !key.tuple.destination_port)
+      return false;
+    struct half_open flow = {};
+    flow.state.translation = (struct translation){packet->tuple, node};
+    if (!begin_flow(packet, &key, &flow, known)) return false;
   }
   to->source_port = key.tuple.destination_port;
   rewrite(skb, packet, to);
@@ -141,8 +228,8 @@ static __always_inline bool translate_request(struct __sk_buff* skb, struct pack
 }
 
 /* If the packet replies to a translated request, undoes the translation and sets `node`. */
-static __always_inline bool translate_reply(struct __sk_buff* skb, struct packet* packet,
-                                            enum flow_kind kind, __be32* node) {
+static __noinline bool translate_reply(struct __sk_buff* skb, struct packet* packet,
+                                       enum flow_kind kind, __be32* node) {
   const struct flow_key key = key_of(packet, packet->tuple, kind);
   struct flow_state* state = find_flow(&key);
   if (!state) return false;
@@ -154,7 +241,8 @@ static __always_inline bool translate_reply(struct __sk_buff* skb, struct packet
   }
   struct tuple to = reversed(&state->translation.request);
   *node = state->translation.node;
-  refresh_flow(packet, state);
+  packet->half_open = state->phase == phase_half_open;
+  follow_reply(packet, &key, state);
   if (packet->flags & tcp_rst) close_flow(&key, state);
   rewrite(skb, packet, &to);
   return true;

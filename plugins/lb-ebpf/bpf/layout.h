@@ -3,8 +3,8 @@
  * Addresses and ports are in network byte order. No struct has implicit padding, because the kernel
  * compares keys byte by byte.
  *
- * The flow tables are handed from one version of the driver to the next, so the layouts of flow_key
- * and flow_state are frozen. All other maps are rebuilt at each start and may change freely.
+ * The flow tables are handed from one version of the driver to the next, so the layouts of flow_key,
+ * flow_state, half_open and flow_counts are frozen. All other maps are rebuilt at each start and may change freely.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_EBPF_LAYOUT_H
 #define SKEP_LB_EBPF_LAYOUT_H
@@ -44,7 +44,9 @@ static inline __u64 own_target_id(__u32 backend, __be16 port, __u16 protocol) {
 }
 
 struct choice {
-  struct backend_key key;
+  __u64 service;
+  __u32 backend;
+  __u32 device;        /* by which the client's last packet came; 0 in entries from before 0.8 */
   __be32 acknowledged; /* the client's last ACK: the sequence number at which it accepts a reset */
   __u16 retries;       /* of the SYN */
   __u16 answered;      /* a SYN-ACK has passed since the last SYN */
@@ -55,13 +57,36 @@ struct translation {
   __be32 node; /* the node that the client contacted */
 };
 
+/* Each phase has its own table (flows.h). */
+enum flow_phase { phase_brief, phase_open, phase_half_open, flow_phases };
+
 struct flow_state {
   union {
     struct choice choice;
     struct translation translation;
   };
   __u32 stamp; /* TCP: the SYN's sequence number; UDP: the time of the last packet, in seconds */
-  __u32 open;  /* a TCP connection that the client has not closed */
+  __u32 phase;
+};
+
+/* Times are the kernel's monotonic nanoseconds shifted to units of 1.07 s, which avoids a division. */
+enum { seconds_shift = 30, half_open_s_max = 60, udp_idle_s_max = 120 /* as in conntrack */ };
+
+struct half_open {
+  struct flow_state state;
+  __u32 seen_s;
+  __u32 proof;      /* the lowest acknowledgement that shows that the client got the last reply */
+  __u32 proof_span; /* how many numbers from there on show it; 0 before the first reply */
+  __u32 unused;
+};
+
+/* Entries that were added to and deleted from each table. The kernel doesn't report evictions: they
+ * are what is missing. The programs count in one element of the map, the driver in the other. */
+enum { counted_by_programs, counted_by_driver, counters };
+
+struct flow_counts {
+  __u64 added[flow_phases];
+  __u64 deleted[flow_phases];
 };
 
 /* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the
@@ -70,7 +95,8 @@ struct port_flags {
   __u8 used[65536];
 };
 
-/* A published port has no address; an entry with one excepts that address. A virtual IP for all ports has no port and no protocol. */
+/* A published port has no address; an entry with one excepts that address. A virtual IP for all
+ * ports has no port and no protocol. */
 struct frontend_key {
   __u32 scope;
   __be32 address;
@@ -86,8 +112,26 @@ struct frontend {
   __u8 by_port;     /* this entry only marks a virtual IP, whose ports have their own entries */
   __u8 own_targets; /* some backend has its own target for this port */
   __be32 address;   /* of a published port: the node's only one at which it answers; 0: all */
-  __u32 unused;
+  __u32 limited;    /* only clients in the ranges of `service` may use it */
 };
+
+/* A port of a container on this node, to which a published port leads. Its value is the owner of
+ * the ranges that the container reaches through its overlays. */
+struct target_key {
+  __be32 address;
+  __be16 port;
+  __u16 protocol;
+};
+
+/* A range of addresses in a trie that many owners share. Its value is the length of its prefix, so
+ * that a lookup tells the entry itself from a wider one. */
+enum { owner_bits = 64, address_bits = 32, node_owner = 0 };
+
+struct range_key {
+  __u32 bits; /* owner_bits, and the length of the prefix */
+  __u64 owner;
+  __be32 address;
+} __attribute__((packed, aligned(4)));
 
 /* A Maglev table is stored in pages. With the kernel's own header a page fits into 4 KiB. */
 enum { page_slots = 997 };
@@ -128,6 +172,8 @@ struct settings {
   __u32 bridge_index;
   __u32 tunnel_index;
   __u32 segment_bytes_max;
+  __u32 bridge_mtu;
+  __u32 inherits; /* programs from before 0.8 may still be adding flows to their table */
 };
 
 #endif

@@ -8,11 +8,15 @@
  *   A:8080 -> client         skep_tunnel on A sends it to the client.
  *
  * A tunnelled request names its backend: the tunnel id is the port, and the inner destination MAC
- * holds the address. So B needs no knowledge of the service, and nodes may learn of a change at
- * different times. The inner source MAC holds the version of this format (docs/drivers/tunnel.md).
+ * holds the address. So B needs to know only which ports of its containers are published. The inner
+ * source MAC holds the version of this format (docs/drivers/tunnel.md).
  *
  * The node's own processes (skep_loopback) and containers (skep_bridge) take the same path with the
  * node's address as source, because loopback and bridge addresses mean something else on B.
+ *
+ * These paths pass by the node's stack, so they make its checks themselves: a source must fit the
+ * device by which it came, and a reply needs the flow of its request. That flow, not the client's
+ * address, says where the reply goes (docs/decisions/0060).
  *
  * A request that gets no backend goes on to the node's own stack, which refuses it.
  * SPDX-License-Identifier: (GPL-2.0 OR BSD-2-Clause) */
@@ -22,11 +26,18 @@
 
 char program_license[] SEC("license") = "Dual BSD/GPL";
 
-/* Two sets: the node's addresses, and its devices without a link header (tun, WireGuard). */
-SKEP_MAP(addresses, HASH, __be32, __u8);
+/* What is local on the node. Its owner is node_owner. */
+SKEP_MAP(addresses, LPM_TRIE, struct range_key, __u32);
+/* The clients that each service allows, and the overlays of each task. */
+SKEP_MAP(ranges, LPM_TRIE, struct range_key, __u32);
+SKEP_MAP(targets, HASH, struct target_key, __u64);
+/* The devices without a link header (tun, WireGuard). */
 SKEP_MAP(bare_links, HASH, __u32, __u8);
+/* The open connections of all scopes before 0.8. */
+SKEP_MAP(former_flows, LRU_HASH, struct flow_key, struct flow_state);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
+enum { client_alias_network = 242, ip_dont_fragment = 0x4000 };
 enum { loopback_index = 1, family_ipv4 = 2, private_mac = 0x0242, confined_mac = 0x0243 };
 enum { reserved_mark = 0x736b6570 }; /* SKEP_LB_RESERVED_MARK of skep/lb.h */
 /* The size of a tunnel key on kernels before 5.19. */
@@ -97,6 +108,32 @@ static __always_inline bool is_container(const struct settings* node, __be32 add
   return !((address ^ node->bridge_address) & node->bridge_mask) && address != node->bridge_address;
 }
 
+static __always_inline bool in_ranges(void* trie, __u64 owner, __be32 address) {
+  const struct range_key key = {owner_bits + address_bits, owner, address};
+  return bpf_map_lookup_elem(trie, &key);
+}
+
+static __always_inline bool is_own(__be32 address) {
+  return in_ranges(&addresses, node_owner, address);
+}
+
+static __always_inline bool is_loopback(__be32 address) {
+  return bpf_ntohl(address) >> 24 == IN_LOOPBACKNET;
+}
+
+static __always_inline bool is_local_device(const struct settings* node, __u32 device) {
+  return device == loopback_index || device == node->bridge_index;
+}
+
+/* The driver copies the former table, but a connection may be younger than its copy. */
+static __always_inline void inherit(const struct settings* node, const struct packet* packet,
+                                    struct tuple tuple, enum flow_kind kind) {
+  if (!node->inherits) return;
+  const struct flow_key key = key_of(packet, tuple, kind);
+  const struct flow_state* state = bpf_map_lookup_elem(&former_flows, &key);
+  if (state && !find_live_flow(&key)) add_entry(phase_open, &key, state);
+}
+
 static __always_inline int to_neighbour(__u32 device, __be32 address) {
   struct bpf_redir_neigh next = {.nh_family = family_ipv4, .ipv4_nh = address};
   return bpf_redirect_neigh(device, &next, sizeof next, 0);
@@ -106,6 +143,20 @@ static __always_inline int to_own_stack(struct __sk_buff* skb) {
   const __u8 loopback_mac[ETH_ALEN] = {};
   bpf_skb_store_bytes(skb, 0, loopback_mac, ETH_ALEN, 0);
   return bpf_redirect(loopback_index, BPF_F_INGRESS);
+}
+
+/* The bridge drops what is larger than its MTU. Such a datagram comes from loopback, for example,
+ * and its sender learns nothing from an error. So the stack forwards it in fragments. */
+static __noinline int to_container(struct __sk_buff* skb, const struct settings* node,
+                                   __be32 address) {
+  if (skb->gso_size || skb->len <= ETH_HLEN + node->bridge_mtu)
+    return to_neighbour(node->bridge_index, address);
+  struct iphdr* ip = bytes_at(skb, ETH_HLEN, sizeof *ip);
+  if (!ip) return drop;
+  const __be16 flag = ip->frag_off & bpf_htons(ip_dont_fragment);
+  ip->frag_off ^= flag;
+  ip->check = ~folded((__u64)(__u16)~ip->check + (__u16)~flag);
+  return to_own_stack(skb);
 }
 
 /* Where a packet goes through the tunnel. A reply has no backend. */
@@ -135,69 +186,115 @@ static __noinline int to_node(struct __sk_buff* skb, const struct settings* node
 }
 
 /* Delivers a request to a local container. Here `target->node` is the node that the client
- * contacted. */
+ * contacted. A client that the container would take for its neighbour gets an alias. */
 static __always_inline int to_backend(struct __sk_buff* skb, const struct settings* node,
                                       struct packet* packet, const struct target* target) {
+  if (!is_container(node, target->backend)) return drop;
   struct tuple to = {packet->tuple.source, target->backend, packet->tuple.source_port,
                      bpf_htons(target->tunnel_id)};
-  if (!is_container(node, target->backend)) return drop;
+  const struct target_key key = {to.destination, to.destination_port, packet->protocol};
+  const __u64* task = bpf_map_lookup_elem(&targets, &key);
+  packet->known_only = !task && skb->ifindex == node->tunnel_index;
+  if (is_container(node, to.source) || (task && in_ranges(&ranges, *task, to.source)))
+    to.source = (to.source & bpf_htonl(0xffffff)) | bpf_htonl((__u32)client_alias_network << 24);
   if (!translate_request(skb, packet, &to, flow_reply, target->node)) return drop;
-  return to_neighbour(node->bridge_index, target->backend);
+  return to_container(skb, node, target->backend);
 }
 
-static __noinline int to_outside(struct __sk_buff* skb, const struct packet* packet) {
+static __always_inline long find_route(struct __sk_buff* skb, const struct packet* packet,
+                                       struct bpf_fib_lookup* route, __u32 device, __u32 flags) {
+  __builtin_memset(route, 0, sizeof *route);
+  route->family = family_ipv4;
+  route->ifindex = device;
+  route->ipv4_src = packet->tuple.source;
+  route->ipv4_dst = packet->tuple.destination;
+  return bpf_fib_lookup(skb, route, sizeof *route, flags);
+}
+
+/* Takes the best route through the request's device; if there is none, the best of all. */
+static __noinline int to_outside(struct __sk_buff* skb, const struct settings* node,
+                                 const struct packet* packet, __u32 device) {
   struct bpf_fib_lookup route;
-  __builtin_memset(&route, 0, sizeof route);
-  route.family = family_ipv4;
-  route.ifindex = skb->ifindex;
-  route.ipv4_src = packet->tuple.source;
-  route.ipv4_dst = packet->tuple.destination;
-  const long found = bpf_fib_lookup(skb, &route, sizeof route, 0);
-  if (found == BPF_FIB_LKUP_RET_SUCCESS || found == BPF_FIB_LKUP_RET_NO_NEIGH) {
-    return to_neighbour(route.ifindex, route.ipv4_dst);
+  long result = find_route(skb, packet, &route, device, BPF_FIB_LOOKUP_OUTPUT);
+  if (result != BPF_FIB_LKUP_RET_SUCCESS && result != BPF_FIB_LKUP_RET_NO_NEIGH &&
+      result != BPF_FIB_LKUP_RET_FRAG_NEEDED) {
+    result = find_route(skb, packet, &route, skb->ifindex, 0);
   }
-  /* Too large, for example. The stack fragments it, or sends an ICMP error through loopback. */
-  return to_own_stack(skb);
+  if (result == BPF_FIB_LKUP_RET_SUCCESS || result == BPF_FIB_LKUP_RET_NO_NEIGH)
+    return is_local_device(node, route.ifindex) ? drop
+                                                : to_neighbour(route.ifindex, route.ipv4_dst);
+  /* The stack fragments or encapsulates it, or sends an ICMP error through loopback. */
+  const bool needs_stack =
+      result == BPF_FIB_LKUP_RET_FRAG_NEEDED || result == BPF_FIB_LKUP_RET_UNSUPP_LWT;
+  return needs_stack ? to_own_stack(skb) : drop;
 }
 
 /* The last step of a reply, on the node that the client contacted. `sender` is the backend's
  * node. */
 static __always_inline int to_client(struct __sk_buff* skb, const struct settings* node,
                                      struct packet* packet, __be32 sender) {
-  const bool local = packet->tuple.destination == node->local_source;
   __be32 no_node;
-  if (local && !translate_reply(skb, packet, flow_local, &no_node)) return drop;
-  if (!accept_reply(packet, sender)) return drop;
-  if (!local) return to_outside(skb, packet);
+  bool local = packet->tuple.destination == node->local_source;
+  if (local) {
+    inherit(node, packet, packet->tuple, flow_local);
+    local = translate_reply(skb, packet, flow_local, &no_node);
+  }
+  inherit(node, packet, reversed(&packet->tuple), flow_choice);
+  const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);
+  struct flow_state* state = find_flow(&key);
+  if (!state) return drop;
+  const __u32 device = state->choice.device;
+  if (!local && is_local_device(node, device)) return drop;
+  if (!accept_reply(packet, &key, state, sender)) return drop;
+  if (!local) return to_outside(skb, node, packet, device);
   const __be32 client = packet->tuple.destination;
-  return is_container(node, client) ? to_neighbour(node->bridge_index, client) : to_own_stack(skb);
+  return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
-/* Whether the packet is a request to a published port that has a backend for it. */
-static __noinline bool find_target(struct __sk_buff* skb, const struct settings* node,
-                                   struct packet* packet, struct target* target) {
+/* Whether a request may use the port. A container counts as its node, as it does on other nodes. */
+static __always_inline bool is_allowed(struct __sk_buff* skb, const struct settings* node,
+                                       const struct packet* packet,
+                                       const struct frontend* frontend) {
+  if (!frontend->limited) return true;
+  const bool container = skb->ifindex == node->bridge_index;
+  return in_ranges(&ranges, frontend->service, container ? node->node : packet->tuple.source);
+}
+
+/* Returns `found` for a request to a published port that has a backend for it. Any other result is
+ * the verdict on the packet. */
+enum { found = TC_ACT_REDIRECT };
+
+static __noinline int find_target(struct __sk_buff* skb, const struct settings* node,
+                                  struct packet* packet, struct target* target) {
   const struct frontend_key key = {packet->scope, 0, packet->tuple.destination_port,
                                    packet->protocol};
   const struct frontend* frontend = bpf_map_lookup_elem(&frontends, &key);
-  if (!frontend) return false;
-  if (frontend->address && frontend->address != packet->tuple.destination) return false;
+  if (!frontend) return pass;
+  if (frontend->address && frontend->address != packet->tuple.destination) return pass;
+  const __u32 device = skb->ifindex;
+  /* Only the node itself may connect to its loopback addresses. */
+  if (device != loopback_index && is_loopback(packet->tuple.destination)) return pass;
   struct flow_state* known = find_choice(packet);
   if (!known || packet->flags & tcp_syn) {
-    if (skb->ifindex != loopback_index &&
-        !bpf_map_lookup_elem(&addresses, &packet->tuple.destination))
-      return false;
+    if (device != loopback_index && !is_own(packet->tuple.destination)) return pass;
     if (is_syn_ack(packet) || has_socket(skb, packet) || is_tracked_reply(skb, packet)) {
       /* The rest of this connection must not follow the choice of an earlier one. */
       const struct flow_key earlier = key_of(packet, packet->tuple, flow_choice);
       if (known || is_syn(packet)) forget_flow(&earlier);
-      return false;
+      return pass;
     }
   }
-  const struct backend* backend = choose(packet, frontend, known);
-  if (!backend) return false;
+  if (!is_allowed(skb, node, packet, frontend)) return drop;
+  if (!known || known->choice.device != device) {
+    const __be32 client = packet->tuple.source;
+    if (!is_local_device(node, device) && is_own(client)) return drop;
+    if (known && packet->form == form_plain) known->choice.device = device;
+  }
+  const struct backend* backend = choose(packet, frontend, known, device);
+  if (!backend) return pass;
   *target = (struct target){backend->node ? backend->node : node->node, backend->address,
                             bpf_ntohs(port_of(packet, frontend, backend))};
-  return true;
+  return found;
 }
 
 static __always_inline int forward(struct __sk_buff* skb, const struct settings* node,
@@ -209,7 +306,8 @@ static __always_inline int forward(struct __sk_buff* skb, const struct settings*
 static __always_inline int from_local_client(struct __sk_buff* skb, const struct settings* node,
                                              struct packet* packet) {
   struct target target;
-  if (!find_target(skb, node, packet, &target)) return pass;
+  const int verdict = find_target(skb, node, packet, &target);
+  if (verdict != found) return verdict;
   struct tuple to = packet->tuple;
   to.source = node->local_source;
   /* The node's own ICMP error about an outside client's flow has no such translation. */
@@ -225,8 +323,10 @@ SEC("tc") int skep_uplink(struct __sk_buff* skb) {
   const __u32 device = skb->ifindex;
   struct packet packet = {.scope = node->scope};
   packet.ip_at = bpf_map_lookup_elem(&bare_links, &device) ? 0 : ETH_HLEN;
+  if (!parse(skb, &packet)) return pass;
   struct target target;
-  if (!parse(skb, &packet) || !find_target(skb, node, &packet, &target)) return pass;
+  const int verdict = find_target(skb, node, &packet, &target);
+  if (verdict != found) return verdict;
   if (packet.ip_at == 0) {
     const __be16 type = bpf_htons(ETH_P_IP);
     if (bpf_skb_change_head(skb, ETH_HLEN, 0)) return drop;
@@ -247,9 +347,12 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   if (envelope.version != bpf_htonl(tunnel_version) || !parse(skb, &packet)) return drop;
   const struct target target = {bpf_htonl(key.remote_ipv4), envelope.backend, key.tunnel_id};
   if (key.tunnel_id != reply_tunnel_id) return to_backend(skb, node, &packet, &target);
-  /* During a swap the other balancer of this node gets the replies to its own requests. */
-  if (bpf_ntohl(packet.tuple.source) >> 24 == alias_network) return pass;
-  return to_client(skb, node, &packet, target.node);
+  if (bpf_ntohl(packet.tuple.source) >> 24 != alias_network)
+    return to_client(skb, node, &packet, target.node);
+  /* During a swap the other balancer of this node gets the replies to its own requests. The node's
+   * stack ignores packets of this type. */
+  bpf_skb_change_type(skb, PACKET_OTHERHOST);
+  return pass;
 }
 
 /* Whether the sender may only reply (skep/network.h). The node's firewall decides on its packets. */
@@ -266,6 +369,8 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN};
   if (!parse(skb, &packet)) return pass;
   struct target asked = {.tunnel_id = reply_tunnel_id};
+  if (!is_container(node, packet.tuple.source)) return pass;
+  inherit(node, &packet, packet.tuple, flow_reply);
   if (!translate_reply(skb, &packet, flow_reply, &asked.node))
     return is_confined(skb) ? pass : from_local_client(skb, node, &packet);
   if (asked.node == node->node) return to_client(skb, node, &packet, node->node);

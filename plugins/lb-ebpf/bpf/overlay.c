@@ -47,6 +47,14 @@ static __always_inline int turn_around(struct __sk_buff* skb) {
   return bpf_redirect(skb->ifindex, BPF_F_INGRESS);
 }
 
+/* Most replies tell their choice nothing new, and don't look it up. */
+static __always_inline bool is_welcome(const struct packet* packet, __be32 sender) {
+  if (!(packet->flags & (tcp_syn | tcp_rst)) && !packet->half_open) return true;
+  const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);
+  struct flow_state* state = find_live_flow(&key);
+  return !state || accept_reply(packet, &key, state, sender);
+}
+
 SEC("tc") int skep_task_out(struct __sk_buff* skb) {
   const struct settings* overlay = scope_settings();
   if (!overlay) return pass;
@@ -64,9 +72,9 @@ SEC("tc") int skep_task_out(struct __sk_buff* skb) {
   const __be32 own = packet.tuple.source;
   __be32 no_node;
   if (!known && !is_syn(&packet) && translate_reply(skb, &packet, flow_local, &no_node)) {
-    return accept_reply(&packet, own) ? turn_around(skb) : drop;
+    return is_welcome(&packet, own) ? turn_around(skb) : drop;
   }
-  const struct backend* backend = frontend ? choose(&packet, frontend, known) : NULL;
+  const struct backend* backend = frontend ? choose(&packet, frontend, known, 0) : NULL;
   if (!backend) return pass;
   const bool itself = backend->address == own;
   struct tuple to = {itself ? packet.tuple.destination : own, backend->address,
@@ -90,7 +98,7 @@ SEC("tc") int skep_task_in(struct __sk_buff* skb) {
   const __be32 sender = packet.tuple.source;
   __be32 no_node;
   if (!translate_reply(skb, &packet, flow_reply, &no_node)) return pass;
-  return accept_reply(&packet, sender) ? pass : drop;
+  return is_welcome(&packet, sender) ? pass : drop;
 }
 
 /* Both MACs of an IPv4 frame, padded with zeros. */

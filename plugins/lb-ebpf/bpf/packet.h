@@ -55,6 +55,8 @@ struct packet {
   __u8 form;
   __u8 flags; /* of TCP */
   __u8 tcp_bytes;
+  __u16 half_open;  /* a reply whose translation is half-open */
+  __u16 known_only; /* a request that may not begin a flow */
 };
 
 static __always_inline bool is_syn(const struct packet* packet) {

@@ -149,7 +149,8 @@ class Balancing:
         self.assertEqual(self.node.balancer("check", scope=self.scope)["drift"], [])
 
     def test_release_leaves_nothing(self):
-        table = int((self.node.balancer.folder / "open-flows.id").read_text())
+        prefix = "ports-" if self.scope == "ingress" else ""
+        table = int((self.node.balancer.folder / f"{prefix}open-flows.id").read_text())
         self.node.balancer("release", scope=self.scope)
         self.assertRaises(ConnectionRefusedError, self.connect, TCP)
         self.assertEqual(self.node.programs() + self.near.programs(), [])

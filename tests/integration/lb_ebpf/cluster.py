@@ -138,13 +138,15 @@ class Node(Namespace):
         self.balancer.process.wait()
         self.balancer = Driver(self, self.balancer.folder.name, **config)
 
-    def publish(self, tasks, draining=(), port=8080):
+    def serve_ports(self, services):
         self.balancer("fabric_set", scope="ingress", fabric=self.fabric)
         self.balancer("endpoint_attach", scope="ingress", endpoint="node", interface="skep0",
                       addresses=["172.30.0.1/16"])
+        self.balancer.replace("apply", services, scope="ingress")
+
+    def publish(self, tasks, draining=(), port=8080):
         ports = [{"protocol": protocol, "published": port, "target": 80} for protocol in ("tcp", "udp")]
-        service = {"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining)}
-        self.balancer.replace("apply", [service], scope="ingress")
+        self.serve_ports([{"service": "web", "ports": ports, "backends": backends("bridge", tasks, draining)}])
 
     def serve_vip(self, tasks, draining=()):
         self.balancer("fabric_set", scope="overlay", fabric=self.vxlan("fabric", network="overlay"))
@@ -171,7 +173,8 @@ class Task(Namespace):
 
     def attach(self, scope="overlay"):
         self.node.balancer("endpoint_attach", scope=scope, endpoint=self.name, netns=self.path, interface="eth1",
-                           addresses=[self.endpoints["overlay"]["address"]], mac=self.endpoints["overlay"]["mac"])
+                           addresses=[self.endpoints["overlay"]["address"]], mac=self.endpoints["overlay"]["mac"],
+                           task=self.name)
 
 
 class Cluster:

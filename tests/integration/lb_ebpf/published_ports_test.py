@@ -52,18 +52,15 @@ class PublishedPorts(Balancing, unittest.TestCase):
         serve(new, 81)
 
         def apply(target, targets):
-            ports = [{
-  "protocol" : protocol, "published" : 8080, "target" : target} for protocol in ("tcp", "udp")]
+            ports = [{"protocol": protocol, "published": 8080, "target": target} for protocol in ("tcp", "udp")]
             listed = [{"task": task.name, **task.place("bridge"),
-                       "targets": [{
-    **port, "target" : own} for port, own in zip(ports, targets[task])]}
+                       "targets": [{**port, "target": own} for port, own in zip(ports, targets[task])]}
                       for task in targets]
-            self.node.balancer.replace("apply", [{"service": "web", "ports": ports, "backends": listed}],
-                                       scope="ingress")
+            for node in self.nodes:
+                node.serve_ports([{"service": "web", "ports": ports, "backends": listed}])
 
         def answering(kind):
-            return {who(self.connect(kind))[0] for _ in range(40)
-}
+            return {who(self.connect(kind))[0] for _ in range(40)}
 
         apply(80, {old: ()})
         established = self.connect(TCP)
@@ -81,9 +78,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
         client = self.cluster.client.new_socket()
         client.setblocking(False)
         self.far.run("""nft 'table ip deaf {
-            chain in {
-  type filter hook input priority 0;
-  tcp flags == syn counter drop; };
+            chain in { type filter hook input priority 0; tcp flags == syn counter drop; };
         }'""")
         self.addCleanup(self.far.run, "nft delete table ip deaf")
         client.connect_ex((self.node.address, 8080))
@@ -102,7 +97,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
             with self.client.connect(node.address, 8080, own_port=port) as connection:
                 connection.send(b"bye")
                 self.assertEqual(connection.recv(1), b"")
-#The port is free once our FIN is acknowledged, which may take a retransmission.
+                # The port is free once our FIN is acknowledged, which may take a retransmission.
                 connection.shutdown(socket.SHUT_WR)
                 eventually(lambda: connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_CLOSE)
 
@@ -135,10 +130,6 @@ class PublishedPorts(Balancing, unittest.TestCase):
         self.assertEqual(who(self.client.connect("192.168.60.1", 8080)), (self.far.name, "192.168.60.9"))
         self.balance([self.near])
         self.assertTrue(echoes(self.client.connect("192.168.60.1", 8080), 100_000))
-
-    def test_the_backends_node_needs_no_knowledge_of_the_service(self):
-        self.far.node.balancer.replace("apply", [], scope="ingress")
-        self.assertEqual(self.servers(), {self.far.name})
 
     def test_a_process_of_the_node_keeps_its_port(self):
         serve(self.node, 2222)

@@ -1,0 +1,50 @@
+"""Forged IPv4 packets, and ways to send them that pass by the sender's own stack.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import json
+import socket
+import struct
+
+FIN, SYN, RST, ACK = 1, 2, 4, 16
+REPLY = 0xffffff  # as a tunnel id
+
+
+def checksum(data):
+    return struct.pack("!H", -int.from_bytes(data + bytes(len(data) % 2), "big") % 0xffff)
+
+
+def packet(source, destination, protocol, payload):
+    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
+    start = struct.pack("!BBHHHBB", 0x45, 0, 20 + len(payload), 0, 0, 64, protocol)
+    return start + checksum(start + addresses) + addresses + payload
+
+
+def datagram(source, destination, text):
+    """`source` and `destination` are (address, port)."""
+    header = struct.pack("!HHHH", source[1], destination[1], 8 + len(text), 0)
+    return packet(source[0], destination[0], socket.IPPROTO_UDP, header + text)
+
+
+def segment(source, destination, flags):
+    header = struct.pack("!HHIIBBH", source[1], destination[1], 1, 1 if flags & ACK else 0, 5 << 4, flags, 1000)
+    pseudo = socket.inet_aton(source[0]) + socket.inet_aton(destination[0]) + bytes([0, socket.IPPROTO_TCP, 0, 20])
+    return packet(source[0], destination[0], socket.IPPROTO_TCP, header + checksum(pseudo + header) + bytes(2))
+
+
+def mac_of(namespace, device):
+    return bytes.fromhex(json.loads(namespace.run(f"ip -j link show {device}"))[0]["address"].replace(":", ""))
+
+
+def link(namespace, device, to_mac):
+    """A function that sends a packet in a frame to that MAC."""
+    with namespace.entered():
+        raw = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
+    return lambda data: raw.sendto(data, (device, 0x0800, 0, 0, to_mac))
+
+
+def tunnel(sender, node, tunnel_id, data, backend="0.0.0.0", to_mac=None):
+    """Sends as the balancer of the node `sender` would (docs/drivers/tunnel.md)."""
+    macs = (to_mac or b"\2\x42" + socket.inet_aton(backend)) + b"\2\x42\0\0\0\1"
+    with sender.connect(node.address, 4790, socket.SOCK_DGRAM) as way:
+        way.send(struct.pack("!II", 8 << 24, tunnel_id << 8) + macs + b"\x08\0" + data)

@@ -1,0 +1,228 @@
+"""Tests published ports with clients from unusual addresses, and with forged packets.
+
+The numbers are those of the audit's findings and of the cases in issue 26. A packet that must not arrive is followed
+by one that must, on the same way, so no test waits for silence.
+SPDX-License-Identifier: Apache-2.0
+"""
+import itertools
+import os
+import unittest
+
+from balancing import TCP, UDP, eventually, serve, verify_checksums, who
+from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
+from packets import ACK, FIN, REPLY, RST, SYN, datagram, link, mac_of, segment, tunnel
+
+KINDS = (TCP, UDP)
+FLOWS = 1024  # the least that the driver accepts
+AS_A_ROUTER = "echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce"  # its ARP requests don't name the client
+
+
+def received_before(receiver, last):
+    return list(iter(lambda: receiver.recv(100), last))
+
+
+class Strangers(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = Cluster(2)
+        cls.cluster.add_overlay()
+        cls.client, cls.nodes, (cls.near, cls.far) = cls.cluster.client, cls.cluster.nodes, cls.cluster.tasks
+        cls.node = cls.nodes[0]
+        verify_checksums(cls.client, "eth0")
+        cls.client.run(AS_A_ROUTER)
+        for task in cls.cluster.tasks:
+            verify_checksums(task, "eth0")
+            serve(task)
+            task.node.restart_balancer(flows=FLOWS)
+            task.attach()
+            task.node.serve_vip([cls.far])
+        cls.node.run(f"ip route add default via {CLIENT}")
+
+    def setUp(self):
+        self.publish(self.far)
+        self.to_uplink = link(self.client, "eth0", mac_of(self.node, "eth0"))
+
+    def publish(self, task, target=80, closed_on=(), **members):
+        ports = [{"protocol": protocol, "published": 8080, "target": target} for protocol in ("tcp", "udp")]
+        for node in self.nodes:
+            service = {"service": "web", "ports": [], "backends": backends("bridge", [task], ()), **members,
+                       "closed_ports" if node in closed_on else "ports": ports}
+            node.serve_ports([service])
+
+    def connect_from(self, address, kind):
+        self.client.run(f"ip address replace {address} dev lo")
+        made = self.client.new_socket(kind)
+        made.bind((address, 0))
+        made.connect((self.node.address, 8080))
+        return made
+
+    def receiver(self, namespace, port):
+        return self.enterContext(namespace.new_socket(UDP, port))
+
+    def table(self, scope, name):
+        tables = self.node.balancer("stats", scope=scope)["tables"]
+        return next(table for table in tables if table["name"].endswith(name))
+
+    def test_18_a_client_from_the_range_of_the_bridge_or_of_the_backends_overlay_gets_an_alias(self):
+        seen_as = {"172.30.0.2": "242.30.0.2", "172.30.9.9": "242.30.9.9", "10.0.1.99": "242.0.1.99",
+                   "10.0.2.99": "10.0.2.99"}
+        for task in (self.near, self.far):
+            self.publish(task)
+            for (address, alias), kind in itertools.product(seen_as.items(), KINDS):
+                with self.subTest(backend=task.name, address=address, kind=kind):
+                    self.assertEqual(who(self.connect_from(address, kind)), (task.name, alias))
+
+    def test_18_the_answer_leaves_by_the_interface_of_the_request(self):
+        other = Namespace()
+        self.node.run(f"""ip link add eth1 up type veth peer name eth0 netns {other.name}
+            ip address add 192.168.80.1/24 dev eth1""")
+        self.addCleanup(self.node.run, "ip link del eth1")
+        other.run("""ip address add 192.168.80.2/24 dev eth0; ip address add 198.51.100.7 dev lo; ip link set eth0 up
+            ip route replace 192.168.80.0/24 dev eth0 src 198.51.100.7""")
+        other.run(AS_A_ROUTER)
+        self.node.run("ip route add default via 192.168.80.2 metric 10")
+        eventually(lambda: not self.node.balancer("check", scope="ingress")["drift"])
+        for kind in KINDS:
+            self.assertEqual(who(other.connect("192.168.80.1", 8080, kind)), (self.far.name, "198.51.100.7"))
+
+    def test_21_an_address_that_is_local_by_a_route_only_answers(self):
+        self.node.run("ip route add local 203.0.113.0/28 dev eth0")
+        self.client.run(f"ip route add 203.0.113.0/28 via {self.node.address}")
+
+        def answers():
+            try:
+                return who(self.client.connect("203.0.113.5", 8080)) == (self.far.name, CLIENT)
+            except ConnectionRefusedError:  # the driver hasn't seen the route yet
+                return False
+
+        eventually(answers)
+        for client in (self.client, self.node, self.near):
+            self.assertEqual(who(client.connect("203.0.113.5", 8080, UDP))[0], self.far.name)
+
+    def test_21_large_datagrams_pass_from_everywhere(self):
+        ways = ((self.node, "127.0.0.1"), (self.near, self.node.address), (self.client, self.node.address))
+        self.addCleanup(self.bridge_netfilter, 0)
+        for on, task in itertools.product((0, 1), (self.near, self.far)):
+            self.bridge_netfilter(on)
+            self.publish(task)
+            for (client, address), size in itertools.product(ways, (8000, 60_000)):
+                with self.subTest(bridge_netfilter=on, backend=task.name, client=client.name, size=size):
+                    flow, data = client.connect(address, 8080, UDP), os.urandom(size)
+                    flow.send(data)
+                    self.assertEqual(flow.recv(size), data)
+
+    def bridge_netfilter(self, value):
+        for node in self.nodes:
+            node.run(f"file=/proc/sys/net/bridge/bridge-nf-call-iptables; [ ! -e $file ] || echo {value} > $file")
+
+    def test_21_errors_pass_in_both_directions(self):
+        for task in (self.near, self.far):
+            self.publish(task, target=81)
+            flows = [client.connect(self.node.address, 8080, UDP) for client in (self.client, self.node, self.near)]
+            for flow in (*flows, self.connect_from("172.30.9.9", UDP)):
+                self.assertRaises(ConnectionRefusedError, who, flow)
+            with task.new_socket(UDP, 81) as server:
+                with self.client.connect(self.node.address, 8080, UDP) as gone:
+                    gone.send(b"hello")
+                server.connect(server.recvfrom(100)[1])
+                self.assertRaises(ConnectionRefusedError, who, server)
+
+    def test_21_a_list_closes_the_port_to_other_clients_also_on_an_open_flow(self):
+        receiver = self.receiver(self.far, 82)
+        senders = {b"listed": self.connect_from("192.0.2.200", UDP), b"unlisted": self.connect_from("192.0.2.9", UDP),
+                   b"localhost": self.node.connect("127.0.0.1", 8080, UDP),
+                   b"container": self.near.connect(self.node.address, 8080, UDP)}
+        lists = {(): set(senders), ("192.0.2.0/24", "172.30.0.0/16"): {b"listed", b"unlisted"},
+                 ("192.0.2.128/25", "127.0.0.1/32"): {b"listed", b"localhost"},
+                 ("192.0.2.200/32", f"{self.node.address}/32"): {b"listed", b"container"}}
+        for allow, admitted in lists.items():
+            self.publish(self.far, target=82, allow=allow)
+            for name, sender in senders.items():
+                sender.send(name)
+            senders[b"listed"].send(b"end")
+            self.assertEqual(set(received_before(receiver, b"end")), admitted, allow)
+            self.assertEqual(self.node.balancer("check", scope="ingress")["drift"], [])
+
+    def test_a_node_serves_a_closed_port_for_the_others_only(self):
+        self.publish(self.far, closed_on=[self.far.node])
+        self.assertEqual(who(self.client.connect(self.node.address, 8080))[0], self.far.name)
+        self.assertRaises(ConnectionRefusedError, self.client.connect, self.far.node.address, 8080)
+
+    def test_5_no_flood_of_forged_segments_evicts_a_connection(self):
+        listener = self.enterContext(self.far.new_socket(port=83))
+        listener.listen(8)
+        self.publish(self.far, target=83)
+        idle = [(client.connect(*to), listener.accept()[0]) for client, to in (
+            (self.client, (self.node.address, 8080)), (self.node, ("127.0.0.1", 8080)), (self.near, (VIP, 83)))]
+        to_vip = link(self.near, "eth1", bytes(6))
+        own = self.near.place("overlay")["address"]
+        for flags, number in itertools.product((SYN, ACK, ACK | FIN, RST), range(3 * FLOWS)):
+            self.to_uplink(segment((f"198.18.0.{number % 200}", 2000 + number), (self.node.address, 8080), flags))
+            to_vip(segment((own, 20_000 + number), (VIP, 83), flags))
+        for client, server in idle:
+            server.send(b"!")
+            self.assertEqual(client.recv(1), b"!")
+        for scope in ("ingress", "overlay"):
+            self.assertEqual(self.table(scope, "connections")["evicted"], 0)
+            self.assertGreater(self.table(scope, "connections")["used"], 0)
+            self.assertGreater(self.table(scope, "half-open")["evicted"], FLOWS)
+
+    def test_5_datagrams_to_a_published_port_evict_no_flow_of_an_overlay(self):
+        server, client = self.receiver(self.far, 84), self.near.connect(VIP, 84, UDP)
+        client.send(b"hello")
+        server.connect(server.recvfrom(100)[1])
+        self.publish(self.far, target=85)
+        for number in range(8 * FLOWS):
+            self.to_uplink(datagram(("198.18.1.1", 2000 + number), (self.node.address, 8080), b""))
+        server.send(b"!")
+        self.assertEqual(client.recv(1), b"!")
+
+    def test_6_a_container_is_no_client_from_loopback(self):
+        receiver = self.receiver(self.near, 86)
+        self.publish(self.near, target=86)
+        for line in self.node.run("ip -o link show master skep0").splitlines():  # as with a driver without port filters
+            self.node.run(f"tc qdisc del dev {line.split()[1].split('@')[0]} clsact 2>&1 || :")
+        send = link(self.near, "eth0", mac_of(self.node, "skep0"))
+        for source in ("127.0.0.1", self.far.node.address, self.near.place("bridge")["address"]):
+            send(datagram((source, 4000), (self.node.address, 8080), source.encode()))
+        self.assertEqual(received_before(receiver, source.encode()), [])
+
+    def test_7_a_tunnelled_reply_needs_a_flow(self):
+        own, outside = self.receiver(self.node, 4001), self.receiver(self.client, 4001)
+        self.publish(self.far, target=87)
+        fabric = mac_of(self.node, self.node.fabric["device"])
+        self.node.run(f"cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter {self.node.fabric['device']}/rp_filter")
+        self.addCleanup(self.node.run, "echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
+        for source, victim in itertools.product((self.node.address, "192.0.2.1", "240.0.1.1"),
+                                                ("127.0.0.1", "172.30.0.1", self.node.address, CLIENT)):
+            tunnel(self.far.node, self.node, REPLY, datagram((source, 8080), (victim, 4001), b"forged"), to_mac=fabric)
+        with self.far.new_socket(UDP, 87) as server:
+            for receiver in (own, outside):
+                receiver.sendto(b"hello", (self.node.address, 8080))
+                server.sendto(b"end", server.recvfrom(100)[1])
+                self.assertEqual(received_before(receiver, b"end"), [])
+
+    def test_7_a_tunnelled_request_reaches_only_a_published_target(self):
+        hidden, published = self.receiver(self.far, 88), self.receiver(self.far, 89)
+        self.publish(self.far, target=89)
+        backend = self.far.place("bridge")["address"]
+        for port in (88, 89):
+            tunnel(self.node, self.far.node, port, datagram((CLIENT, 4002), (self.node.address, 8080), b"x"), backend)
+        self.assertEqual(published.recv(100), b"x")
+        hidden.setblocking(False)
+        self.assertRaises(BlockingIOError, hidden.recv, 100)
+
+    def test_12_a_neighbour_is_not_taken_for_the_node(self):
+        receiver = self.receiver(self.near, 90)
+        self.publish(self.near, target=90)
+        local = self.node.connect(self.node.address, 8080, UDP)
+        local.send(b"local")
+        for source in (local.getsockname(), *((one, 4003) for one in (self.node.address, "172.30.0.1", "127.0.0.1"))):
+            self.to_uplink(datagram(source, (self.node.address, 8080), b"forged"))
+        self.to_uplink(datagram((CLIENT, 4003), (self.node.address, 8080), b"end"))
+        self.assertEqual(received_before(receiver, b"end"), [b"local"])
+
+
+if __name__ == "__main__":
+    isolate()
+    unittest.main(warnings="ignore")
