@@ -64,12 +64,12 @@ std::string admission_rules() {
 }
 
 std::vector<sdk::LbTableStats> admission_stats(Rules& rules, int64_t ipvs_flows,
-                                               const std::string& suffix) {
+                                               const std::string& owner) {
   Rules::Listing found = rules.list("ip");
-  return {{"half-open flows" + suffix, std::ssize(found.learned["half_open"]), kHalfOpenMax,
+  return {{owner + ": half-open", std::ssize(found.learned["half_open"]), kHalfOpenMax,
            found.counters["overflows"]},
-          {"IPVS flows" + suffix, ipvs_flows, std::nullopt, found.counters["drops"]},
-          {"conntrack" + suffix, net::read_sysctl("netfilter/nf_conntrack_count").value_or(0),
+          {owner + ": IPVS flows", ipvs_flows, std::nullopt, found.counters["drops"]},
+          {owner + ": conntrack", net::read_sysctl("netfilter/nf_conntrack_count").value_or(0),
            net::read_sysctl("netfilter/nf_conntrack_max"), conntrack_losses()}};
 }
 

@@ -21,8 +21,8 @@ namespace skep::lb_ipvs {
 std::string admission_rules();
 
 // The use of the set, of IPVS and of conntrack in the calling thread's namespace, where `rules`
-// are installed. Each name ends with `suffix`. Throws sdk::Failure.
+// are installed. Each name begins with `owner`. Throws sdk::Failure.
 std::vector<sdk::LbTableStats> admission_stats(Rules& rules, int64_t ipvs_flows,
-                                               const std::string& suffix);
+                                               const std::string& owner);
 
 }  // namespace skep::lb_ipvs

@@ -152,9 +152,9 @@ std::vector<sdk::LbTableStats> Director::table_stats(const Table& services,
   }
   int64_t flows = 0;
   inside([&] { flows = count_flows(servers); });
-  if (place_.is_ingress()) return admission_stats(*rules_, flows, " of published ports");
+  if (place_.is_ingress()) return admission_stats(*rules_, flows, "published ports");
   std::vector<sdk::LbTableStats> tables;
-  inside([&] { tables = admission_stats(*rules_, flows, " of network " + scope); });
+  inside([&] { tables = admission_stats(*rules_, flows, "network " + scope); });
   return tables;
 }
 

@@ -11,6 +11,6 @@ endforeach()
 set_tests_properties(vm_swap PROPERTIES RUN_SERIAL ON)
 
 # lb-ipvs with the network drivers alone.
-add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 800
+add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 1100
   python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ipvs_test.py)
-set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
+set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)

@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 import itertools
 import pathlib
 import socket
-import struct
+import subprocess
 import sys
 import unittest
 from collections import Counter
@@ -14,22 +14,20 @@ from collections import Counter
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration/lb_ebpf"))
 import cluster
 import published_ports_test
+import strangers_test
 import virtual_ips_test
 from balancing import TCP, UDP, echoes, eventually, serve, who
+from packets import SYN, segment
 
 cluster.TIMEOUT_S = 30  # the guest is emulated
 HALF_OPEN_MAX = 8192
 STRANGER = "198.51.100.1"  # answers nothing
 
 
-def send_syns(namespace, source, destination, port, source_ports, sequence=1):
-    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
+def send_syns(namespace, source, destination, source_ports, sequence=1):
     with namespace.entered(), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
-        for source_port in source_ports:
-            segment = struct.pack("!2H2I2BH", source_port, port, sequence, 0, 0x50, 2, 1000)
-            checksum = -(sum(struct.unpack("!12H", addresses + segment)) + socket.IPPROTO_TCP + 20) % 0xffff
-            header = struct.pack("!2B3H2BH", 0x45, 0, 40, 0, 0, 64, socket.IPPROTO_TCP, 0) + addresses
-            raw.sendto(header + segment + struct.pack("!2H", checksum, 0), (destination, 0))
+        for port in source_ports:
+            raw.sendto(segment((source, port), destination, SYN, sequence), destination)
 
 
 class Ipvs:
@@ -44,7 +42,7 @@ class Ipvs:
         return self.node.balancer("check", scope=self.scope)["drift"]
 
     def table(self, name):
-        (found,) = (one for one in self.node.balancer("stats", scope=self.scope)["tables"] if one["name"].startswith(name))
+        (found,) = (one for one in self.node.balancer("stats", scope=self.scope)["tables"] if one["name"].endswith(name))
         return found
 
     def fill_half_open(self, run):
@@ -120,7 +118,7 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
     def send_syns(self, source_ports, **more):
         self.node.run(f"ip route replace {STRANGER} via {cluster.CLIENT}")
         self.client.run(f"ip route replace blackhole {STRANGER}")
-        send_syns(self.client, STRANGER, self.node.address, 8080, source_ports, **more)
+        send_syns(self.client, STRANGER, (self.node.address, 8080), source_ports, **more)
 
     def states_in_ipvs(self, source_port):
         flows = map(str.split, self.director("cat /proc/net/ip_vs_conn").splitlines())
@@ -210,6 +208,7 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
         self.assertEqual(who(flow)[0], self.far.name)
 
     def test_a_difference_changes_ports_and_backends_on_other_nodes(self):
+        self.other.node.publish([self.other])
         state = self.node.balancer("dump", scope="ingress")
         service = state["services"][0] | {"backends": cluster.backends("bridge", [self.other], [])}
         service["ports"][0]["published"] = 8081
@@ -235,6 +234,17 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
         self.assertNotIn("ipvs", self.node.run("nft list tables; ip link"))
 
 
+class Strangers(strangers_test.Strangers):
+    balancers = ("lb-ipvs",)
+    test_18_the_answer_leaves_by_the_interface_of_the_request = None  # the node's routes decide (decision 0061)
+
+    def expect_the_flood_in_the_counters(self):
+        """This flood fits. The other two suites test what happens when one doesn't."""
+        for scope in ("ingress", "overlay"):
+            self.assertGreater(self.table(scope, "half-open")["used"], 0)
+            self.assertGreater(self.table(scope, "IPVS flows")["used"], 0)
+
+
 class VirtualIps(Ipvs, virtual_ips_test.VirtualIps):
     test_frames_between_nodes_skip_the_bridge_while_their_task_is_attached = None
     test_a_table_of_many_pages_is_used = None
@@ -250,7 +260,7 @@ class VirtualIps(Ipvs, virtual_ips_test.VirtualIps):
         self.near.run("nft 'table ip deaf { chain in { type filter hook input priority 0; tcp sport 81 drop; }; }'")
         self.addCleanup(self.near.run, "nft delete table ip deaf")
         before = self.table("IPVS flows")["evicted"]
-        send_syns(self.near, self.near.place("overlay")["address"], cluster.VIP, 81, range(2000, 4000))
+        send_syns(self.near, self.near.place("overlay")["address"], (cluster.VIP, 81), range(2000, 4000))
         self.assertGreater(self.table("IPVS flows")["evicted"], before)
         self.assertEqual(who(idle)[0], self.far.name)
         self.assertEqual(who(self.connect(TCP))[0], self.far.name)
@@ -278,4 +288,5 @@ class VirtualIps(Ipvs, virtual_ips_test.VirtualIps):
 
 if __name__ == "__main__":
     cluster.isolate()
+    subprocess.run(["modprobe", "br_netfilter"], check=True)  # some cases switch it on and off
     unittest.main(warnings="ignore")

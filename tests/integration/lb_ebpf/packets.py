@@ -26,8 +26,8 @@ def datagram(source, destination, text):
     return packet(source[0], destination[0], socket.IPPROTO_UDP, header + text)
 
 
-def segment(source, destination, flags):
-    header = struct.pack("!HHIIBBH", source[1], destination[1], 1, 1 if flags & ACK else 0, 5 << 4, flags, 1000)
+def segment(source, destination, flags, sequence=1):
+    header = struct.pack("!HHIIBBH", source[1], destination[1], sequence, 1 if flags & ACK else 0, 5 << 4, flags, 1000)
     pseudo = socket.inet_aton(source[0]) + socket.inet_aton(destination[0]) + bytes([0, socket.IPPROTO_TCP, 0, 20])
     return packet(source[0], destination[0], socket.IPPROTO_TCP, header + checksum(pseudo + header) + bytes(2))
 

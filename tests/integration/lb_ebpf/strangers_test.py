@@ -4,6 +4,7 @@ The numbers are those of the audit's findings and of the cases in issue 26. A pa
 by one that must, on the same way, so no test waits for silence.
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import itertools
 import os
 import unittest
@@ -22,9 +23,11 @@ def received_before(receiver, last):
 
 
 class Strangers(unittest.TestCase):
+    balancers = ("lb-ebpf",)
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(2)
+        cls.cluster = Cluster(2, cls.balancers)
         cls.cluster.add_overlay()
         cls.client, cls.nodes, (cls.near, cls.far) = cls.cluster.client, cls.cluster.nodes, cls.cluster.tasks
         cls.node = cls.nodes[0]
@@ -138,7 +141,8 @@ class Strangers(unittest.TestCase):
         for allow, admitted in lists.items():
             self.publish(self.far, target=82, allow=allow)
             for name, sender in senders.items():
-                sender.send(name)
+                with contextlib.suppress(PermissionError):  # nftables tells a local sender
+                    sender.send(name)
             senders[b"listed"].send(b"end")
             self.assertEqual(set(received_before(receiver, b"end")), admitted, allow)
             self.assertEqual(self.node.balancer("check", scope="ingress")["drift"], [])
@@ -154,7 +158,8 @@ class Strangers(unittest.TestCase):
         self.publish(self.far, target=83)
         idle = [(client.connect(*to), listener.accept()[0]) for client, to in (
             (self.client, (self.node.address, 8080)), (self.node, ("127.0.0.1", 8080)), (self.near, (VIP, 83)))]
-        to_vip = link(self.near, "eth1", bytes(6))
+        vip_mac = self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2]
+        to_vip = link(self.near, "eth1", bytes.fromhex(vip_mac.replace(":", "")))
         own = self.near.place("overlay")["address"]
         for flags, number in itertools.product((SYN, ACK, ACK | FIN, RST), range(3 * FLOWS)):
             self.to_uplink(segment((f"198.18.0.{number % 200}", 2000 + number), (self.node.address, 8080), flags))
@@ -162,6 +167,9 @@ class Strangers(unittest.TestCase):
         for client, server in idle:
             server.send(b"!")
             self.assertEqual(client.recv(1), b"!")
+        self.expect_the_flood_in_the_counters()
+
+    def expect_the_flood_in_the_counters(self):
         for scope in ("ingress", "overlay"):
             self.assertEqual(self.table(scope, "connections")["evicted"], 0)
             self.assertGreater(self.table(scope, "connections")["used"], 0)
