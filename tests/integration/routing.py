@@ -282,6 +282,27 @@ def a_slow_client_gets_all_that_a_task_wrote_before_it_ended():
 
 
 @step
+def a_label_limits_the_clients_of_every_kind_of_port():
+    def open_to(namespace):
+        """A dropped SYN isn't repeated within this time."""
+        def connects(port):
+            with socket_in(namespace) as client:
+                client.settimeout(0.2)
+                return client.connect_ex((address_of(1), port)) == 0
+        return [port for port in (8070, 8071, 8072) if connects(port)]
+
+    label = f"--label skep.publish.allow={address_of(2)}"
+    create("limited", 2, f"{label} -p 8070:80")
+    create("limited-here", 1, f"{label} -p mode=host,published=8071,target=80")
+    docker(f"run -d --name limited-plain {label} -p 8072:80 {IMAGES[0]}")
+    wait_until(30, "the listed client", lambda: differs(open_to(namespace_of(2)), [8070, 8071, 8072]))
+    expect("ports open to another client", open_to(OUTSIDE), [])
+    docker("service update -d --label-rm skep.publish.allow limited")
+    wait_until(10, "the port without its label", lambda: differs(open_to(OUTSIDE), [8070]))
+    docker("rm -f limited-plain")
+
+
+@step
 def the_guard_outlives_skepd_and_ends_with_the_membership():
     def guard():
         return "skep_vxlan" in run_in(namespace_of(2), "nft list tables")

@@ -4,7 +4,7 @@
 managers_chaos.py. They call managers of any version, and their acknowledged state is finally compared with the machines.
 
 In the first round the new daemons load the old drivers. In the second they restart with the new ones. An untouched
-service must keep its processes throughout.
+service must keep its processes throughout, and idle connections must outlast the change of the balancer's tables.
 
 The feature level rises when the last manager is upgraded. Only then can a service get the label skep.node-loss-grace,
 and an old node can no longer become a manager. So the worker is upgraded last.
@@ -20,6 +20,7 @@ import sys
 import time
 
 from chaos import complaint
+from idle_connections import SERVICES, IdleConnections
 from managers_chaos import MANAGERS, PATIENCE_S, SETTLE_S, User, settle, tolerant
 from playground import DIR, NODES, PREFIX, Reality, container_id, engine, pid_of, playground, service_spec, wait_until
 
@@ -133,6 +134,7 @@ def main():
             sys.exit(f"FAIL: creating a service: {status} {answer}")
     wait_until(60, "the steady service", steady_is_there)
     steady = steady_processes()
+    idle = IdleConnections(20)
     users = [User(number, "upgrade") for number in range(3)]
     for user in users:
         user.start()
@@ -151,6 +153,11 @@ def main():
     install(glob.glob(f"{sys.argv[1]}/lib/skep/plugins/*"), "plugins")
     for node in (*MANAGERS, WORKER):
         restart(node, users, new)
+    if any((lost := idle.lost()).values()):
+        sys.exit(f"FAIL: lost idle connections: {lost}")
+    for name in SERVICES:
+        wait_until(20, f"the removal of {name}", lambda: tolerant(lambda: unless(
+            engine(1).call("DELETE", f"/services/{name}")[0] in (200, 404), "it is refused")))
     book = {"steady": STEADY, "changed": 1}
     for user in users:
         user.over.set()
