@@ -1,6 +1,7 @@
 """Measures the per-packet cost of load balancing, with the real drivers, in private namespaces.
 
-Each path has its own two nodes, A and B, and ends in a container on B. The baselines have no eBPF programs.
+Each path has its own two nodes, A and B, and ends in a container on B. The baselines have no eBPF programs. All
+paths have the drivers' filters on their ports, and the published port has a list of allowed clients.
   routed          client -> A -> VXLAN -> B -> container, by plain routes, on nodes with their usual netfilter rules
   routed, bare    the same without any netfilter rule, so without conntrack: less than a node can run with
   published port  client -> a port of A
@@ -11,6 +12,7 @@ Each path has its own two nodes, A and B, and ends in a container on B. The base
 Figures are medians of shuffled rounds; ratios are taken within each round. Exits with 1 if a goal is missed.
 
 The first table has the throughput of one TCP connection, each path beside its baseline:
+  overlay         an overlay with filters and balancer; its baseline is the same links, made by hand with `ip`
   encrypted       an encrypted overlay; its baseline is plain WireGuard, between the devices of such an overlay
 A kernel without WireGuard needs wireguard-go, which is then the bottleneck of both.
 
@@ -29,7 +31,7 @@ from statistics import median
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/integration/lb_ebpf"))
-from cluster import CLIENT, VIP, Cluster, Namespace, isolate
+from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
 
 EMULATED = "--emulated" in sys.argv
 ROUNDS = 9
@@ -62,8 +64,11 @@ def routed_bare(cluster):
 
 
 def published_port(cluster):
+    service = {"service": "web", "ports": [{"protocol": "tcp", "published": 8080, "target": 80}],
+               "allow": [f"{CLIENT}/32", *(f"10.{number}.0.0/16" for number in range(15))],
+               "backends": backends("bridge", cluster.tasks[1:], ())}
     for node in cluster.nodes:
-        node.publish(cluster.tasks[1:])
+        node.serve_ports([service])
     return cluster.client, cluster.nodes[0].address, 8080
 
 
@@ -100,7 +105,7 @@ def direct_hooked(cluster):
 PATHS = {
     "routed": (routed, "routed", None),
     "routed, bare": (routed_bare, "routed", None),
-    "published port": (published_port, "routed", (1.10, 1.05)),
+    "published port": (published_port, "routed", (1.00, 1.00)),
     "sandbox": (sandbox, "routed", None),
     "direct": (direct, "direct", None),
     "direct, hooked": (direct_hooked, "direct", None),
@@ -116,6 +121,22 @@ def measure(server, client, address, port):
     return [float(word) for word in subprocess.check_output(words).split()]
 
 
+def overlay(cluster):
+    client, address, _ = direct_hooked(cluster)
+    return client, cluster.tasks[1], address
+
+
+def hand_made_vxlan(cluster):
+    ends = Namespace(), Namespace()
+    for host, (node, peer, end) in enumerate(zip(cluster.nodes, reversed(cluster.nodes), ends), start=1):
+        node.run(f"""nft flush ruleset; echo 0 > /proc/sys/net/bridge/bridge-nf-call-iptables || :
+            ip link add hand up type bridge
+            ip link add tunnel up master hand mtu 1450 type vxlan id 1 dstport 4800 remote {peer.address}
+            ip link add port up master hand mtu 1450 type veth peer name eth1 mtu 1450 netns {end.name}""")
+        end.run(f"ip address add 10.0.1.{host}/24 dev eth1; ip link set eth1 up")
+    return *ends, "10.0.1.2"
+
+
 def encrypted(cluster):
     cluster.add_overlay(encrypted=True)
     return *cluster.tasks, cluster.tasks[1].place("overlay")["address"]
@@ -127,7 +148,7 @@ def plain_wireguard(cluster):
 
 
 # name: how it is built, how its baseline is, and the lowest ratio. Both return client, server and address.
-STREAMS = {"encrypted": (encrypted, plain_wireguard, 0.85)}
+STREAMS = {"overlay": (overlay, hand_made_vxlan, 0.95), "encrypted": (encrypted, plain_wireguard, 0.85)}
 
 
 def bits_per_second(client, server, address):
