@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/allowed_clients.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -30,7 +31,10 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
           },
           [this](auto change) {
             if (is_ingress()) {
-              for (auto& service : change.upsert) context_.reserved.add_exceptions(service);
+              for (auto& service : change.upsert) {
+                context_.reserved.add_exceptions(service);
+                allow_inner_address(service.allow);
+              }
             }
             return context_.plane.balancer()->apply(scope(), std::move(change));
           }),
@@ -132,6 +136,13 @@ void ClusterNetwork::mark_host_ports() {
   const model::Ipv4 own =
       way_ == Way::encrypted ? context_.plane.inner_address() : context_.plane.own_address();
   services_.set_own(context_.host_ports.services(own, closed));
+}
+
+// A balancer takes a container for the fabric's address, but users list the node's own.
+void ClusterNetwork::allow_inner_address(std::vector<std::string>& allow) const {
+  if (way_ != Way::encrypted || allow.empty()) return;
+  if (model::is_allowed(allow, context_.plane.own_address()))
+    allow.push_back(context_.plane.inner_address().str() + "/32");
 }
 
 void ClusterNetwork::host_ports_changed(model::TaskId task) {

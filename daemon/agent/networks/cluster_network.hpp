@@ -103,6 +103,7 @@ class ClusterNetwork {
   void change_table(const endpoints::Change& change);
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
+  void allow_inner_address(std::vector<std::string>& allow) const;
   void mark_former_owners(const std::vector<endpoints::Entry>& touched);
 
   const NetworkContext& context_;

@@ -251,6 +251,12 @@ static __always_inline int to_client(struct __sk_buff* skb, const struct setting
   return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
+/* Whether no client outside can have this address. Aliases and the nodes' inner addresses are in
+ * 240.0.0.0/6. */
+static __always_inline bool is_forged(__be32 client) {
+  return bpf_ntohl(client) >> 26 == alias_network >> 2 || is_own(client);
+}
+
 /* Whether a request may use the port. A container counts as its node, as it does on other nodes. */
 static __always_inline bool is_allowed(struct __sk_buff* skb, const struct settings* node,
                                        const struct packet* packet,
@@ -286,8 +292,7 @@ static __noinline int find_target(struct __sk_buff* skb, const struct settings* 
   }
   if (!is_allowed(skb, node, packet, frontend)) return drop;
   if (!known || known->choice.device != device) {
-    const __be32 client = packet->tuple.source;
-    if (!is_local_device(node, device) && is_own(client)) return drop;
+    if (!is_local_device(node, device) && is_forged(packet->tuple.source)) return drop;
     if (known && packet->form == form_plain) known->choice.device = device;
   }
   const struct backend* backend = choose(packet, frontend, known, device);

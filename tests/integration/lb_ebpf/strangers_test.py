@@ -225,7 +225,8 @@ class Strangers(unittest.TestCase):
         self.publish(self.near, target=90)
         local = self.node.connect(self.node.address, 8080, UDP)
         local.send(b"local")
-        for source in (local.getsockname(), *((one, 4003) for one in (self.node.address, "172.30.0.1", "127.0.0.1"))):
+        others = (self.node.address, "172.30.0.1", "127.0.0.1", "241.0.0.2")
+        for source in (local.getsockname(), *((one, 4003) for one in others)):
             self.to_uplink(datagram(source, (self.node.address, 8080), b"forged"))
         self.to_uplink(datagram((CLIENT, 4003), (self.node.address, 8080), b"end"))
         self.assertEqual(received_before(receiver, b"end"), [b"local"])
