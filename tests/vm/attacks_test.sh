@@ -3,10 +3,5 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 modprobe br_netfilter # or the attacks would run only without it
-export SKEP_PLAYGROUND_NODES=2
-playground_up --nodes 2 >/dev/null
-for node in 1 2; do
-  sed -i 's/^balancers = .*/balancers = ["ipvs"]/' "$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX$node/skepd.toml"
-  expect_match 'lb-ipvs is the balancer in use' at $node plugin reload
-done
+source "$tree/tests/vm/ipvs_nodes.sh"
 python3 -u "$tree/tests/integration/attacks.py"
