@@ -1,6 +1,9 @@
 find_package(spdlog REQUIRED)
 skep_library(skep_base SOURCES clock.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp sandbox.cpp
   LINK skep_model PRIVATE_LINK spdlog::spdlog)
+if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
+  target_compile_definitions(skep_base PRIVATE SKEP_SANITIZED)
+endif()
 skep_library(skep_async SOURCES async/blocking_work.cpp async/coroutine_group.cpp async/signal.cpp async/spawn.cpp
   memory.cpp
   LINK skep_model Threads::Threads PRIVATE_LINK skep_base)

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/sandbox.hpp"
 
+#include <fcntl.h>
 #include <grp.h>
 #include <linux/audit.h>
 #include <linux/filter.h>
@@ -22,8 +23,14 @@ namespace {
 
 #ifdef __aarch64__
 constexpr uint32_t kArchitecture = AUDIT_ARCH_AARCH64;
-#else
+#elif defined(__x86_64__)
 constexpr uint32_t kArchitecture = AUDIT_ARCH_X86_64;
+#endif
+
+#ifdef SKEP_SANITIZED  // a sanitizer reads files, starts programs and traces its own process
+constexpr uint32_t kOtherCalls = SECCOMP_RET_ALLOW;
+#else
+constexpr uint32_t kOtherCalls = SECCOMP_RET_ERRNO | EPERM;
 #endif
 
 // clang-format off
@@ -48,6 +55,7 @@ struct NarrowCall {
 };
 constexpr NarrowCall kNarrowCalls[] = {
     {SYS_socket, 0, AF_INET},     {SYS_socket, 0, AF_INET6},    {SYS_ioctl, 1, FIONBIO},
+    {SYS_fcntl, 1, F_GETFL},      {SYS_fcntl, 1, F_SETFL},  // newer Asio's way to FIONBIO
     {SYS_ioctl, 1, SIOCGIFFLAGS}, {SYS_ioctl, 1, SIOCGIFINDEX},  // for a name server such as fe80::1%eth0
 };
 
@@ -78,7 +86,7 @@ std::vector<sock_filter> call_filter() {
     code.insert(code.end(),
                 {number, skip_unless(call.number, 3), argument, skip_unless(call.value, 1), allow});
   }
-  code.push_back(verdict(SECCOMP_RET_ERRNO | EPERM));
+  code.push_back(verdict(kOtherCalls));
   return code;
 }
 

@@ -2,7 +2,7 @@
 //
 // The process gets a user and a group that nobody else has, and so loses its capabilities. A seccomp
 // filter leaves it memory, timers and IP sockets. It can open no file and start no program. Other
-// calls fail with EPERM.
+// calls fail with EPERM, except in a build with a sanitizer.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,8 +7,10 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <net/if.h>
 #include <signal.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -20,6 +22,7 @@
 #include <fstream>
 #include <list>
 
+#include "daemon/base/sandbox.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/dns/messages.hpp"
 
@@ -308,6 +311,26 @@ TEST_CASE_METHOD(NodeWithTasks, "the process that reads queries has no rights") 
     INFO(line);
     CHECK(status.find(line) != std::string::npos);
   }
+}
+
+TEST_CASE("the sandbox leaves IP sockets, but no file, local socket, process or other ioctl") {
+  const pid_t child = fork();
+  if (child == 0) {
+    const auto refused = [](long result) { return result < 0 && errno == EPERM; };
+    int bytes = 0;
+    const bool steps[] = {base::enter_sandbox(base::SandboxUser::resolver).has_value(),
+                          socket(AF_INET, SOCK_DGRAM, 0) >= 0,
+                          if_nametoindex("lo") == 1,
+                          refused(open("/etc/passwd", O_RDONLY)),
+                          refused(socket(AF_UNIX, SOCK_STREAM, 0)),
+                          refused(ioctl(STDIN_FILENO, FIONREAD, &bytes)),
+                          refused(execl("/bin/true", "true", nullptr)),
+                          refused(fork())};
+    _exit(static_cast<int>(std::ranges::find(steps, false) - steps));
+  }
+  int status = 0;
+  REQUIRE(waitpid(child, &status, 0) == child);
+  CHECK(WEXITSTATUS(status) == 8);  // else the number of the step that went wrong
 }
 
 TEST_CASE_METHOD(NodeWithTasks, "the root process makes no socket in the node's namespace") {
