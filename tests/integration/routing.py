@@ -18,8 +18,8 @@ import threading
 import time
 
 from playground import PREFIX, container_id, engine, folder, pid_of, playground, wait_until
-from traffic import (IMAGES, OUTSIDE, Load, Replica, address_of, converged, differs, expect, get, inside, lookup,
-                     namespace_of, skep, socket_in, virtual_ip)
+from traffic import (IMAGES, OUTSIDE, Load, Replica, address_of, converged, differs, expect, get, inside, kernel_objects,
+                     lookup, namespace_of, skep, socket_in, virtual_ip)
 
 STEPS = []
 step = STEPS.append
@@ -309,13 +309,14 @@ def the_guard_outlives_skepd_and_ends_with_the_membership():
 
     for service in skep("service ls -q").split():
         docker(f"service rm {service}")
-    wait_until(15, "no tunnel", lambda: run_in(namespace_of(2), "ss -Hlun"))
+    wait_until(30, "no overlay and no published port", lambda: kernel_objects(2))
     playground("kill", 1)
     playground("kill", 2)
     playground("start", 2)
     expect("the guard without a manager", guard(), True)
     skep("swarm leave", node=2)
     expect("the guard after leaving", guard(), False)
+    wait_until(15, "no tunnel", lambda: run_in(namespace_of(2), "ss -Hlun"))
 
 
 docker("network create -d overlay front")
