@@ -225,6 +225,7 @@ LOCK_SLOT(skep_network_1, reach, 112);
 /* ---- skep/lb.h */
 
 LOCK_TEXT(SKEP_LB_1, "skep.lb/1");
+LOCK_VALUE(SKEP_LB_RESERVED_MARK, 0x736b6570);
 
 LOCK_SIZE(skep_lb_1, 88);
 LOCK_FIELD(skep_lb_1, struct_size, 0, uint32_t);
