@@ -253,7 +253,7 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
 }
 
 TEST_CASE("the daemon's network requests match the schemas") {
-  Recording driver;
+  Recording driver(nlohmann::json{{"encryption", true}});
   NetworkDriver network(driver.plugin());
   driver.ok(network.is_global());
   skep::drivers::NetworkRequest small;

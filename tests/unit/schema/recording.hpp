@@ -46,7 +46,7 @@ inline const Canned* find_canned(std::string_view interface, std::string_view op
   return nullptr;
 }
 
-inline json replies() {
+inline json replies(const json& capabilities) {
   json all = json::object();
   for (const auto& interface : host::interfaces()) {
     json& slots = all[std::string(interface.id)] = json::array();
@@ -54,6 +54,7 @@ inline json replies() {
       const Canned* known = find_canned(interface.id, operation.name);
       json slot = json::object();
       slot["reply"] = json::parse(known != nullptr ? known->reply : kCannedNothing);
+      if (operation.name == "capabilities") slot["reply"] = capabilities;
       if (known != nullptr && !known->item.empty()) slot["item"] = json::parse(known->item);
       slots.push_back(slot);
     }
@@ -64,10 +65,10 @@ inline json replies() {
 // The recording driver, loaded by the daemon's own loader and configured by it.
 class Recording {
  public:
-  Recording() {
+  explicit Recording(const json& capabilities = json::object()) {
     json members = json::object();
     members["record"] = place_.folder + "/requests";
-    members["replies"] = replies();
+    members["replies"] = replies(capabilities);
     auto config = plugin_config("recorder", "schema-recorder", drivers::Isolation::in_process,
                                 members.dump());
     auto opened = run(loop_, open_plugin(std::move(config), place_.place()));

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
+#include <regex>
 #include <set>
 #include <sstream>
 #include <string>
@@ -102,6 +103,7 @@ TEST_CASE("unknown members are allowed everywhere, so adding one is compatible")
 }
 
 TEST_CASE("no pattern has unbounded repetition, which could overflow the stack") {
+  const std::regex brackets(R"(\[[^\]]*\])");
   for (const Schema& schema : schemas()) {
     INFO(schema.interface);
     const json file = json::parse(schema.text);
@@ -109,7 +111,8 @@ TEST_CASE("no pattern has unbounded repetition, which could overflow the stack")
     for (const auto& [where, value] : flat.items()) {
       if (!where.ends_with("/pattern") || !value.is_string()) continue;
       INFO(where);
-      CHECK(value.get<std::string>().find_first_of("*+") == std::string::npos);
+      const std::string outside = std::regex_replace(value.get<std::string>(), brackets, "");
+      CHECK(outside.find_first_of("*+") == std::string::npos);
     }
   }
 }
