@@ -221,6 +221,7 @@ constexpr const char* kDeviceRules = R"(
     type filter hook ingress device "$tunnel" priority 0
     meta protocol != ip drop
     meta pkttype set host
+    @ll,16,32 0 meta mark set 0  # a reply, which an encrypted fabric has marked
     @ll,16,32 != 0 ip protocol udp ip frag-off 0x4000 ip frag-off set 0
   }
   chain from_director {

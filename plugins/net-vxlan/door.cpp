@@ -2,6 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "door.hpp"
 
+#include <linux/fib_rules.h>
+#include <linux/pkt_cls.h>
+#include <netlink/route/rule.h>
+
+#include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/net/nftables.hpp"
 #include "sdk/net/sysctl.hpp"
@@ -38,11 +43,16 @@ constexpr const char* kVaultChains = R"(
 )";
 
 // lb-ipvs comes before `output` and after `input`, and the change of port (shared_port.hpp) on their
-// other side. tunnel_guard.hpp explains the test for local users.
+// other side. The mark is the sender's address, as lb-ipvs sets it for a request. tunnel_guard.hpp
+// explains the test for local users.
 constexpr const char* kNodeChains = R"(
     chain input {
       type filter hook input priority 450
       udp dport $port iifname != $door drop
+    }
+    chain admitted {
+      type filter hook input priority 600
+      udp dport $port iifname $door meta mark set @nh,96,32
     }
     chain forward {
       type filter hook forward priority raw
@@ -61,7 +71,58 @@ constexpr const char* kNodeChains = R"(
     }
 )";
 
+// The priorities of the routing rules for the fabric's port. The first takes a route to an inner
+// address if it is as specific as the door's, and the second refuses all others.
+constexpr uint32_t kToDoorPriority = 241;
+constexpr uint32_t kRefusalPriority = 242;
+
+// Requires a port only to add the rule. libnl 3.7 can't write all of these attributes.
+int send_routing_rule(net::Netlink& node, int command, uint32_t priority, uint16_t port) {
+  std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> owner(net::checked(
+      nlmsg_alloc_simple(command, command == RTM_NEWRULE ? NLM_F_CREATE | NLM_F_EXCL : 0)));
+  nl_msg* const message = owner.get();
+  const auto must = [](int result) { net::require(result, "a routing rule"); };
+  fib_rule_hdr head = {.family = AF_INET, .action = FR_ACT_PROHIBIT};
+  if (priority == kToDoorPriority)
+    head = {.family = AF_INET, .dst_len = 16, .table = RT_TABLE_MAIN, .action = FR_ACT_TO_TBL};
+  must(nlmsg_append(message, &head, sizeof head, NLMSG_ALIGNTO));
+  must(nla_put_u32(message, FRA_PRIORITY, priority));
+  must(nla_put_string(message, FRA_IIFNAME, "lo"));
+  must(nla_put_u8(message, FRA_IP_PROTO, IPPROTO_UDP));
+  const fib_rule_port_range ports = {port, port};
+  if (port != 0) must(nla_put(message, FRA_DPORT_RANGE, sizeof ports, &ports));
+  if (priority == kToDoorPriority) {
+    must(nla_put_u32(message, FRA_DST, inet_addr("241.0.0.0")));
+    must(nla_put_u32(message, FRA_SUPPRESS_PREFIXLEN, 14));
+  }
+  return node.request([&](nl_sock* socket) { return nl_send_sync(socket, owner.release()); });
+}
+
+bool has_routing_rules(net::Netlink& node) {
+  std::set<uint32_t> priorities;
+  node.request([&](nl_sock* socket) {
+    nl_cache* list = nullptr;
+    net::require(rtnl_rule_alloc_cache(socket, AF_INET, &list), "the list of routing rules");
+    net::consume<rtnl_rule>(list,
+                            [&](rtnl_rule* rule) { priorities.insert(rtnl_rule_get_prio(rule)); });
+  });
+  return priorities.contains(kToDoorPriority) && priorities.contains(kRefusalPriority);
+}
+
 }  // namespace
+
+// The mark is in 241.0.0.0/16. Versions of nft differ in its byte order.
+net::FrameFilter Door::fabric_filter() {
+  constexpr auto kMarkAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_MARK);
+  return {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
+          BPF_STMT(BPF_ALU | BPF_RSH | BPF_K, 16),
+          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0xf100, 3, 0),
+          BPF_STMT(BPF_LD | BPF_W | BPF_ABS, kMarkAt),
+          BPF_STMT(BPF_ALU | BPF_AND | BPF_K, 0xffff),
+          BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0x00f1, 0, 1),
+          BPF_STMT(BPF_RET | BPF_K, static_cast<uint32_t>(TC_ACT_UNSPEC)),
+          BPF_STMT(BPF_RET | BPF_K, TC_ACT_SHOT)};
+}
 
 std::string Door::name_of(net::LinkGroup owner) {
   return sdk::interface_name("skw", std::to_string(owner.number));
@@ -93,6 +154,10 @@ net::LinkSpec Door::near_spec(const NetworkSettings& ingress, uint32_t mtu) cons
 void Door::build(const NetworkSettings& ingress, uint32_t mtu) {
   const int64_t port = ingress.tunnel.port;
   written_in_node_ = write_rules(kNodeChains, port);
+  for (const uint32_t priority : {kToDoorPriority, kRefusalPriority}) {
+    const int error = send_routing_rule(node_, RTM_NEWRULE, priority, static_cast<uint16_t>(port));
+    if (-error != NLE_EXIST) net::require(error, "a routing rule (CONFIG_IP_MULTIPLE_TABLES)");
+  }
   const net::NamespaceFile vault(vault_);
   net::in_namespace(vault.descriptor(),
                     [&] { written_in_vault_ = write_rules(kVaultChains, port); });
@@ -112,6 +177,7 @@ void Door::compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& dri
       drift.push_back("nftables " + table_ + where + " is missing or was changed");
   };
   compare_rules(written_in_node_, "");
+  if (!has_routing_rules(node_)) drift.push_back("a routing rule of " + name_ + " is missing");
   if (!net::LinkSnapshot(node_).compare(near_spec(ingress, mtu), "link " + name_, drift)) return;
   const net::NamespaceFile vault(vault_);
   net::Netlink inside(vault.descriptor());
@@ -125,6 +191,11 @@ void Door::compare(const NetworkSettings& ingress, uint32_t mtu, net::Drift& dri
 
 void Door::remove() {
   node_.remove_link(name_);
+  for (const uint32_t priority : {kRefusalPriority, kToDoorPriority}) {
+    const int error = send_routing_rule(node_, RTM_DELRULE, priority, 0);
+    if (!net::absent(error) && -error != NLE_OPNOTSUPP)
+      net::require(error, "removing a routing rule");
+  }
   net::Nftables nftables;
   if (!nftables.list(table_).empty()) nftables.run("delete " + table_);
 }

@@ -5,8 +5,9 @@
 // from the door only, and sends to the door only. Nothing else passes the door, and nothing that
 // comes through it reaches an overlay's socket.
 //
-// The fabric sends from the door's address, so without the door it has no route even if the rules
-// are gone too. Throws sdk::Failure. Not thread-safe.
+// `nft flush ruleset` must not let clear packets pass, so two more things are outside nftables. A
+// filter on the fabric's device drops what the rules haven't marked, and routing rules refuse the
+// fabric's port any route but the door's. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,6 +20,9 @@ class Door {
  public:
   // The name of the node's end.
   static std::string name_of(net::LinkGroup owner);
+
+  // For the ingress of the fabric's device: passes only what came through the door.
+  static net::FrameFilter fabric_filter();
 
   // `vault` is the path of that namespace, which must exist for build() and compare().
   Door(net::LinkGroup owner, std::string vault);

@@ -294,12 +294,22 @@ class VxlanDriver final : public sdk::NetworkDriver {
     keep_only_tunnel(sandbox ? *sandbox : *node_, settings.device(), settings.device_tunnel());
   }
 
+  static net::LinkSpec fabric_spec(const NetworkSettings& ingress) {
+    net::LinkSpec spec{ingress.device(), ingress.mtu};
+    if (ingress.encryption) spec.ingress = Door::fabric_filter();
+    return spec;
+  }
+
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
     guard_->protect(settings.tunnel.port);
     if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
     if (settings.is_ingress()) {
       ensure_vxlan(*node_, *node_,
-                   {settings.device(), settings.device_tunnel(), settings.mtu, group_});
+                   {.name = settings.device(),
+                    .tunnel = settings.device_tunnel(),
+                    .mtu = settings.mtu,
+                    .group = group_,
+                    .ingress = fabric_spec(settings).ingress});
     } else {
       Sandbox::create(path_of(settings.id));
       if (!sandbox) sandbox = std::make_shared<Sandbox>(path_of(settings.id));
@@ -353,7 +363,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const NetworkSettings& settings = network.settings;
     const std::string device = settings.device();
     if (settings.is_ingress()) {
-      if (net::LinkSnapshot(*node_).compare({device, settings.mtu}, "VXLAN " + device, drift))
+      if (net::LinkSnapshot(*node_).compare(fabric_spec(settings), "VXLAN " + device, drift))
         compare_tunnel(*node_, device, settings.device_tunnel(), drift);
     } else if (in_kernel(settings)) {
       network.sandbox->compare(settings, joined_.select(Sandbox::pair_of(settings, endpoint)),

@@ -78,7 +78,8 @@ int ensure_vxlan(net::Netlink& node, net::Netlink& home, const VxlanRequest& req
   if (!keep_only_tunnel(home, request.name, request.tunnel))
     node.request([&](nl_sock* socket) { add_vxlan(socket, request); });
   try {
-    return net::correct_link(home, {request.name, request.mtu});
+    return net::correct_link(
+        home, {.name = request.name, .mtu = request.mtu, .ingress = request.ingress});
   } catch (const sdk::Failure& failure) {
     if (failure.code() != SKEP_E_EXISTS) throw;
     throw sdk::Failure(

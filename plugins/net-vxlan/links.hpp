@@ -20,6 +20,7 @@ struct VxlanRequest {
   net::LinkGroup group;
   int netns = -1;       // where the device goes (a descriptor, borrowed); -1: it stays on the node
   bool beacon = false;  // id 0 is an ordinary id
+  net::FrameFilter ingress = {};  // in force before the device comes up
 };
 
 // Removes the link `name` unless it is a VXLAN with this tunnel. Returns whether it is.
