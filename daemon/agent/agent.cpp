@@ -12,6 +12,7 @@
 #include <system_error>
 #include <utility>
 
+#include "core/model/networks.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_table.hpp"
@@ -580,6 +581,7 @@ void Agent::take(const NetworkChanges& news) {
 
 void Agent::take_row(const model::Node& row) {
   core_->networks().guests().seen(row.guests);
+  core_->networks().cluster().plane().set_seen_address(model::seen_address(row));
 }
 
 asio::awaitable<Status> Agent::swap_balancer() {

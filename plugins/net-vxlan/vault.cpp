@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "vault.hpp"
 
+#include <ctime>
+
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
 
@@ -10,6 +12,7 @@ namespace {
 
 constexpr const char* kDevicePrefix = "skepwg";
 constexpr uint16_t kKeepaliveS = 25;  // NAT forgets an idle UDP flow after 30 s at the earliest
+constexpr int64_t kHandshakeAgeMaxS = 240;  // a peer that sends keepalives has a younger one
 
 std::optional<net::LinkInfo> wireguard_link(net::Netlink& netlink) {
   for (const net::LinkInfo& link : netlink.links()) {
@@ -153,6 +156,7 @@ void Vault::compare_own(WireGuard& device, const WireGuardSettings& present, con
 }
 
 // The device learns where a peer behind NAT is, so an endpoint is set only when the host changes it.
+// After a restart that isn't known, and one that works is kept.
 void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, const Found& found) {
   if (!nodes_) return;
   const auto number = [](const std::string& text) {
@@ -181,7 +185,10 @@ void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, c
                          keepalive_s,
                          {number(node.inner_address), number(vault_address(node.inner_address))}};
     if (has.endpoint == endpoint) told_[shared] = endpoint;
-    if (has.endpoint != 0 && told_[shared] == endpoint) change.endpoint = 0;
+    const bool kept = told_.contains(shared)
+                          ? told_.at(shared) == endpoint
+                          : std::time(nullptr) - has.handshake_s < kHandshakeAgeMaxS;
+    if (has.endpoint != 0 && kept) change.endpoint = 0;
     if (has.addresses == change.addresses) change.addresses.clear();
     if (change.endpoint == 0 && change.addresses.empty() && has.keepalive_s == keepalive_s)
       continue;

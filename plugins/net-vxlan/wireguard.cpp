@@ -69,6 +69,7 @@ void take_peer(nlattr* entry, WireGuardSettings& settings) {
   take_value(child_of(entry, WGPEER_A_PUBLIC_KEY), key);
   WireGuardPeer& peer = settings.peers[key];
   take_value(child_of(entry, WGPEER_A_PERSISTENT_KEEPALIVE_INTERVAL), peer.keepalive_s);
+  take_value(child_of(entry, WGPEER_A_LAST_HANDSHAKE_TIME), peer.handshake_s);  // its first half
   sockaddr_in endpoint = {};
   take_value(child_of(entry, WGPEER_A_ENDPOINT), endpoint);
   if (endpoint.sin_family == AF_INET) peer.endpoint = ntohl(endpoint.sin_addr.s_addr);
@@ -197,13 +198,15 @@ class ProcessWireGuard final : public WireGuard {
       const KeyBytes key = key_bytes(value).value_or(KeyBytes());
       const uint32_t address =
           Ipv4Subnet::number_of(value.substr(0, value.find_first_of(":/"))).value_or(0);
-      uint16_t number = 0;
+      int64_t number = 0;
       std::from_chars(value.data(), value.data() + value.size(), number);
       if (name == "private_key") settings.secret = key;
-      if (name == "listen_port") settings.port = number;
+      if (name == "listen_port") settings.port = static_cast<uint16_t>(number);
       if (name == "public_key") peer = &settings.peers[key];
       if (name == "endpoint") peer->endpoint = address;
-      if (name == "persistent_keepalive_interval") peer->keepalive_s = number;
+      if (name == "persistent_keepalive_interval")
+        peer->keepalive_s = static_cast<uint16_t>(number);
+      if (name == "last_handshake_time_sec") peer->handshake_s = number;
       if (name == "allowed_ip") peer->addresses.insert(value.ends_with("/32") ? address : 0);
     }
     return settings;

@@ -20,6 +20,7 @@ struct WireGuardPeer {
   uint16_t keepalive_s = 0;
   // The inner addresses that it may send from and that lead to it. A wider range reads as 0.
   std::set<uint32_t> addresses = {};
+  int64_t handshake_s = 0;  // the last one, in Unix time. Only read
 };
 
 struct WireGuardSettings {

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/encryption.hpp"
+#include "core/model/networks.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
@@ -24,7 +25,7 @@ DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, 
                                         node.shares_port ? shared_port_ : uint16_t{0}};
             entry.public_key = node.public_key;
             if (node.inner_address) entry.inner_address = node.inner_address.str();
-            entry.behind_nat = address != node.address;
+            entry.behind_nat = node.id == self_ && behind_nat_;
             return entry;
           },
           [this](auto change) { return overlay().nodes_apply(std::move(change)); }),
@@ -125,7 +126,11 @@ bool DataPlane::follow_address() {
   const model::Ipv4 listed = node ? node->address : model::Ipv4();
   model::Ipv4 local = listed && find_local_ ? find_local_(listed) : listed;
   if (!local) local = listed == listed_ ? local_ : listed;  // a link is down for the moment
-  const bool changed = listed != listed_ || local != local_;
+  // A node behind NAT may have advertised its local address.
+  const bool behind_nat = local != listed || (find_local_ && model::is_remote_unicast(seen_) &&
+                                              find_local_(seen_) != seen_);
+  const bool changed = listed != listed_ || local != local_ || behind_nat != behind_nat_;
+  behind_nat_ = behind_nat;
   listed_ = listed;
   local_ = local;
   return changed;

@@ -72,8 +72,10 @@ class DataPlane {
   // Where the tunnels end on this node's interface. Behind NAT that isn't its address in the
   // directory (decision 0065). Unset if the directory has none.
   model::Ipv4 own_address() const { return local_; }
-  // Updates own_address(); call it after take(). Returns whether either address has changed: the
-  // drivers then need everything again.
+  // Where the leader sees this node. It counts from the next follow_address().
+  void set_seen_address(model::Ipv4 address) { seen_ = address; }
+  // Updates own_address(); call it after take(). Returns whether either address has changed, or
+  // whether the node is behind NAT: the drivers then need everything again.
   bool follow_address();
   // Gives this node's backends own_address(). Omits those of another node that has this address,
   // since the balancer would take them for local.
@@ -97,6 +99,8 @@ class DataPlane {
   model::NodeId self_;
   model::Ipv4 listed_;  // this node's address in the directory
   model::Ipv4 local_;
+  model::Ipv4 seen_;
+  bool behind_nat_ = false;
   NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
   async::NameLocks locks_;
 };

@@ -156,9 +156,20 @@ TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its lo
   REQUIRE(
       world.until([&] { return backends().size() == 1 && backends()[0].address == "10.0.1.3"; }));
   CHECK(backends()[0].node_address == "172.16.0.5");
-  local = ip("172.16.0.6");
+  *local = ip("172.16.0.6");
   CHECK(world.until([&] { return listed() == "172.16.0.6" && backends().size() == 2; }));
-  world.stop_agent();
+}
+
+TEST_CASE_METHOD(NetworkedNode, "a node that the leader sees at a foreign address is behind NAT") {
+  skep::testing::need_root();
+  world.local_address = [own = self.address](model::Ipv4) { return own; };
+  start();
+  const auto behind_nat = [&] { return overlay.nodes.entries.at(self.id.str()).behind_nat; };
+  CHECK(!behind_nat());
+  model::Node row;
+  row.status.address = "198.51.100.100";
+  world.agent->take_row(row);
+  CHECK(world.until(behind_nat));
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a network that becomes encrypted has inner addresses only") {
