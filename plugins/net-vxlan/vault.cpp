@@ -67,8 +67,10 @@ bool Vault::exists() const {
   return built_ || net::is_namespace(path_);
 }
 
-// Each question to a kernel without the module would run modprobe.
+// A question to the kernel runs modprobe. So it isn't repeated, and a module that is sure to load
+// waits for the first encrypted network.
 std::string Vault::obstacle() {
+  if (!in_kernel_ && !built_ && loadable_) return "";
   if (!in_kernel_ || (!*in_kernel_ && std::filesystem::exists("/sys/module/wireguard")))
     in_kernel_ = WireGuard::in_kernel();
   if (*in_kernel_ || wireguard_link(node_)) return "";

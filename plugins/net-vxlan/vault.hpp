@@ -57,6 +57,7 @@ class Vault {
   const std::filesystem::path key_file_;
   net::Netlink node_;
   Door door_;
+  const bool loadable_ = WireGuard::can_be_loaded();
   std::optional<bool> in_kernel_;  // empty: not asked yet
   std::optional<KeyPair> key_;
   std::optional<sdk::Encryption> built_;  // by this process

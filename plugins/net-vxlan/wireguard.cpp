@@ -8,10 +8,12 @@
 #include <netlink/genl/genl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/utsname.h>
 
 #include <cerrno>
 #include <charconv>
 #include <cstring>
+#include <fstream>
 #include <functional>
 #include <sstream>
 
@@ -261,7 +263,29 @@ class ProcessWireGuard final : public WireGuard {
   const std::string path_;
 };
 
+bool file_mentions(const std::filesystem::path& path, std::string_view word) {
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    if (line.find(word) != std::string::npos) return true;
+  }
+  return false;
+}
+
 }  // namespace
+
+bool WireGuard::can_be_loaded() {
+  if (std::filesystem::exists("/sys/module/wireguard")) return false;
+  std::error_code missing;
+  for (const char* folder : {"/etc/modprobe.d", "/lib/modprobe.d"}) {
+    for (const auto& file : std::filesystem::directory_iterator(folder, missing)) {
+      if (file_mentions(file.path(), "wireguard")) return false;
+    }
+  }
+  utsname kernel = {};
+  return uname(&kernel) == 0 && file_mentions("/proc/sys/kernel/modules_disabled", "0") &&
+         file_mentions(std::string("/lib/modules/") + kernel.release + "/modules.dep",
+                       "/wireguard.ko");
+}
 
 bool WireGuard::in_kernel() {
   return genl_ctrl_resolve(generic_socket().get(), WG_GENL_NAME) >= 0;

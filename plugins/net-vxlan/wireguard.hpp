@@ -33,6 +33,8 @@ class WireGuard {
  public:
   // Whether the kernel has the driver. Asking makes it load the module.
   static bool in_kernel();
+  // Whether the module is installed and not loaded, and nothing is likely to keep it from loading.
+  static bool can_be_loaded();
   // `link` is in the namespace `netns` (a descriptor, borrowed).
   static std::unique_ptr<WireGuard> open(const net::LinkInfo& link, int netns);
   virtual ~WireGuard() = default;
