@@ -130,6 +130,7 @@ asio::awaitable<Result<model::NodeId>> Lifecycle::bootstrap(
 
 asio::awaitable<Result<model::NodeId>> Lifecycle::create_cluster(manager::InitRequest request,
                                                                  MembershipFile addresses) {
+  if (request.spec.encrypt_networks.value_or(false)) SKEP_CO_TRY(co_await host_.can_encrypt());
   SKEP_CO_TRY_ASSIGN(NewCluster made,
                      make_cluster(std::move(request), addresses.advertise_address));
   erase();  // leftovers of an interrupted init

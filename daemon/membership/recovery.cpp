@@ -37,6 +37,11 @@ Recovery::Recovery(std::string data_dir, State& state, AddressBook& addresses, K
 
 asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::InitRequest request) {
   SKEP_CO_TRY(manager_.require());
+  if (request.spec.encrypt_networks) {
+    co_return fail(
+        ErrorKind::invalid,
+        "a forced cluster keeps its settings: use `swarm update --encrypt-networks` afterwards");
+  }
   if (state_.leaving() || state_.entering()) {
     co_return fail(ErrorKind::precondition, "This node is entering or leaving a swarm.");
   }

@@ -150,6 +150,17 @@ asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
                                   reservations_.get()};
 }
 
+asio::awaitable<Status> TaskHost::can_encrypt() {
+  if (overlay_driver_.empty()) {
+    co_return fail(ErrorKind::precondition,
+                   "this node can't encrypt: add [plugins.net-vxlan] to its configuration");
+  }
+  SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(overlay_driver_));
+  SKEP_CO_TRY_ASSIGN(const drivers::NodeKey key, co_await driver->key("unused"));
+  if (key.obstacle.empty()) co_return Status();
+  co_return fail(ErrorKind::precondition, key.obstacle);
+}
+
 asio::awaitable<Status> TaskHost::start_agent() {
   SKEP_CO_TRY_ASSIGN(drivers::RuntimeDriver * runtime, drivers_->runtime());
   SKEP_CO_TRY_ASSIGN(const agent::NetworkDrivers networks, co_await network_drivers());

@@ -50,6 +50,9 @@ class TaskHost {
   const std::string& hostname() const { return hostname_; }
   // This node's description, for the scheduler.
   model::NodeDescription description() const;
+  // Errors: precondition, with the reason. It replaces the node's key, so call it only outside a
+  // cluster.
+  asio::awaitable<Status> can_encrypt();
 
  private:
   asio::awaitable<Status> start_drivers();
