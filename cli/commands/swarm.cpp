@@ -4,6 +4,7 @@
 // is the one at which managers reach this node.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
+#include <cstring>
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
@@ -50,6 +51,18 @@ struct SwarmSettings {
     return task_history_limit || cert_expiry || dispatcher_heartbeat || snapshot_interval ||
            max_snapshots || autolock || log_driver || !log_options.empty() || encrypt_networks ||
            rotate_network_keys;
+  }
+
+  // Any other daemon would drop the members for encryption without a word.
+  Status understood_by(const Daemon& daemon) const {
+    if (!encrypt_networks && !rotate_network_keys) return {};
+    SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
+    const std::string name = text_at(server, "/Platform/Name");
+    const std::string version = text_at(server, "/Version");
+    if (name == "skep" && strverscmp(version.c_str(), "0.8") >= 0) return {};
+    return fail(ErrorKind::precondition,
+                "encryption of networks needs skepd 0.8, but this daemon is " + name + " " +
+                    version + ": upgrade it");
   }
 
   void apply(Json& spec) const {
@@ -128,6 +141,7 @@ struct InitOptions {
 
 Result<int> init(const InitOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY(options.settings.understood_by(daemon));
   Json body = options.addresses.body();
   body["DefaultAddrPool"] = options.address_pools;
   body["SubnetSize"] = options.pool_mask_length.value_or(24);
@@ -209,6 +223,7 @@ Result<int> join_token(const TokenOptions& options, const std::string& role,
 
 Result<int> update(const SwarmSettings& settings, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY(settings.understood_by(daemon));
   SKEP_TRY_ASSIGN(Json swarm, daemon.get("/swarm"));
   Json spec = value_at(swarm, "/Spec");
   const bool was_locked = flag_at(spec, "/EncryptionConfig/AutoLockManagers");
