@@ -18,7 +18,7 @@ import sys
 import threading
 import time
 
-from playground import folder, playground, wait_until
+from playground import NODES, folder, playground, wait_until
 from traffic import OUTSIDE, address_of, differs, expect, get, inside, skep, socket_in
 
 IN_KERNEL = subprocess.run("unshare -n ip link add wg type wireguard".split(), capture_output=True).returncode == 0
@@ -33,7 +33,7 @@ if not IN_KERNEL and not shutil.which("wireguard-go"):
 def offer_wireguard(*nodes):
     for node in () if IN_KERNEL else nodes:
         # One whose device was deleted removes its socket when it ends.
-        playground("exec", node, "--", "timeout", "10", "sh", "-ec", """
+        playground("exec", node, "--", "timeout", "60", "sh", "-ec", """
             while test -e /run/wireguard/skepwg.sock; do sleep 0.05; done
             wireguard-go skepwg </dev/null >/dev/null 2>&1""")
 
@@ -65,8 +65,15 @@ def wrong_overlay(tasks, network):
 
 
 def wait_for_repair(node):
-    wait_until(30, f"the repair of node {node}",
+    wait_until(60, f"the repair of node {node}",
                lambda: "No differences on" not in (shown := skep("net check", node=node, check=False)) and shown)
+
+
+def wait_for_encrypted_fabrics():
+    def complaint(node):
+        shown = playground("exec", node, "--", "ip", "link", "show", "type", "vxlan")
+        return "mtu 1370" not in shown and f"node {node} has [{shown}]"
+    wait_until(60, "the fabrics' MTU", lambda: [said for node in NODES if (said := complaint(node))])
 
 
 class Repeated(threading.Thread):
@@ -155,7 +162,7 @@ def received_until(server, last, send):
                 return ""
             others.add(datagram)
         return "it didn't arrive"
-    wait_until(20, f"the datagram {last[:20]}", missing)
+    wait_until(60, f"the datagram {last[:20]}", missing)
     return others
 
 

@@ -4,7 +4,7 @@
 source "$(dirname "$0")/lib.sh"
 command -v docker >/dev/null || skip "the docker client is not installed"
 export SKEP_PLAYGROUND_NODES=2
-playground_up --nodes 2 >/dev/null
+playground_up --nodes 2 --no-cluster >/dev/null
 if (($# > 0)); then
   sed -i "s/^balancers = .*/balancers = [\"$1\"]/" "$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}2/skepd.toml"
   expect_match "lb-$1 is the balancer in use" at 2 plugin reload
