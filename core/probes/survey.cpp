@@ -40,7 +40,7 @@ std::string Survey::Peer::state() const {
 
 void Survey::set_nodes(model::NodeId self, std::set<model::NodeId> others) {
   if (self == self_ && others == others_) return;
-  self_ = self;
+  if (std::exchange(self_, self) != self) answered_in_ = unanswered_rounds_ = 0;
   others_ = std::move(others);
   sweep_.assign(others_.begin(), others_.end());
   std::ranges::stable_sort(sweep_, {},
@@ -50,6 +50,11 @@ void Survey::set_nodes(model::NodeId self, std::set<model::NodeId> others) {
 
 void Survey::set_managed(bool managed) {
   if (std::exchange(managed_, managed) != managed) switched_in_ = round_;
+}
+
+void Survey::set_own_losses(std::set<model::TaskId> tasks) {
+  if (tasks != own_losses_) own_news_until_ = round_ + kRoundsOfNews;
+  own_losses_ = std::move(tasks);
 }
 
 model::NodeId Survey::next_of_sweep() {
@@ -96,7 +101,7 @@ std::set<model::NodeId> Survey::begin_round() {
 }
 
 void Survey::end_round(const std::set<model::NodeId>& probed, const std::vector<Answer>& answers) {
-  if (!probed.empty()) ++unanswered_rounds_;
+  if (!probed.empty() && managed_) ++unanswered_rounds_;
   for (const model::NodeId id : probed) {
     if (!others_.contains(id)) continue;
     const auto answer = std::ranges::find(answers, id, &Answer::node);
@@ -122,6 +127,7 @@ void Survey::record(Peer& peer, const Answer* answer) {
   if (!healthy) peer.bad_rounds = std::min(peer.bad_rounds + 1, kRoundsToConfirm);
   if (peer.faulty() && managed_ && round_ - switched_in_ >= kRoundsToConfirm) peer.lasting = true;
   if (answer != nullptr) {
+    answered_in_ = round_;
     unanswered_rounds_ = 0;
     peer.mtu = std::max(peer.mtu, answer->mtu);  // a loss by chance makes it look smaller
     if (answer->note) read_note(peer, *answer->note);
@@ -169,7 +175,7 @@ std::string Survey::note() const {
 }
 
 bool Survey::urgent() const {
-  return !managed_ || withdraws_ || examining() || cut_off() ||
+  return !managed_ || withdraws_ || examining() || (unanswered_rounds_ > 0 && !peers_.empty()) ||
          std::ranges::any_of(peers_, [this](const auto& one) { return in_doubt(one.second); });
 }
 
@@ -187,16 +193,20 @@ std::vector<Fault> Survey::faults() const {
 
 bool Survey::cut_off() const {
   const auto is_lost = [](const auto& one) { return one.second.lasting && one.second.silent(); };
-  return unanswered_rounds_ >= kRoundsToConfirm && std::ranges::any_of(peers_, is_lost);
+  const uint32_t rounds = answered_in_ == 0 ? kRoundsToConfirm : kRoundsOfPatience;
+  return unanswered_rounds_ >= rounds && std::ranges::any_of(peers_, is_lost);
 }
 
 Losses Survey::losses() const {
   Losses all;
   if (!withdraws_) return all;
   if (!own_losses_.empty()) all.tasks[self_] = own_losses_;
+  if (!own_losses_.empty() && own_news_until_ <= round_) all.settled.insert(self_);
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent()) all.silent.insert(id);
     if (!peer.lost.empty()) all.tasks[id] = peer.lost;
+    const bool certain = peer.silent() ? answered_in_ == round_ : !peer.lost.empty();
+    if (certain && peer.news_until <= round_) all.settled.insert(id);
   }
   return all;
 }

@@ -37,6 +37,9 @@ inline constexpr size_t kDoubtedPerRound = 128;
 inline constexpr uint32_t kRoundsToConfirm = 6;
 // Losses stay in force this long after a manager is back: it needs time to notice them too.
 inline constexpr uint32_t kRoundsOfOverlap = 15;
+// A tunnel that has worked is given this long: all other nodes may have died together, and the
+// leader then takes 13 s to mark them down.
+inline constexpr uint32_t kRoundsOfPatience = 20;
 
 struct Answer {
   model::NodeId node;
@@ -56,6 +59,9 @@ struct Fault {
 struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
+  // Of those nodes, the ones whose losses haven't changed for 15 rounds. A silent one counts only
+  // while another answers: otherwise the network may be out, and connections outlive that.
+  std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };
 
@@ -66,7 +72,7 @@ class Survey {
   // Whether this node has a session with a leader. At first it is taken to have one.
   void set_managed(bool managed);
   // This node's tasks that have ended or are unhealthy.
-  void set_own_losses(std::set<model::TaskId> tasks) { own_losses_ = std::move(tasks); }
+  void set_own_losses(std::set<model::TaskId> tasks);
   // Asks for a fresh verdict on these nodes; if empty, on the faulty ones and the next of the sweep.
   // Takes at most kDoubtedPerRound nodes.
   void examine(const std::set<model::NodeId>& nodes);
@@ -118,8 +124,10 @@ class Survey {
   std::map<model::NodeId, Peer> peers_;
   std::set<model::TaskId> own_losses_;
   uint64_t round_ = 0;
-  uint64_t switched_in_ = 0;  // the round in which `managed_` last changed
-  uint64_t unanswered_rounds_ = 0;
+  uint64_t switched_in_ = 0;        // the round in which `managed_` last changed
+  uint64_t own_news_until_ = 0;     // as in Peer
+  uint64_t answered_in_ = 0;        // the last round with any answer; 0: there was none
+  uint64_t unanswered_rounds_ = 0;  // since then, with a manager
   bool managed_ = true;
   bool withdraws_ = false;
 };

@@ -46,7 +46,11 @@ std::vector<endpoints::Entry> Withdrawals::apply(endpoints::Table& table,
   for (TaskEntry& task : tasks_to_withdraw(table, losses)) {
     undo_.upsert.emplace_back(task);
     task.serves = task.starting = false;
-    withdrawal.upsert.emplace_back(std::move(task));
+    if (losses.settled.contains(task.node.id)) {
+      withdrawal.remove.push_back(task.id.bits);
+    } else {
+      withdrawal.upsert.emplace_back(std::move(task));
+    }
   }
   make(withdrawal);
   return touched;

@@ -52,11 +52,12 @@ struct ProbingCluster {
     }
   }
 
-  // The living nodes that have exactly these losses.
+  // The living nodes that have exactly these losses, settled or not.
   size_t having(const Losses& losses) const {
     size_t count = 0;
     for (size_t at = 0; at < surveys.size(); ++at) {
-      if (!dead.contains(at) && surveys[at].losses() == losses) ++count;
+      const Losses own = surveys[at].losses();
+      if (!dead.contains(at) && own.silent == losses.silent && own.tasks == losses.tasks) ++count;
     }
     return count;
   }
@@ -130,6 +131,20 @@ TEST_CASE("losses outlast the manager's return until it has had time to notice t
   CHECK(cluster.having({}) == 2);
 }
 
+TEST_CASE("losses settle after 15 rounds, but not for a node that hears nobody") {
+  ProbingCluster cluster(4);
+  cluster.set_managed(false);
+  cluster.dead = {3};
+  cluster.closed = [](size_t from, size_t) { return from == 2; };
+  cluster.surveys[1].set_own_losses({kEndedTask});
+  cluster.run(14);
+  for (const Survey& survey : cluster.surveys) CHECK(survey.losses().settled.empty());
+  cluster.run(2);
+  CHECK(cluster.surveys[0].losses().settled == NodeSet{node_at(1), node_at(3)});
+  CHECK(cluster.surveys[1].losses().settled == NodeSet{node_at(1), node_at(3)});
+  CHECK(cluster.surveys[2].losses().settled.empty());
+}
+
 TEST_CASE("a node whose skepd is down is alive, and its lost tasks stay lost") {
   ProbingCluster cluster(3);
   cluster.set_managed(false);
@@ -182,6 +197,21 @@ TEST_CASE("a node with a closed port is cut off, and those that fail to reach it
   cluster.run(1);
   CHECK(!cluster.surveys[2].cut_off());
   CHECK(cluster.surveys[2].faults() == std::vector<Fault>{{node_at(1), 0, true}});
+}
+
+// It was left out of placement until the leader had marked the others down.
+TEST_CASE("the only survivor isn't cut off while the leader still waits for the others") {
+  ProbingCluster cluster(3);
+  cluster.run(1);
+  cluster.dead = {1, 2};
+  cluster.surveys[0].set_managed(false);  // until `swarm init --force-new-cluster`
+  cluster.run(30);
+  cluster.surveys[0].set_managed(true);
+  cluster.run(kRoundsOfPatience - 1);
+  CHECK(!cluster.surveys[0].cut_off());
+  CHECK(cluster.surveys[0].urgent());
+  cluster.run(1);
+  CHECK(cluster.surveys[0].cut_off());
 }
 
 TEST_CASE("a node whose link was down doesn't tell the manager that it is cut off") {

@@ -57,6 +57,17 @@ TEST_CASE_METHOD(TopicOfFour,
   CHECK(serving() == Numbers{2, 3, 4});
 }
 
+// A UDP client that kept its port stayed with the dead.
+TEST_CASE_METHOD(TopicOfFour, "a withdrawn task loses its entry once the loss has settled") {
+  losses.silent = {node(2), node(3), node(4)};
+  losses.settled = {node(2), node(4)};
+  CHECK(serving() == Numbers{1, 4});
+  CHECK(table.find<TaskEntry>(task(2).id.bits) == nullptr);
+  CHECK(table.find<TaskEntry>(task(3).id.bits) != nullptr);
+  losses = Losses();
+  CHECK(serving() == Numbers{1, 2, 3, 4});
+}
+
 TEST_CASE_METHOD(TopicOfFour, "a node can declare only its own tasks dead") {
   losses.tasks[node(4)] = {task(1).id, task(2).id, task(4).id};
   CHECK(serving() == Numbers{1, 2, 3});
