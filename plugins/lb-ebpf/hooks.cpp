@@ -21,6 +21,7 @@
 #include <map>
 
 #include "sdk/net/libnl.hpp"
+#include "sdk/net/netlink.hpp"
 #include "skep/cpp/driver.hpp"
 #include "system.hpp"
 
@@ -117,21 +118,27 @@ Hooks::Hooks() : socket_(nl_socket_alloc(), nl_socket_free) {
 
 std::vector<Device> Hooks::devices() {
   nl_cache* cache = nullptr;
-  std::map<int, std::vector<uint32_t>> addresses;
+  std::map<int, Ranges> subnets;
   check_netlink(rtnl_addr_alloc_cache(socket_.get(), &cache), "list the node's addresses");
   net::consume<rtnl_addr>(cache, [&](rtnl_addr* entry) {
     const nl_addr* const local = rtnl_addr_get_local(entry);
     if (rtnl_addr_get_family(entry) != AF_INET || local == nullptr) return;
-    uint32_t& address = addresses[rtnl_addr_get_ifindex(entry)].emplace_back();
-    std::memcpy(&address, nl_addr_get_binary_addr(local), sizeof address);
+    Range subnet = {.prefix = static_cast<uint32_t>(rtnl_addr_get_prefixlen(entry))};
+    std::memcpy(&subnet.address, nl_addr_get_binary_addr(local), sizeof subnet.address);
+    subnet.address &= subnet.mask();
+    subnets[rtnl_addr_get_ifindex(entry)].insert(subnet);
   });
   std::vector<Device> all;
   check_netlink(rtnl_link_alloc_cache(socket_.get(), AF_UNSPEC, &cache), "list the node's devices");
   net::consume<rtnl_link>(cache, [&](rtnl_link* link) {
     const int index = rtnl_link_get_ifindex(link);
     all.push_back({static_cast<uint32_t>(index), rtnl_link_get_arptype(link) == ARPHRD_ETHER,
-                   addresses[index]});
+                   subnets[index]});
     all.back().mtu = rtnl_link_get_mtu(link);
+    const char* const kind = rtnl_link_get_type(link);
+    all.back().drivers_bridge =
+        kind != nullptr && std::strcmp(kind, "bridge") == 0 &&
+        (rtnl_link_get_group(link) & net::kGroupFamilyMask) == net::kGroupFamily;
     const nl_addr* const mac = rtnl_link_get_addr(link);
     if (!all.back().ethernet || mac == nullptr) return;
     std::memcpy(&all.back().mac, nl_addr_get_binary_addr(mac), ETH_ALEN);

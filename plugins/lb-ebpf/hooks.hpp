@@ -23,10 +23,11 @@ enum class Direction { ingress, egress };
 struct Device {
   uint32_t index = 0;
   bool ethernet = false;
-  std::vector<uint32_t> addresses;  // IPv4, in network byte order
-  uint64_t mac = 0;                 // its bytes, padded with zeros
-  uint32_t peer = 0;                // of a veth: the other end's index in its own namespace
+  Ranges subnets;     // of its IPv4 addresses
+  uint64_t mac = 0;   // its bytes, padded with zeros
+  uint32_t peer = 0;  // of a veth: the other end's index in its own namespace
   uint32_t mtu = 0;
+  bool drivers_bridge = false;  // a bridge that one of skep's network drivers has made
 };
 
 // The addresses that are local in the thread's namespace, also those that are so by a route only.

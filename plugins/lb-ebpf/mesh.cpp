@@ -16,7 +16,7 @@
 namespace skep::lb_ebpf {
 namespace {
 
-constexpr uint32_t kBareLinksMax = 4'096;
+constexpr uint32_t kLinksMax = 4'096;
 constexpr uint32_t kLoopbackIndex = 1;
 constexpr int64_t kTcpIpHeaderBytes = 40;
 constexpr int64_t kEphemeralPortMin = 32'768;
@@ -93,7 +93,7 @@ Mesh::Mesh(SharedMaps& maps, Options options)
       options_(std::move(options)),
       settings_("skep_settings", BPF_MAP_TYPE_ARRAY, 1),
       addresses_("skep_addresses"),
-      bare_links_("skep_bare_links", BPF_MAP_TYPE_HASH, kBareLinksMax),
+      links_("skep_links", BPF_MAP_TYPE_HASH, kLinksMax),
       programs_(load()),
       address_events_(subscribe_to_addresses()),
       stop_(checked(eventfd(0, EFD_CLOEXEC), "create an eventfd")),
@@ -107,7 +107,7 @@ Mesh::~Mesh() {
 Programs Mesh::load() {
   const std::map<std::string, int> own = {{"settings", settings_.descriptor()},
                                           {"addresses", addresses_.descriptor()},
-                                          {"bare_links", bare_links_.descriptor()}};
+                                          {"links", links_.descriptor()}};
   try {
     if (options_.conntrack) return Programs(Programs::Object::mesh_conntrack, maps_, own);
   } catch (const sdk::Failure& failure) {
@@ -160,7 +160,7 @@ std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices
                                 {node_->tunnel_index, Direction::ingress, "skep_tunnel"},
                                 {kLoopbackIndex, Direction::egress, "skep_loopback"}};
   for (const Device& device : devices) {
-    if (device.addresses.empty() || std::ranges::count(all, device.index, &Placement::device) != 0)
+    if (device.subnets.empty() || std::ranges::count(all, device.index, &Placement::device) != 0)
       continue;
     all.push_back({device.index, Direction::ingress, "skep_uplink"});
   }
@@ -170,16 +170,26 @@ std::vector<Mesh::Placement> Mesh::placements(const std::vector<Device>& devices
 void Mesh::reconcile_devices() {
   Hooks hooks;
   const std::vector<Device> devices = hooks.devices();
-  wanted_bare_links_.clear();
+  wanted_links_.clear();
+  Ranges bridges;
   for (const Device& device : devices) {
-    if (device.index == node_->bridge_index) node_->bridge_mtu = device.mtu;
-    if (!device.ethernet) wanted_bare_links_[device.index] = 1;
+    if (device.index == node_->bridge_index) {
+      node_->bridge_mtu = device.mtu;
+    } else if (device.drivers_bridge) {
+      wanted_links_[device.index] = link_bridge;
+      bridges.insert(device.subnets.begin(), device.subnets.end());
+    } else if (!device.ethernet) {
+      wanted_links_[device.index] = link_bare;
+    }
   }
+  node_->user_bridges = static_cast<uint32_t>(bridges.size());
   settings_.put(0, *node_);
   Ranges local = local_ranges();
   addresses_.replace(node_owner, local_ranges_, local);
   local_ranges_ = std::move(local);
-  bare_links_.assign(wanted_bare_links_);
+  addresses_.replace(bridges_owner, bridge_ranges_, bridges);
+  bridge_ranges_ = std::move(bridges);
+  links_.assign(wanted_links_);
   for (const Placement& one : placements(devices)) {
     try {
       hooks.attach(one.device, one.direction, programs_.descriptor(one.program));
@@ -217,10 +227,10 @@ std::vector<std::string> Mesh::drift() {
                              : std::string("the device of program ") + one.program + " is gone");
   }
   if (!settings_.holds(0, *node_)) sentences.push_back("map skep_settings was changed");
-  if (!addresses_.holds(node_owner, local_ranges_))
+  if (!addresses_.holds(node_owner, local_ranges_) ||
+      !addresses_.holds(bridges_owner, bridge_ranges_))
     sentences.push_back("map skep_addresses was changed");
-  if (bare_links_.entries() != wanted_bare_links_)
-    sentences.push_back("map skep_bare_links was changed");
+  if (links_.entries() != wanted_links_) sentences.push_back("map skep_links was changed");
   for (const auto& [name, value] : kLoopbackSwitches) {
     const uint32_t found = number_in(switch_path(name));
     if (found != value) sentences.push_back(switch_path(name) + " is " + std::to_string(found));

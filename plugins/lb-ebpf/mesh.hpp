@@ -57,14 +57,15 @@ class Mesh {
   Options options_;
   Map<uint32_t, settings> settings_;
   RangeTrie addresses_;
-  Map<uint32_t, uint8_t> bare_links_;
+  Map<uint32_t, uint8_t> links_;
   Programs programs_;
   Descriptor address_events_;
   Descriptor stop_;
   std::mutex mutex_;              // held while the devices are read or changed
   std::optional<settings> node_;  // set by attach()
   Ranges local_ranges_;
-  std::map<uint32_t, uint8_t> wanted_bare_links_;
+  Ranges bridge_ranges_;
+  std::map<uint32_t, uint8_t> wanted_links_;
   std::thread follower_;
 };
 

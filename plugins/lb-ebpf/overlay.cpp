@@ -72,7 +72,7 @@ void Overlay::attach_fabric(const sdk::LbFabric& fabric, const std::string& endp
     const uint32_t tunnel = device_index(fabric.device);
     if (std::exchange(wanted_settings_.tunnel_index, tunnel) != tunnel) {
       for (const Device& one : hooks.devices()) {
-        if (one.ethernet && !one.addresses.empty()) bridge_mac_ = one.mac;
+        if (one.ethernet && !one.subnets.empty()) bridge_mac_ = one.mac;
       }
       task_ports_.assign(wanted_ports());
       settings_.put(0, wanted_settings_);

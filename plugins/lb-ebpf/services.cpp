@@ -136,10 +136,9 @@ void Services::add_targets(Entries& entries, const Node& node) {
     const uint64_t owner = task_owner(listed.task);
     for (const std::vector<sdk::LbPort>* ports : {&service.ports, &service.closed_ports}) {
       for (const sdk::LbPort& port : *ports) {
-        const target_key key = {address, network_port(listed.target_of(port)),
-                                protocol_number(port)};
-        if (key.port != 0 && port.address.empty())
-          entries.targets[std::bit_cast<uint64_t>(key)] = owner;
+        target_key key = {address, network_port(listed.target_of(port)), protocol_number(port)};
+        if (!port.address.empty()) key.protocol += node_only;
+        if (key.port != 0) entries.targets[std::bit_cast<uint64_t>(key)] = owner;
       }
     }
   }

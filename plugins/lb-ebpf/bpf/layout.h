@@ -116,7 +116,10 @@ struct frontend {
 };
 
 /* A port of a container on this node, to which a published port leads. Its value is the owner of
- * the ranges that the container reaches through its overlays. */
+ * the ranges that the container reaches through its overlays. A port that answers at one address
+ * has `node_only` added to its protocol: no other node may use it. */
+enum { node_only = 0x100 };
+
 struct target_key {
   __be32 address;
   __be16 port;
@@ -125,7 +128,7 @@ struct target_key {
 
 /* A range of addresses in a trie that many owners share. Its value is the length of its prefix, so
  * that a lookup tells the entry itself from a wider one. */
-enum { owner_bits = 64, address_bits = 32, node_owner = 0 };
+enum { owner_bits = 64, address_bits = 32, node_owner = 0, bridges_owner = 1 };
 
 struct range_key {
   __u32 bits; /* owner_bits, and the length of the prefix */
@@ -162,6 +165,10 @@ static inline __u32 remote_slot(const void* mac) {
   return (__u32)(bytes[4] << 8 | bytes[5]) % remote_slots;
 }
 
+/* The devices that aren't ordinary uplinks: those without a link header (tun, WireGuard), and the
+ * user-defined bridges. */
+enum link_kind { link_bare = 1, link_bridge };
+
 /* Per-scope settings. Overlays use only `scope` and `tunnel_index`. */
 struct settings {
   __u32 scope;
@@ -173,7 +180,8 @@ struct settings {
   __u32 tunnel_index;
   __u32 segment_bytes_max;
   __u32 bridge_mtu;
-  __u32 inherits; /* programs from before 0.8 may still be adding flows to their table */
+  __u32 user_bridges; /* how many there are; 0 saves a lookup */
+  __u32 inherits;     /* programs from before 0.8 may still be adding flows to their table */
 };
 
 #endif

@@ -26,13 +26,12 @@
 
 char program_license[] SEC("license") = "Dual BSD/GPL";
 
-/* What is local on the node. Its owner is node_owner. */
+/* What is local on the node (node_owner), and the subnets of user-defined bridges (bridges_owner). */
 SKEP_MAP(addresses, LPM_TRIE, struct range_key, __u32);
 /* The clients that each service allows, and the overlays of each task. */
 SKEP_MAP(ranges, LPM_TRIE, struct range_key, __u32);
 SKEP_MAP(targets, HASH, struct target_key, __u64);
-/* The devices without a link header (tun, WireGuard). */
-SKEP_MAP(bare_links, HASH, __u32, __u8);
+SKEP_MAP(links, HASH, __u32, __u8); /* device -> link_kind */
 /* The open connections of all scopes before 0.8. */
 SKEP_MAP(former_flows, LRU_HASH, struct flow_key, struct flow_state);
 
@@ -117,6 +116,15 @@ static __always_inline bool is_own(__be32 address) {
   return in_ranges(&addresses, node_owner, address);
 }
 
+static __always_inline bool on_user_bridge(const struct settings* node, __be32 address) {
+  return node->user_bridges && in_ranges(&addresses, bridges_owner, address) && !is_own(address);
+}
+
+/* Whether the node's own routes lead this address to a container. */
+static __noinline bool on_any_bridge(const struct settings* node, __be32 address) {
+  return is_container(node, address) || on_user_bridge(node, address);
+}
+
 static __always_inline bool is_loopback(__be32 address) {
   return bpf_ntohl(address) >> 24 == IN_LOOPBACKNET;
 }
@@ -192,11 +200,15 @@ static __always_inline int to_backend(struct __sk_buff* skb, const struct settin
   if (!is_container(node, target->backend)) return drop;
   struct tuple to = {packet->tuple.source, target->backend, packet->tuple.source_port,
                      bpf_htons(target->tunnel_id)};
-  const struct target_key key = {to.destination, to.destination_port, packet->protocol};
+  struct target_key key = {to.destination, to.destination_port, packet->protocol};
   const __u64* task = bpf_map_lookup_elem(&targets, &key);
   packet->known_only = !task && skb->ifindex == node->tunnel_index;
-  if (is_container(node, to.source) || (task && in_ranges(&ranges, *task, to.source)))
+  key.protocol += node_only;
+  if (!task) task = bpf_map_lookup_elem(&targets, &key);
+  if (on_any_bridge(node, to.source) || (task && in_ranges(&ranges, *task, to.source))) {
     to.source = (to.source & bpf_htonl(0xffffff)) | bpf_htonl((__u32)client_alias_network << 24);
+    clamp_segments(skb, packet, node->segment_bytes_max); /* see to_outside() */
+  }
   if (!translate_request(skb, packet, &to, flow_reply, target->node)) return drop;
   return to_container(skb, node, target->backend);
 }
@@ -223,10 +235,11 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
   if (result == BPF_FIB_LKUP_RET_SUCCESS || result == BPF_FIB_LKUP_RET_NO_NEIGH)
     return is_local_device(node, route.ifindex) ? drop
                                                 : to_neighbour(route.ifindex, route.ipv4_dst);
-  /* The stack fragments or encapsulates it, or sends an ICMP error through loopback. */
+  /* The stack fragments or encapsulates it, or sends an ICMP error through loopback. But it would
+   * give a container the reply for a client from a bridge's range. */
   const bool needs_stack =
       result == BPF_FIB_LKUP_RET_FRAG_NEEDED || result == BPF_FIB_LKUP_RET_UNSUPP_LWT;
-  return needs_stack ? to_own_stack(skb) : drop;
+  return needs_stack && !on_any_bridge(node, packet->tuple.destination) ? to_own_stack(skb) : drop;
 }
 
 /* The last step of a reply, on the node that the client contacted. `sender` is the backend's
@@ -246,8 +259,8 @@ static __always_inline int to_client(struct __sk_buff* skb, const struct setting
   const __u32 device = state->choice.device;
   if (!local && is_local_device(node, device)) return drop;
   if (!accept_reply(packet, &key, state, sender)) return drop;
-  if (!local) return to_outside(skb, node, packet, device);
   const __be32 client = packet->tuple.destination;
+  if (!local || on_user_bridge(node, client)) return to_outside(skb, node, packet, device);
   return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
@@ -258,12 +271,11 @@ static __always_inline bool is_forged(__be32 client) {
 }
 
 /* Whether a request may use the port. A container counts as its node, as it does on other nodes. */
-static __always_inline bool is_allowed(struct __sk_buff* skb, const struct settings* node,
-                                       const struct packet* packet,
+static __always_inline bool is_allowed(const struct settings* node, const struct packet* packet,
                                        const struct frontend* frontend) {
   if (!frontend->limited) return true;
-  const bool container = skb->ifindex == node->bridge_index;
-  return in_ranges(&ranges, frontend->service, container ? node->node : packet->tuple.source);
+  const __be32 client = packet->from_container ? node->node : packet->tuple.source;
+  return in_ranges(&ranges, frontend->service, client);
 }
 
 /* Returns `found` for a request to a published port that has a backend for it. Any other result is
@@ -290,7 +302,7 @@ static __noinline int find_target(struct __sk_buff* skb, const struct settings* 
       return pass;
     }
   }
-  if (!is_allowed(skb, node, packet, frontend)) return drop;
+  if (!is_allowed(node, packet, frontend)) return drop;
   if (!known || known->choice.device != device) {
     if (!is_local_device(node, device) && is_forged(packet->tuple.source)) return drop;
     if (known && packet->form == form_plain) known->choice.device = device;
@@ -308,17 +320,21 @@ static __always_inline int forward(struct __sk_buff* skb, const struct settings*
   return to_node(skb, node, packet, target);
 }
 
+/* Gives a request of the node's process or container the node's address. False: drop it. */
+static __always_inline bool send_as_node(struct __sk_buff* skb, const struct settings* node,
+                                         struct packet* packet) {
+  struct tuple to = packet->tuple;
+  to.source = node->local_source;
+  /* The node's own ICMP error about an outside client's flow has no such translation. */
+  return translate_request(skb, packet, &to, flow_local, 0) || packet->form == form_error;
+}
+
 static __always_inline int from_local_client(struct __sk_buff* skb, const struct settings* node,
                                              struct packet* packet) {
   struct target target;
   const int verdict = find_target(skb, node, packet, &target);
   if (verdict != found) return verdict;
-  struct tuple to = packet->tuple;
-  to.source = node->local_source;
-  /* The node's own ICMP error about an outside client's flow has no such translation. */
-  if (!translate_request(skb, packet, &to, flow_local, 0) && packet->form != form_error)
-    return drop;
-  return forward(skb, node, packet, &target);
+  return send_as_node(skb, node, packet) ? forward(skb, node, packet, &target) : drop;
 }
 
 /* Ingress of every other device that has an address. */
@@ -327,12 +343,17 @@ SEC("tc") int skep_uplink(struct __sk_buff* skb) {
   if (!node || skb->pkt_type != PACKET_HOST || skb->vlan_present) return pass;
   const __u32 device = skb->ifindex;
   struct packet packet = {.scope = node->scope};
-  packet.ip_at = bpf_map_lookup_elem(&bare_links, &device) ? 0 : ETH_HLEN;
+  const __u8* kind = bpf_map_lookup_elem(&links, &device);
+  packet.ip_at = kind && *kind == link_bare ? 0 : ETH_HLEN;
+  packet.from_container = kind && *kind == link_bridge;
   if (!parse(skb, &packet)) return pass;
   struct target target;
   const int verdict = find_target(skb, node, &packet, &target);
   if (verdict != found) return verdict;
-  if (packet.ip_at == 0) {
+  if (packet.from_container) {
+    if (!on_user_bridge(node, packet.tuple.source) || !send_as_node(skb, node, &packet))
+      return drop;
+  } else if (packet.ip_at == 0) {
     const __be16 type = bpf_htons(ETH_P_IP);
     if (bpf_skb_change_head(skb, ETH_HLEN, 0)) return drop;
     bpf_skb_store_bytes(skb, offsetof(struct ethhdr, h_proto), &type, sizeof type, 0);
@@ -371,7 +392,7 @@ static __always_inline bool is_confined(struct __sk_buff* skb) {
 SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   const struct settings* node = scope_settings();
   if (!node) return pass;
-  struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN};
+  struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN, .from_container = true};
   if (!parse(skb, &packet)) return pass;
   struct target asked = {.tunnel_id = reply_tunnel_id};
   if (!is_container(node, packet.tuple.source)) return pass;

@@ -55,8 +55,9 @@ struct packet {
   __u8 form;
   __u8 flags; /* of TCP */
   __u8 tcp_bytes;
-  __u16 half_open;  /* a reply whose translation is half-open */
-  __u16 known_only; /* a request that may not begin a flow */
+  __u8 half_open;      /* a reply whose translation is half-open */
+  __u8 known_only;     /* a request that may not begin a flow */
+  __u8 from_container; /* a request from one of the node's bridges */
 };
 
 static __always_inline bool is_syn(const struct packet* packet) {

@@ -165,7 +165,7 @@ class PublishedPorts(Balancing, unittest.TestCase):
     def test_without_conntrack_only_ephemeral_ports_are_refused(self):
         self.addCleanup(self.node.restart_balancer)
         self.node.restart_balancer(conntrack=False)
-        self.node.publish([self.other])
+        self.balance([self.other])
         self.assertRaisesRegex(RuntimeError, "32768", self.node.publish, [self.far], port=40000)
         self.assertEqual(self.servers(), {self.other.name})
 

@@ -20,7 +20,7 @@ class Repair(unittest.TestCase):
         self.node = self.near.node
         for task in self.cluster.tasks:
             serve(task)
-        self.far.node.publish([self.near])
+        self.far.node.publish([self.near], draining=[self.far])
         self.repeat_calls()
         self.victim = Victim(self.node.path, self.node.vxlan("fabric", network="overlay")["netns"], self.near.path,
                              self.far.place("overlay")["address"], VIP)
@@ -31,7 +31,7 @@ class Repair(unittest.TestCase):
         self.cluster.add_overlay()
         self.near.attach()
         self.node.serve_vip([self.far])
-        self.node.publish([self.far])
+        self.node.publish([self.far], draining=[self.near])
 
     def drift(self):
         replies = [self.node.bridge("check", network="bridge")]

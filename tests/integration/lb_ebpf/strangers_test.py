@@ -7,13 +7,15 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import itertools
 import os
+import socket
 import unittest
 
-from balancing import TCP, UDP, eventually, serve, verify_checksums, who
+from balancing import TCP, UDP, echoes, eventually, serve, verify_checksums, who
 from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
 from packets import ACK, FIN, REPLY, RST, SYN, datagram, link, mac_of, segment, tunnel
 
 KINDS = (TCP, UDP)
+IP_MTU_DISCOVER = 10
 FLOWS = 1024  # the least that the driver accepts
 AS_A_ROUTER = "echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce"  # its ARP requests don't name the client
 
@@ -45,8 +47,9 @@ class Strangers(unittest.TestCase):
         self.publish(self.far)
         self.to_uplink = link(self.client, "eth0", mac_of(self.node, "eth0"))
 
-    def publish(self, task, target=80, closed_on=(), **members):
-        ports = [{"protocol": protocol, "published": 8080, "target": target} for protocol in ("tcp", "udp")]
+    def publish(self, task, target=80, closed_on=(), at=None, **members):
+        ports = [{"protocol": protocol, "published": 8080, "target": target, **({"address": at} if at else {})}
+                 for protocol in ("tcp", "udp")]
         for node in self.nodes:
             service = {"service": "web", "ports": [], "backends": backends("bridge", [task], ()), **members,
                        "closed_ports" if node in closed_on else "ports": ports}
@@ -74,6 +77,11 @@ class Strangers(unittest.TestCase):
             for (address, alias), kind in itertools.product(seen_as.items(), KINDS):
                 with self.subTest(backend=task.name, address=address, kind=kind):
                     self.assertEqual(who(self.connect_from(address, kind)), (task.name, alias))
+
+    def test_18_so_does_a_client_of_a_port_that_has_one_address(self):
+        self.publish(self.near, at=self.node.address)
+        for kind in KINDS:
+            self.assertEqual(who(self.connect_from("10.0.1.99", kind)), (self.near.name, "242.0.1.99"))
 
     def test_18_the_answer_leaves_by_the_interface_of_the_request(self):
         other = Namespace()
@@ -211,14 +219,17 @@ class Strangers(unittest.TestCase):
                 self.assertEqual(received_before(receiver, b"end"), [])
 
     def test_7_a_tunnelled_request_reaches_only_a_published_target(self):
-        hidden, published = self.receiver(self.far, 88), self.receiver(self.far, 89)
-        self.publish(self.far, target=89)
+        hidden, published, bound = (self.receiver(self.far, port) for port in (88, 89, 92))
+        ports = [{"protocol": "udp", "published": 8080, "target": 89},
+                 {"protocol": "udp", "published": 8081, "target": 92, "address": "127.0.0.1"}]
+        self.far.node.serve_ports([{"service": "web", "ports": ports, "backends": backends("bridge", [self.far], ())}])
         backend = self.far.place("bridge")["address"]
-        for port in (88, 89):
+        for port in (88, 92, 89):
             tunnel(self.node, self.far.node, port, datagram((CLIENT, 4002), (self.node.address, 8080), b"x"), backend)
         self.assertEqual(published.recv(100), b"x")
-        hidden.setblocking(False)
-        self.assertRaises(BlockingIOError, hidden.recv, 100)
+        for receiver in (hidden, bound):
+            receiver.setblocking(False)
+            self.assertRaises(BlockingIOError, receiver.recv, 100)
 
     def test_12_a_neighbour_is_not_taken_for_the_node(self):
         receiver = self.receiver(self.near, 90)
@@ -232,6 +243,40 @@ class Strangers(unittest.TestCase):
         self.assertEqual(received_before(receiver, b"end"), [b"local"])
 
 
+class EbpfStrangers(Strangers):
+    """lb-ipvs leaves these to the node's routes (docs/limits.md)."""
+
+    def test_18_the_range_of_a_user_defined_bridge_has_strangers_and_containers(self):
+        ids, container = {"network": "user"}, Namespace()
+        self.node.bridge("create", name="user", subnet="172.20.0.0/20", internal=True, **ids)
+        for one, interface in ((container, "eth0"), (self.near, "eth2")):
+            self.node.bridge("endpoint_create", endpoint=f"user-{one.name}", **ids)
+            self.node.bridge("join", endpoint=f"user-{one.name}", netns=one.path, interface=interface,
+                             default_route=False, **ids)
+        for task, kind in itertools.product((self.near, self.far), KINDS):
+            self.publish(task, allow=[f"{self.node.address}/32"])
+            self.assertEqual(who(container.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
+            self.assertEqual(who(self.node.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
+            self.publish(self.near)
+            self.assertEqual(who(self.connect_from("172.20.0.99", kind)), (self.near.name, "242.20.0.99"))
+
+    def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
+        namesake = self.near.place("bridge")["address"]
+        receiver, server = self.receiver(self.near, 4004), self.receiver(self.near, 91)
+        self.node.run("ip link set eth0 mtu 1450")
+        self.addCleanup(self.node.run, "ip link set eth0 mtu 1500")
+        self.client.run(f"ip route add {self.node.address} dev eth0 mtu 1450 advmss 1460")
+        self.addCleanup(self.client.run, f"ip route del {self.node.address}")
+        self.publish(self.near)
+        self.assertTrue(echoes(self.connect_from(namesake, TCP), 100_000))
+        self.publish(self.near, target=91)
+        self.to_uplink(datagram((namesake, 4004), (self.node.address, 8080), b""))
+        server.setsockopt(socket.IPPROTO_IP, IP_MTU_DISCOVER, 0)
+        server.sendto(bytes(1470), server.recvfrom(100)[1])
+        self.node.connect(namesake, 4004, UDP).send(b"end")
+        self.assertEqual(received_before(receiver, b"end"), [])
+
+
 if __name__ == "__main__":
     isolate()
-    unittest.main(warnings="ignore")
+    unittest.main(defaultTest="EbpfStrangers", warnings="ignore")
