@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/service_warnings.hpp"
 
+#include "core/model/attachments.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
@@ -64,7 +65,16 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec, const Service
   if (std::string text = docker_paths_warning(spec.task); !text.empty()) {
     warnings.push_back(std::move(text));
   }
+  if (std::string text = router_warning(spec.task); !text.empty()) {
+    warnings.push_back(std::move(text));
+  }
   return warnings;
+}
+
+std::string router_warning(const TaskSpec& task) {
+  if (!task.container.router || !user_networks_of(task).empty()) return {};
+  return "the label skep.router has no effect until the container joins an overlay or a "
+         "user-defined bridge";
 }
 
 }  // namespace skep::model

@@ -16,4 +16,8 @@ namespace skep::model {
 // null.
 std::vector<std::string> service_warnings(const ServiceSpec& spec, const ServiceSpec* before);
 
+// The sentence for a service or plain container whose label skep.router has no effect, or "". It is no
+// error, because a network can be added later.
+std::string router_warning(const TaskSpec& task);
+
 }  // namespace skep::model

@@ -22,6 +22,8 @@ quiet network create --label team=a --subnet 10.88.0.0/24 front
 quiet network create --internal back
 expect_match 'already exists' docker network create front
 expect_match 'overlaps' docker network create --subnet 10.88.0.0/16 wide
+expect_match 'skep.router has no effect' docker create --name idle -l skep.router=true $image
+quiet rm idle
 expect front docker network ls -f label=team=a -f type=custom -f driver=bridge --format '{{.Name}}'
 
 serve web --restart always --network front --network-alias www --ip 10.88.0.9 -p 8080:80 -p 127.0.0.1:8081:80

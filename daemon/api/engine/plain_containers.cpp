@@ -9,6 +9,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
+#include "core/model/service_warnings.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
@@ -117,12 +118,15 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   SKEP_CO_TRY(co_await check_platform(context, std::string(request.query_value("platform")),
                                       task.container.image));
   const std::string image = task.container.image;
+  const std::string unused_label = model::router_warning(task);
   const std::vector<uint16_t> size = asked.console_size;
   SKEP_CO_TRY_ASSIGN(const agent::CreatedPlain made,
                      co_await context.plain.create(std::move(asked)));
   if (size.size() == 2) SKEP_CO_TRY(co_await context.access.resize(made.id, size[0], size[1]));
   nlohmann::json answer = {{"Id", made.id}, {"Warnings", nlohmann::json::array()}};
-  if (!made.warning.empty()) answer["Warnings"].push_back(made.warning);
+  for (const std::string* warning : {&made.warning, &unused_label}) {
+    if (!warning->empty()) answer["Warnings"].push_back(*warning);
+  }
   co_return Response::json(json_text(answer), 201).about("image", image);
 }
 

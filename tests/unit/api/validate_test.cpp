@@ -62,6 +62,18 @@ TEST_CASE("a service behind Traefik gets a warning if an update stops all its ta
   CHECK_FALSE(warns());
 }
 
+TEST_CASE("a router gets a warning while it has only networks on which its label has no effect") {
+  ServiceSpec spec = good();
+  spec.task.container.router = true;
+  CHECK(service_warnings(spec, nullptr).at(0).starts_with("the label skep.router has no effect"));
+  for (const char* network : {"bridge", "host", "none"}) {
+    spec.task.networks.assign(1, NetworkAttachment{network});
+    CHECK_FALSE(router_warning(spec.task).empty());
+  }
+  spec.task.networks.assign(1, NetworkAttachment{"front"});
+  CHECK(service_warnings(spec, nullptr).empty());
+}
+
 TEST_CASE("a plain service is accepted, named or not") {
   ServiceSpec spec = good();
   CHECK(validate_service_spec(spec));
