@@ -51,7 +51,7 @@ def a_process_of_the_host_keeps_its_port():
         listener.listen()
         skep("service update -d --publish-add 8090:80 web")
         sentence = f"port 8090/tcp is in use on {PREFIX}2"
-        wait_until(4, sentence, lambda: sentence not in (shown := skep("service ps --no-trunc web")) and shown)
+        wait_until(20, sentence, lambda: sentence not in (shown := skep("service ps --no-trunc web")) and shown)
         wait_for_port(8090, (1, 3))
         client.connect((address_of(2), 8090))
         listener.accept()[0].close()

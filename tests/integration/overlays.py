@@ -216,7 +216,7 @@ def that_holds_after_a_restart_and_damage():
     run_in(namespace_of(2), "nft", "flush", "ruleset")
     skep("net check", check=False)  # starts the repair now
     wait_until(10, "the repair of all rules", lambda: ways_out(db))
-    expect_confinement()
+    wait_until(10, "the repair of the tunnel's rules", lambda: wrong_port(8080, converged("s_db")))
 
 
 @step
