@@ -10,6 +10,7 @@ lists the ways on which a datagram arrived. Some ways must arrive, to show that 
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
+import itertools
 import json
 import select
 import socket
@@ -24,9 +25,14 @@ from traffic import (LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, crea
 
 TUNNEL_PORT = 4789
 NOBODY = 65534
+OTHER_PROTOCOL = 0x88b5
 BROADCAST = b"\xff" * 6
 ATTACKS = []
-attack = ATTACKS.append
+
+
+def attack(function):
+    ATTACKS.append(function)
+    return function
 
 
 def run_in(namespace, command):
@@ -90,16 +96,21 @@ def tunnelled(way, victim):
     return lambda port, text: way(TUNNEL_PORT, header + datagram(web.overlay.address, victim.address, port, text))
 
 
+def listener_in(namespace):
+    listener = socket_in(namespace, socket.SOCK_DGRAM)
+    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    listener.bind(("0.0.0.0", 53))
+    return listener
+
+
 def expect_arrivals(namespace, wanted, ways):
     """Sends each way's name to UDP port 53 of `namespace`. Exactly the `wanted` ones must arrive."""
     arrived = set()
-    with socket_in(namespace, socket.SOCK_DGRAM) as listener:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind(("0.0.0.0", 53))
+    with listener_in(namespace) as listener:
         for name, way in ways.items():
             way(53, name.encode())
         # No event says that a packet was dropped. One that passes is no slower than the wanted ones.
-        while select.select([listener], [], [], 0.05 if arrived >= wanted else 2)[0]:
+        while select.select([listener], [], [], 0.05 if arrived >= wanted else 10)[0]:
             arrived.add(listener.recv(100).decode())
     expect("the ways that arrive", sorted(arrived), sorted(wanted))
 
@@ -146,8 +157,18 @@ far, web, both, thief, router = map(task, ("far", "web", "both", "thief", "route
 both.second = Link(both.namespace, "eth2")
 bridge, own_bridge = Link(NODE, "skep0"), Link(NODE, port_of(inner)[1])
 tunnel_id = int(engine().get("/networks/a")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
+
+# The attacks send once, and a node learns of a running task a little later.
 for number in NODES:
-    wait_until(10, "the port", lambda: differs(get(address_of(number), 8080), web.hostname))
+    wait_until(20, "the port", lambda: differs(get(address_of(number), 8080), web.hostname))
+for client, network, server in ((far, "a", web), (far, "a", both), (router, "b", thief), (router, "b", both)):
+    wait_until(20, f"overlay {network}", lambda: differs(
+        get(server.addresses[network], 80, namespace=client.namespace), server.hostname))
+for number, (published, server) in itertools.product(NODES, ((8053, far), (8054, web))):
+    with listener_in(server.namespace) as listener:
+        send = plainly(OUTSIDE, address_of(number))
+        wait_until(20, f"port {published} of node {number}",
+                   lambda: send(published, b"") or not select.select([listener], [], [], 0.2)[0] and "nothing arrives")
 
 
 @attack
@@ -160,6 +181,10 @@ def a_container_sends_only_as_itself():
             "VLAN 0": frame(sender, receiver, kind="810000000800"),
             "two VLANs": frame(sender, receiver, source=victim.address, kind="88a80000810000000800"),
             "itself": frame(sender, receiver)})
+        with socket_in(receiver.namespace, socket.SOCK_RAW, socket.AF_PACKET) as tap:
+            tap.bind((receiver.name, OTHER_PROTOCOL))
+            sender.send(receiver.mac, f"{OTHER_PROTOCOL:x}", datagram(sender.address, receiver.address, 53, b""))
+            expect("frames of another protocol", select.select([tap], [], [], 0.05)[0], [])
 
 
 @attack
@@ -167,7 +192,7 @@ def a_container_takes_no_traffic_from_another():
     for sender, fooled, victim in ((thief.bridge, bridge, web.bridge), (loose, bridge, web.bridge), (loose, other, bridge),
                                    (inner, peer, gate), (both.overlay, web.overlay, far.overlay)):
         plainly(fooled.namespace, victim.address)(9, b"")
-        wait_until(2, "an honest entry", lambda: differs(neighbour(fooled, victim.address), [victim.mac.hex(":")]))
+        wait_until(10, "an honest entry", lambda: differs(neighbour(fooled, victim.address), [victim.mac.hex(":")]))
         run_in(fooled.namespace, f"sysctl net.ipv4.neigh.{fooled.name}.locktime=0")
         sender.claim(victim.address, fooled)
         sender.send(BROADCAST, "0800", bytes(20), victim.mac)  # for the bridge to learn
@@ -278,3 +303,5 @@ for bridged in (0, 1):
         run()
         print(f"ok, {time.monotonic() - begun:.1f} s, {bridged}: {run.__name__.replace('_', ' ')}", flush=True)
 expect("drift", "No differences" in skep("net check"), True)
+run_in(NODE, "nft flush ruleset")  # the filters don't need it
+a_container_sends_only_as_itself()

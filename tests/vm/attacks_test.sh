@@ -3,5 +3,6 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 modprobe br_netfilter # or the attacks would run only without it
+sysctl -qw net.ipv4.ip_forward=1 # of the guest, from which every new namespace inherits it
 source "$tree/tests/vm/ipvs_nodes.sh"
 python3 -u "$tree/tests/integration/attacks.py"
