@@ -23,6 +23,7 @@ shared_playground
 run plain
 expect "$((inherited + 1)) $((inherited + 1))" status plain Seccomp_filters
 expect '0 0' status plain NoNewPrivs
+expect '00000000a80425fb 00000000a80425fb' status plain CapBnd  # as in Docker
 expect_match 'not permitted' inside plain unshare -U true
 expect_match 'ermission denied' inside plain mount -t tmpfs none /tmp
 expect '' inside plain cat /proc/interrupts

@@ -44,6 +44,13 @@ class Forwarding(unittest.TestCase):
         self.assert_connects(self.node, self.task)
         self.assert_dropped(self.client, self.task)
 
+    def test_an_administrators_dnat_rule_lets_a_neighbour_in(self):
+        self.node.run(f"""nft 'table ip mine {{ chain in {{ type nat hook prerouting priority dstnat;
+            tcp dport 80 dnat to {self.task.address}; }}; }}'""")
+        with self.task.new_socket(port=80) as listener:
+            listener.listen()
+            self.client.connect(self.node.address, 80).close()
+
     def test_a_container_of_another_bridge_does_not_get_in(self):
         other = Namespace()
         self.node.bridge("create", network="other", name="other", subnet="172.29.0.0/24")
