@@ -40,6 +40,20 @@ expect '' inside admin unshare -u hostname other
 run open 'Privileges: {Seccomp: {Mode: "unconfined"}, AppArmor: {Mode: "disabled"}}'
 expect "$inherited $inherited" status open Seccomp_filters
 expect_match 'seccomp=unconfined' at 1 inspect "$(container open)"
+# ends_with NAME MACHINE-CODE: the exit status of a program for x86-64 that has only this code.
+ends_with() {
+  python3 -c 'import struct, sys
+sys.stdout.buffer.write(struct.pack("<4s3B9x2HI3QI6H2I6Q", b"\x7fELF", 2, 1, 1, 2, 62, 1, 0x400078, 64, 0, 0, 64, 56, 1, 0, 0, 0,
+                                    1, 5, 0, 0x400000, 0, 256, 256, 4096) + bytes.fromhex(sys.argv[1]).ljust(136))' "$2" |
+    at 1 exec -i "$(container "$1")" sh -c 'cat >/program; chmod +x /program; (/program; echo $?) 2>/dev/null'
+}
+if [[ $(uname -m) == x86_64 ]]; then
+  x32='b827000040 0f05 31ff b83c000000 0f05'  # getpid of the x32 ABI, then exit(0)
+  expect 0 ends_with open "$x32"
+  expect 159 ends_with plain "$x32"  # SIGSYS
+  i386='b801000000 bb07000000 cd80'  # exit(7), unless the kernel has no 32-bit calls
+  expect "$(ends_with open "$i386")" ends_with plain "$i386"
+fi
 if on 1 test -x /sbin/apparmor_parser -a -e /sys/kernel/security/apparmor/profiles; then
   expect 'skep-default (enforce)' inside plain cat /proc/self/attr/current
   expect_match unconfined inside open cat /proc/1/attr/current
