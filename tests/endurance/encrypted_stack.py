@@ -1,0 +1,65 @@
+"""Real clients on node 1 store and fetch 8 MB in servers on node 2, and the underlay shows none of it.
+
+The stack spells the option in both usual ways. With the cluster's setting, a client outside does the same through a
+published port: its own link has the full MTU.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import images
+from encrypted import Capture, offer_wireguard, wait_for_encrypted_fabrics, wait_for_repair
+from playground import NODES, PREFIX, wait_until
+from stack import docker, run_in
+from traffic import OUTSIDE, address_of, converged, differs, expect, skep, socket_in
+
+STACK = f"""
+x-server: &server {{placement: {{constraints: [node.hostname=={PREFIX}2]}}}}
+services:
+  db: {{image: postgres, environment: [POSTGRES_PASSWORD=secret], networks: [empty], deploy: *server}}
+  cache: {{image: redis, networks: [spelled], ports: ["6379:6379"], deploy: *server}}
+  client:
+    image: redis
+    networks: [empty, spelled]
+    deploy: {{placement: {{constraints: [node.hostname=={PREFIX}1]}}}}
+networks:
+  empty: {{driver_opts: {{encrypted: ""}}}}
+  spelled: {{driver_opts: {{encrypted: "true"}}}}
+"""
+MARKER, COPIES = b"a-marker", 1_000_000
+THERE_AND_BACK = f"""
+yes {MARKER.decode()} | head -{COPIES} | tr -d '\\n' >value
+redis-cli -h cache -x set key <value
+redis-cli -h cache get key | tr -d '\\n' | cmp - value
+psql() {{ command psql -qAt 'host=db user=postgres password=secret sslmode=disable' "$@"; }}
+psql -c 'create table one (value text)' -c 'copy one from stdin' <value
+psql -c 'select value from one' | tr -d '\\n' | cmp - value
+"""
+
+
+def through_the_port():
+    value = MARKER * COPIES
+    with socket_in(OUTSIDE) as client:
+        client.settimeout(60)
+        client.connect((address_of(1), 6379))
+        client.sendall(b"*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\nQUIT\r\n" % (len(value), value))
+        expect("the value came back", value in client.makefile("rb").read(), True)
+
+
+offer_wireguard(*NODES)
+for app in ("postgres", "redis"):
+    images.push(app)
+docker("stack deploy -c - s", stdin=STACK)
+for service in ("s_db", "s_cache", "s_client"):
+    converged(service, 180)
+(client_task,) = converged("s_client")
+wait_until(60, "the servers", lambda: differs(client_task.shell(
+    "timeout 3 redis-cli -h cache ping && pg_isready -q -h db && echo ready").split(), ["PONG", "ready"]))
+with Capture(MARKER) as capture:
+    run_in("s_client", "sh", "-ec", THERE_AND_BACK)
+expect("markers and fragments", (capture.seen[MARKER], capture.seen["fragments"]), (0, 0))
+
+skep("swarm update --encrypt-networks")
+wait_for_encrypted_fabrics()
+wait_for_repair(1)
+with Capture() as capture:
+    through_the_port()
+expect("fragments", capture.seen["fragments"], 0)
