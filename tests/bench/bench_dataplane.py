@@ -17,7 +17,8 @@ The first table has the throughput of one TCP connection, each path beside its b
 A kernel without WireGuard needs wireguard-go, which is then the bottleneck of both.
 
 Where the kernel has IPVS, both balanced paths are also measured with lb-ipvs. `--guest` runs in such a kernel
-(tests/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged.
+(tests/vm). Emulation distorts costs, so its figures compare only with each other, and goals aren't judged. It passes
+`--emulated`, which makes fewer connections and also serves for a quick trial.
 SPDX-License-Identifier: Apache-2.0
 """
 import os

@@ -22,6 +22,7 @@ from traffic import (Load, address_of, converged, differs, expect, kernel_object
 
 OVERLAY, MESH = b"overlay-marker", b"mesh-marker"
 NAT = os.path.join(os.path.dirname(nodes.__file__), "nat.sh")
+WIREGUARD_GO_SOCKET = "/run/wireguard/skepwg.sock"
 STEPS = []
 step = STEPS.append
 
@@ -40,7 +41,7 @@ def wait_for_words(command, words):
 
 def wireguard_go_settings(node):
     with socket.socket(socket.AF_UNIX) as stream:
-        stream.connect(f"/proc/{pid_of(node, 'init')}/root/run/wireguard/skepwg.sock")
+        stream.connect(f"/proc/{pid_of(node, 'init')}/root{WIREGUARD_GO_SOCKET}")
         stream.sendall(b"get=1\n\n")
         return stream.recv(1 << 16).decode()
 

@@ -109,7 +109,7 @@ def an_older_daemon_is_not_asked_to_encrypt():
 
 @step
 def a_node_without_wireguard_forms_only_a_clear_cluster():
-    init = f"swarm init --advertise-addr {address_of(1)}"
+    init = f"swarm init --dispatcher-heartbeat 20s --advertise-addr {address_of(1)}"  # a slow node must keep its tasks
     if not IN_KERNEL:
         (line,) = refusal(f"{init} --encrypt-networks")
         expect(line, "this node can't encrypt" in line, True)
