@@ -44,11 +44,12 @@ void NodeSession::start(transport::NodeCredentials credentials,
   options.managers = managers.empty() ? addresses_.get().managers : managers;
   options.generation = addresses_.get().generation;
   // A manager reaches itself over loopback, regardless of its network link.
+  options.own_address = own_address(addresses_.get().listen_address);
   if (manager_.running()) {
     std::erase_if(options.managers,
                   [&](const auto& known) { return known.node == state_.identity().node; });
     options.managers.insert(options.managers.begin(),
-                            {state_.identity().node, own_address(addresses_.get().listen_address)});
+                            {state_.identity().node, options.own_address});
   }
   options.description = description();
   base::RandomIds ids;

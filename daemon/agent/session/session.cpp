@@ -469,7 +469,8 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
   for (const rpc::Manager& from : item.managers()) {
     ManagerAddress manager;
     SKEP_TRY_ASSIGN(manager.node, codec::decode_id<model::NodeId>(from.node(), "manager: node"));
-    manager.address = from.address();
+    const bool own = manager.node == options.credentials.identity.node;
+    manager.address = own && !options.own_address.empty() ? options.own_address : from.address();
     managers.push_back(std::move(manager));
   }
   if (managers == options.managers) return {};

@@ -55,6 +55,9 @@ struct ManagerAddress {
 struct SessionOptions {
   transport::NodeCredentials credentials;
   std::vector<ManagerAddress> managers;  // at least one
+  // Where this node reaches its own manager, whatever a list says: the address in its row may be an
+  // old one, or one behind NAT. Empty: as listed.
+  std::string own_address;
   // The last known generation of the manager group. The node rejects an abandoned generation, whose
   // managers may have returned unaware that they were replaced.
   raft::Generation generation;

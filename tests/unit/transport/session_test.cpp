@@ -154,8 +154,9 @@ struct Stage {
     return reply.SerializeAsString();
   }
 
-  std::unique_ptr<AgentSession> session() {
+  std::unique_ptr<AgentSession> session(const std::string& own_address = "") {
     agent::SessionOptions options;
+    options.own_address = own_address;
     options.credentials = worker;
     options.managers = {{model::NodeId{}, "127.0.0.1:" + std::to_string(port)}};
     options.description.hostname = "first";
@@ -231,6 +232,16 @@ TEST_CASE("managers that don't answer don't delay the search for the leader") {
   stage.serve();
   stage.world.until([&] { return stage.connections.size() == 3; });
   CHECK(session->connected());
+}
+
+// Regression: a manager with a new address led, and looked for itself at the old one.
+TEST_CASE("a manager's node keeps its own way to that manager, whatever the list says") {
+  Stage stage;
+  stage.worker = stage.manager;
+  stage.serve();
+  const auto session = stage.session("192.0.2.1:2377");
+  stage.world.until([&] { return !stage.managers.empty(); });
+  CHECK(stage.managers[0].address == "192.0.2.1:2377");
 }
 
 TEST_CASE("after a gap the full state is requested on the same session") {
