@@ -63,7 +63,7 @@ Result<int> net_check(const NetCheckOptions& options, const Session& session) {
   const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
   const size_t closed = print_findings(nodes, "unreachable", {"NODE", "NETWORK", "UNREACHABLE"});
   const size_t narrow = print_findings(nodes, "small_mtu", {"NODE", "NETWORK", "SMALL MTU"});
-  if (closed > 0) std::puts("Open that port between the nodes, in both directions.");
+  if (closed > 0) std::puts("If both nodes are up, open that port in both directions.");
   if (narrow > 0) {
     std::puts(
         "Raise the MTU between the nodes, or create all networks, ingress too, with that one.");

@@ -39,6 +39,7 @@ struct ClusterCheck {
   Request asker;
   std::vector<NodeCheck> nodes;
   size_t bytes = 0;
+  std::set<model::NodeId> answered{};
   std::string audit_target = "/skep/v1/net/audit?peers=";
 };
 
@@ -103,6 +104,7 @@ asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
       co_await post_to_node(check, node.report.node, check.audit_target.c_str());
   node.report.findings.clear();
   if (!text) co_return note_unchecked(node.report, text.error().message);
+  check.answered.insert(node.report.node);
   check.bytes += text->size();
   Status read = fail(ErrorKind::too_large, "too much to list: run the check on this node");
   if (check.bytes <= kReportsBytesMax) read = read_report(*text, node.report);
@@ -199,7 +201,15 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
   const auto repair_one = [&check](size_t at) { return repair_view(check, check.nodes[at]); };
   co_await for_many_nodes(context, check.nodes.size(), repair_one);
   netcheck::Reports reports;
-  for (NodeCheck& node : check.nodes) reports.push_back(std::move(node.report));
+  // A node that answers neither probes nor this manager is off, which says nothing of its ports. A
+  // trace keeps the finding, because its connection fails either way.
+  const auto is_off = [&](const Finding& one) {
+    return nodes.empty() && one.peer && !check.answered.contains(one.peer);
+  };
+  for (NodeCheck& node : check.nodes) {
+    std::erase_if(node.report.findings, is_off);
+    reports.push_back(std::move(node.report));
+  }
   co_return reports;
 }
 
