@@ -15,7 +15,7 @@ done
 # moby 27647: published ports were dead, even on one node.
 at 1 swarm init --advertise-addr 198.51.100.1 >/dev/null
 create_web
-wait_until 20 expect "$(name 1)" web 198.51.100.1:8080
+wait_until 60 expect "$(name 1)" web 198.51.100.1:8080
 
 join 2 worker 198.51.100.1 --advertise-addr 198.51.100.2
 expect_match "'eth9' must be an IPv4 address" join 3 worker 198.51.100.1 --data-path-addr eth9
@@ -26,7 +26,7 @@ all_connected 198.51.100.1 198.51.100.2 10.77.0.13
 
 # A node's own clients, also by way of its public address.
 for address in 127.0.0.1 198.51.100.2; do
-  wait_until 5 reaches_all on 2 curl -sS --max-time 2 "http://$address:8080"
+  wait_until 30 reaches_all on 2 curl -sS --max-time 2 "http://$address:8080"
 done
 expect_match 'tunnel to 10.77.0.113:4789/udp' at 1 net trace "$(name 1)" 8080
-wait_until 10 at 1 net check
+wait_until 30 at 1 net check

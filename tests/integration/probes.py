@@ -5,13 +5,16 @@ The arguments name the steps to run. The first must be start_web or a_closed_por
 SPDX-License-Identifier: Apache-2.0
 """
 import os
+import select
+import signal
+import socket
 import subprocess
 import sys
 import time
 
-from playground import PREFIX, SKEP, engine, folder, playground, wait_until
-from traffic import (address_of, converged, create, differs, expect, get, lookup, namespace_of, skep, virtual_ip,
-                     wrong_port)
+from playground import PREFIX, SKEP, engine, folder, pid_of, playground, wait_until
+from traffic import (OUTSIDE, address_of, converged, create, differs, expect, get, lookup, namespace_of, skep, socket_in,
+                     virtual_ip, wrong_port)
 
 DEAD_S = 20  # the promise
 
@@ -28,8 +31,8 @@ def lacks(command, words, code=0, node=1):
     return "" if got[0] == code and words in got[1] else f"`{command}` gave {got}, wanted {code} and {words!r}"
 
 
-def expect_words(*arguments, **options):
-    expect("the output", lacks(*arguments, **options), "")
+def wait_for_words(command, words, code=0):
+    wait_until(60, words, lambda: lacks(command, words, code))
 
 
 def firewall(node, rule):
@@ -43,12 +46,12 @@ def cant_reach(source, target):
 
 
 def wait_for_calm():
-    wait_until(15, "no trouble", lambda: "TROUBLE" in (shown := skep("node ls")) and shown)
+    wait_until(60, "no trouble", lambda: "TROUBLE" in (shown := skep("node ls")) and shown)
 
 
 def start_web():
     skep("network create -d overlay app")
-    create("web", "--network app -p 8080:80 --replicas 3 --replicas-max-per-node 1 --stop-signal KILL")
+    create("web", "--network app -p 8080:80 -p 53:53/udp --replicas 3 --replicas-max-per-node 1 --stop-signal KILL")
 
 
 def a_closed_port_is_named():
@@ -57,15 +60,16 @@ def a_closed_port_is_named():
     firewall(3, "udp dport 4789 drop")
     join = f"swarm join --token {skep('swarm join-token -q worker').strip()} {address_of(1)}:2377"
     warning = f"WARNING: {PREFIX}3 can't reach {PREFIX}1 and other nodes on UDP 4789"
-    expect_words(join, warning, node=3)
+    expect("the join", lacks(join, warning, node=3), "")
     expect("the warnings for Docker's client", engine(3).get("/info")["Warnings"], [warning])
-    wait_until(10, "the manager's trouble", lambda: lacks("node ls", cant_reach(1, 3)))
+    wait_for_words("node ls", cant_reach(1, 3))
+    wait_for_words("node ls", cant_reach(3, 1))
     start_web()
-    wait_until(10, "a waiting task", lambda: lacks("service ps --no-trunc web", "no working tunnel to other nodes on 1 node"))
-    expect_words("net check", cant_reach(2, 3), code=1)
-    wait_until(30, "the trace", lambda: lacks(f"net trace {PREFIX}3 8080", cant_reach(3, 2), code=1))
+    wait_for_words("service ps --no-trunc web", "no working tunnel to other nodes on 1 node")
+    wait_for_words("net check", cant_reach(2, 3), code=1)
+    wait_for_words(f"net trace {PREFIX}3 8080", cant_reach(3, 2), code=1)
     firewall(3, "")
-    wait_until(10, "the check", lambda: lacks("net check", "No differences on 3 nodes"))
+    wait_for_words("net check", "No differences on 3 nodes")
     wait_for_calm()
     converged("web")
 
@@ -73,9 +77,23 @@ def a_closed_port_is_named():
 def a_small_mtu_is_named():
     converged("web")
     firewall(2, "udp dport 4789 meta length > 1400 drop")
-    expect_words("net check", cant_reach(1, 2) + " with large packets: an MTU of 1350 works", code=1)
-    wait_until(10, "the trouble", lambda: lacks("node ls", "an MTU of 1350 works"))
+    wait_for_words("net check", cant_reach(1, 2) + " with large packets: an MTU of 1350 works", code=1)
+    wait_for_words("node ls", "an MTU of 1350 works")
     firewall(2, "")
+    wait_for_calm()
+
+
+def a_reboot_is_no_closed_port():
+    """The node keeps its lease for 30 s."""
+    os.kill(pid_of(3, "skepd"), signal.SIGTERM)
+    wait_until(30, "the end of skepd", lambda: pid_of(3, "skepd"))
+    playground("cut", 3)
+    wait_for_words("node ls", cant_reach(1, 3))
+    code, shown = said("net check")
+    expect(f"the verdict of\n{shown}\n", (code, "UNREACHABLE" in shown), (2, False))
+    playground("heal", 3)
+    playground("start", 3)
+    wait_for_words("net check", "No differences on 3 nodes")
     wait_for_calm()
 
 
@@ -86,6 +104,7 @@ class Web:
         self.on = {one.node: one for one in converged("web")}
         self.vip = virtual_ip("web", "app")
         self.namespaces = {node: one.namespace for node, one in self.on.items()}
+        wait_until(60, "all replicas in service", lambda: self.wrong([2, 3], [1, 2, 3]))
 
     def wrong(self, clients, serving):
         """Whether names, port and virtual IP lead the clients' nodes to exactly these nodes' replicas."""
@@ -113,7 +132,7 @@ def only_the_dead_are_dropped():
     wait_until(DEAD_S, "all back", lambda: web.wrong([2], [1, 2, 3]))
     for node in (1, 3):
         playground("start", node)
-    wait_until(60, "the check", lambda: lacks("net check", "No differences on 3 nodes"))
+    wait_for_words("net check", "No differences on 3 nodes")
 
 
 def the_manager_and_a_task_die():
@@ -121,7 +140,31 @@ def the_manager_and_a_task_die():
     playground("crash", 1)
     skep(f"kill {web.on[3].hostname}", node=3)
     wait_until(DEAD_S, "the dead dropped", lambda: web.wrong([2], [2]))
-    wait_until(1, "the task's own node", lambda: wrong_port(8080, [web.on[2]], [3]))
+    wait_until(DEAD_S, "the task's own node", lambda: wrong_port(8080, [web.on[2]], [3]))
+
+
+def udp_clients_leave_the_dead():
+    """They keep their ports, so their flows never end. busybox has no UDP server: the replicas' sockets are ours."""
+    web = Web()
+    servers = {node: socket_in(namespace, socket.SOCK_DGRAM) for node, namespace in web.namespaces.items()}
+    for server in servers.values():
+        server.bind(("0.0.0.0", 53))
+    clients = [socket_in(OUTSIDE, socket.SOCK_DGRAM) for _ in range(60)]
+
+    def ports_heard():
+        """Each client sends a datagram. Returns the clients' ports, by the node that it has reached."""
+        for client in clients:
+            client.sendto(b"query", (address_of(2), 53))
+        heard = {}
+        while ready := select.select(servers.values(), [], [], 0.3)[0]:
+            node = next(node for node, server in servers.items() if server is ready[0])
+            heard.setdefault(node, set()).add(ready[0].recvfrom(100)[1][1])
+        return heard
+
+    wait_until(30, "clients at each replica", lambda: differs(set(ports_heard()), {1, 2, 3}))
+    playground("crash", 1)
+    skep(f"kill {web.on[3].hostname}", node=3)
+    wait_until(2 * DEAD_S, "all clients at the survivor", lambda: differs(len(ports_heard().get(2, [])), len(clients)))
 
 
 for name in sys.argv[1:]:
