@@ -80,7 +80,12 @@ bool reserve_ipv4(const Descriptor& socket, bool tcp, const SocketAddress& at) {
 }
 
 bool reserve_ipv6(const Descriptor& socket, bool tcp, const SocketAddress& at) {
-  if (!set_option(socket, IPPROTO_IPV6, IPV6_V6ONLY, 1)) return false;
+  // The last two are how net-bridge's opening in ip6tables knows the socket (decision 0063).
+  if (!set_option(socket, IPPROTO_IPV6, IPV6_V6ONLY, 1) ||
+      !set_option(socket, IPPROTO_IP, IP_TRANSPARENT, 1) ||
+      !set_option(socket, SOL_SOCKET, SO_MARK, kReservedMark)) {
+    return false;
+  }
   if (!tcp) return set_option(socket, IPPROTO_IPV6, IPV6_RECVPKTINFO, 1) && bind_to(socket, at);
   return set_option(socket, SOL_SOCKET, SO_REUSEADDR, 1) && bind_to(socket, at) &&
          ::listen(socket.get(), SOMAXCONN) == 0;

@@ -39,8 +39,9 @@ std::map<std::string, bool> forward_chains(const std::string& listing) {
   return chains;
 }
 
-bool has_legacy_filter() {
-  std::ifstream tables("/proc/thread-self/net/ip_tables_names");
+// `family` is "ip" or "ip6".
+bool has_legacy_filter(const std::string& family) {
+  std::ifstream tables("/proc/thread-self/net/" + family + "_tables_names");
   for (std::string name; tables >> name;) {
     if (name == "filter") return true;
   }
@@ -48,10 +49,11 @@ bool has_legacy_filter() {
 }
 
 // Also none if the program is missing or can't read the table. Somebody has then written it with nft.
-std::optional<std::string> iptables_nft_listing(const std::string& chains) {
-  if (chains.find("table ip filter {") == std::string::npos) return std::nullopt;
+std::optional<std::string> iptables_nft_listing(const std::string& family,
+                                                const std::string& chains) {
+  if (chains.find("table " + family + " filter {") == std::string::npos) return std::nullopt;
   try {
-    return run_iptables("iptables-nft", "-S", "");
+    return run_iptables(family + "tables-nft", "-S", "");
   } catch (const sdk::Failure&) {
     return std::nullopt;
   }
@@ -75,7 +77,8 @@ bool HostFirewalls::visit_iptables(const std::string& program, const std::string
   std::vector<std::string> links = links_;
   links.emplace_back("lo");  // see forward_chain() in firewall.cpp
   if (goal == Goal::close) links.clear();
-  const std::string changes = iptables_changes(listing, chain_, links);
+  const auto changes_for = program.starts_with("ip6") ? ip6tables_changes : iptables_changes;
+  const std::string changes = changes_for(listing, chain_, links);
   if (changes.empty() || goal == Goal::check) return changes.empty();
   run_iptables(program + "-restore", "--noflush", changes);
   return true;
@@ -116,21 +119,24 @@ std::string HostFirewalls::attempt(const std::string& firewall, const char* advi
 std::vector<std::string> HostFirewalls::visit(Goal goal) {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> sentences;
-  if (has_legacy_filter()) {
-    sentences.push_back(attempt("iptables-legacy", kIptablesAdvice, [&] {
-      return visit_iptables("iptables-legacy", run_iptables("iptables-legacy", "-S", ""), goal);
-    }));
-  }
   const std::string chains = nftables_.list("chains");
-  const std::optional<std::string> listing = iptables_nft_listing(chains);
-  if (listing) {
-    sentences.push_back(attempt("iptables-nft", kIptablesAdvice,
-                                [&] { return visit_iptables("iptables-nft", *listing, goal); }));
+  std::map<std::string, bool> forward = forward_chains(chains);
+  for (const std::string family : {"ip", "ip6"}) {
+    const std::string legacy = family + "tables-legacy", nft = family + "tables-nft";
+    if (has_legacy_filter(family)) {
+      sentences.push_back(attempt(legacy, kIptablesAdvice, [&] {
+        return visit_iptables(legacy, run_iptables(legacy, "-S", ""), goal);
+      }));
+    }
+    if (const std::optional<std::string> listing = iptables_nft_listing(family, chains)) {
+      sentences.push_back(
+          attempt(nft, kIptablesAdvice, [&] { return visit_iptables(nft, *listing, goal); }));
+      forward.erase(family + " filter FORWARD");
+    }
   }
-  for (const auto& [chain, drops] : forward_chains(chains)) {
+  for (const auto& [chain, drops] : forward) {
     // firewalld has a second table, which drops everything during a reload.
-    const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_") ||
-                       (listing && chain == "ip filter FORWARD");
+    const bool known = chain.starts_with("inet firewalld") || chain.starts_with("ip skep_");
     if (chain == "inet firewalld filter_FORWARD") {
       sentences.push_back(
           attempt("firewalld", kFirewalldAdvice, [&] { return visit_firewalld(goal); }));

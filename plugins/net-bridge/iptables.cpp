@@ -15,6 +15,7 @@
 
 #include "sdk/os/descriptor.hpp"
 #include "skep/cpp/driver.hpp"
+#include "skep/lb.h"
 
 namespace skep::net_bridge {
 namespace {
@@ -27,6 +28,13 @@ constexpr const char* kDockerIsolation = "DOCKER-ISOLATION-STAGE-2";
 // The tunnel of published ports once WireGuard has decrypted it (decision 0066). An operator who opens
 // its port for the nodes' addresses doesn't know these.
 constexpr const char* kDecryptedRule = "-s 241.0.0.0/16 -i skw+ -p udp -j ACCEPT";
+// IPv6 clients reach a published port through a socket that is transparent and has this mark. Both
+// need a capability. A connection in TIME_WAIT shows no mark, and the first rule keeps it from
+// locking out the next client with its port. For any other socket the second rule undoes the first.
+static_assert(SKEP_LB_RESERVED_MARK == 0x736b6570);
+constexpr const char* kRelayRules[] = {
+    "-m socket --transparent --nowildcard -j MARK --set-xmark 0x736b6570/0xffffffff",
+    "-m socket --transparent --nowildcard --restore-skmark -m mark --mark 0x736b6570 -j ACCEPT"};
 
 RulesByChain parse_listing(const std::string& listing) {
   RulesByChain chains;
@@ -100,6 +108,10 @@ std::string changes_at(const std::string& listing, const std::string& hook,
   return changes + "-I " + hook + " " + std::to_string(before + 1) + " " + jump + "\n";
 }
 
+std::string transaction(const std::string& changes) {
+  return changes.empty() ? changes : "*filter\n" + changes + "COMMIT\n";
+}
+
 [[noreturn]] void fail_to_run(const std::string& program, int error) {
   throw sdk::Failure(SKEP_E_UNAVAILABLE, program + ": " + std::generic_category().message(error));
 }
@@ -110,9 +122,15 @@ std::string iptables_changes(const std::string& listing, const std::string& chai
                              const std::vector<std::string>& links) {
   std::vector<std::string> arrivals;
   if (!links.empty()) arrivals.emplace_back(kDecryptedRule);
-  const std::string changes = changes_at(listing, "FORWARD", chain, opening_rules(listing, links)) +
-                              changes_at(listing, "INPUT", chain + "_in", arrivals);
-  return changes.empty() ? changes : "*filter\n" + changes + "COMMIT\n";
+  return transaction(changes_at(listing, "FORWARD", chain, opening_rules(listing, links)) +
+                     changes_at(listing, "INPUT", chain + "_in", arrivals));
+}
+
+std::string ip6tables_changes(const std::string& listing, const std::string& chain,
+                              const std::vector<std::string>& links) {
+  std::vector<std::string> arrivals;
+  if (!links.empty()) arrivals.assign(std::begin(kRelayRules), std::end(kRelayRules));
+  return transaction(changes_at(listing, "INPUT", chain + "_in", arrivals));
 }
 
 // Input and output are files in memory, so neither side can block the other.

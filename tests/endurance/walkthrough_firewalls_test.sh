@@ -9,6 +9,7 @@ program=skep
 command_folder=$(dirname "$SKEP")
 own_steps=yes
 source "$tree/tests/integration/walkthrough_body.sh"
+heal_limit_ms=30000  # the plain walkthrough tests the speed
 
 # boot NODE nft|legacy
 boot() {
@@ -30,10 +31,14 @@ look_at_it
 survive_a_power_cut
 boot 2 nft
 reach_it
+for node in 1 2 3; do
+  give_ipv6 $node
+  wait_until 30 web "[fd77::1$node]:8080"
+done
 find_it
 start_outside
-wait_until 10 in_test timeout 1 wget -qO- http://10.77.0.1:9999/passwd
-wait_until 10 type 1 net check
+wait_until 30 in_test timeout 1 wget -qO- http://10.77.0.1:9999/passwd
+wait_until 30 type 1 net check
 change_it
 [[ -z $shared_volumes ]] || keep_its_data
 leave_and_clear

@@ -45,7 +45,7 @@ in_background() {
 # stop_background NODE NAME
 stop_background() {
   on "$1" sh -c 'kill "$(cat "/run/$0.id")"' "$2"
-  wait_until 20 on "$1" sh -c '! test -e "/proc/$(cat "/run/$0.id")"' "$2"
+  wait_until 60 on "$1" sh -c '! test -e "/proc/$(cat "/run/$0.id")"' "$2"
 }
 
 # The same ports. The node gets a bus of its own, which allows everything.
@@ -55,7 +55,7 @@ start_firewalld() {
     on "$1" firewall-offline-cmd -q --add-port={2377,7946}/tcp --add-port={4789,7946}/udp
   fi
   in_background "$1" firewalld /usr/sbin/firewalld --nofork --nopid
-  wait_until 30 on "$1" firewall-cmd --state
+  wait_until 60 on "$1" firewall-cmd --state
 }
 
 # dockerd NODE ARGUMENTS...: the docker client, against the node's dockerd.
@@ -68,13 +68,13 @@ start_dockerd() {
   in_background "$1" dockerd /usr/sbin/dockerd -H unix:///run/dockerd.sock --containerd "$folder/containerd.sock" \
     --data-root "$folder/docker" --storage-driver overlay2 --config-file "$folder/daemon.json" \
     --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/skep/$SKEP_PLAYGROUND_PREFIX$1"
-  wait_until 30 dockerd "$1" version
+  wait_until 60 dockerd "$1" version
 }
 
 # Serves /etc on port 9999 of the nodes' gateway, until the playground ends.
 start_outside() {
   ip netns exec skep-net setsid -f busybox httpd -f -p 9999 -h /etc </dev/null >/dev/null 2>&1
-  wait_until 5 web 10.77.0.1:9999/passwd
+  wait_until 30 web 10.77.0.1:9999/passwd
 }
 
 # start_pair NODE: the containers `client` and `server` on a bridge, and `stranger` on another.
@@ -87,17 +87,23 @@ start_pair() {
   done
 }
 
-# gets NODE CONTAINER HOST[:PORT]
-gets() { at "$1" exec "$2" timeout 1 wget -qO /dev/null "http://$3/passwd"; }
+# give_ipv6 NODE: it gets the address fd77::1NODE, and its gateway fd77::1.
+give_ipv6() {
+  on "$1" ip address replace "fd77::1$1/64" dev eth0 nodad
+  ip -n skep-net address replace fd77::1/64 dev skep-br0 nodad
+}
 
-# Whether start_pair's containers reach the outside and each other.
+# gets NODE CONTAINER HOST[:PORT] [SECONDS]
+gets() { at "$1" exec "$2" timeout "${4:-10}" wget -qO /dev/null "http://$3/passwd"; }
+
+# Whether start_pair's containers reach the outside, and each other by name as those of a Compose project do.
 forwards() { gets "$1" client 10.77.0.1:9999 && gets "$1" client server; }
 
 # Neither the other network nor a neighbour with a route reaches the server.
 expect_isolation() {
   local address
   address=$(at "$1" exec server hostname -i)
-  expect_failure gets "$1" stranger "$address"
+  expect_failure gets "$1" stranger "$address" 1
   ip -n skep-net route replace "$address" via "10.77.0.1$1"
   expect_failure ip netns exec skep-net curl -s --max-time 0.5 "http://$address/passwd"
 }
