@@ -4,6 +4,7 @@
 // in its loader's namespace. Skipped with a message unless run as root.
 // SPDX-License-Identifier: Apache-2.0
 #include <arpa/inet.h>
+#include <malloc.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -476,6 +477,20 @@ TEST_CASE("twenty concurrent joins succeed") {
   }
   std::sort(single.begin(), single.end());
   std::cout << "join alone: median " << single[10] << " ms, slowest " << single[19] << " ms\n";
+}
+
+// Regression: libnftables kept half a megabyte for each table of the node.
+TEST_CASE("the driver's memory doesn't grow with the node's nftables tables") {
+  NamedNamespace node("node");
+  const Inside inside(node);
+  for (char name = 'a'; name <= 't'; ++name)
+    REQUIRE(node.run(std::string("nft add table inet other_") + name));
+  Host host(kUsualConfig);
+  const auto used_bytes = [] { return mallinfo2().uordblks + mallinfo2().hblkhd; };
+  const size_t before = used_bytes();
+  host.create();
+  CHECK(host.run(host.driver().check("net1", "")).value().empty());
+  CHECK(used_bytes() < before + (size_t{2} << 20));
 }
 
 int main(int argc, char** argv) {
