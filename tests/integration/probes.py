@@ -63,7 +63,7 @@ def a_closed_port_is_named():
     expect("the join", lacks(join, warning, node=3), "")
     expect("the warnings for Docker's client", engine(3).get("/info")["Warnings"], [warning])
     wait_for_words("node ls", cant_reach(1, 3))
-    wait_for_words("node ls", cant_reach(3, 1))
+    wait_for_words("node ls", warning.removeprefix("WARNING: "))
     start_web()
     wait_for_words("service ps --no-trunc web", "no working tunnel to other nodes on 1 node")
     wait_for_words("net check", cant_reach(2, 3), code=1)
