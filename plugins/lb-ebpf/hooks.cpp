@@ -14,6 +14,7 @@
 #include <netlink/route/addr.h>
 #include <netlink/route/classifier.h>
 #include <netlink/route/link.h>
+#include <netlink/route/link/vxlan.h>
 #include <netlink/route/qdisc.h>
 #include <sys/socket.h>
 
@@ -135,6 +136,8 @@ std::vector<Device> Hooks::devices() {
     all.push_back({static_cast<uint32_t>(index), rtnl_link_get_arptype(link) == ARPHRD_ETHER,
                    subnets[index]});
     all.back().mtu = rtnl_link_get_mtu(link);
+    if (rtnl_link_is_vxlan(link))
+      check_netlink(rtnl_link_vxlan_get_port(link, &all.back().udp_port), "read a VXLAN's port");
     const char* const kind = rtnl_link_get_type(link);
     all.back().drivers_bridge =
         kind != nullptr && std::strcmp(kind, "bridge") == 0 &&

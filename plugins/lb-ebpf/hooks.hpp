@@ -27,6 +27,7 @@ struct Device {
   uint64_t mac = 0;   // its bytes, padded with zeros
   uint32_t peer = 0;  // of a veth: the other end's index in its own namespace
   uint32_t mtu = 0;
+  uint32_t udp_port = 0;        // of a VXLAN
   bool drivers_bridge = false;  // a bridge that one of skep's network drivers has made
 };
 

@@ -173,6 +173,7 @@ void Mesh::reconcile_devices() {
   wanted_links_.clear();
   Ranges bridges;
   for (const Device& device : devices) {
+    if (device.index == node_->tunnel_index) node_->tunnel_port = device.udp_port;
     if (device.index == node_->bridge_index) {
       node_->bridge_mtu = device.mtu;
     } else if (device.drivers_bridge) {

@@ -190,7 +190,8 @@ void restrict_pair(const NetworkEntry& network, const json& join, net::VethPair&
       .gateway = to_text(network.gateway),
       .gateway_mac = mac_of(network.gateway),
       .apart = flag_of(join, "sealed", /*fallback=*/false) || isolated || confined,
-      .peers_only = flag_of(join, "peers_only", /*fallback=*/false)};
+      .peers_only = flag_of(join, "peers_only", /*fallback=*/false),
+      .forwarded = !network.internal};
   pair.port.ingress = net::filter_from_task(rules);
   pair.port.egress = net::filter_to_task(rules);
   pair.port.mac_behind = rules.mac;

@@ -18,6 +18,16 @@ std::string masquerade_chain(const std::vector<Firewall::Rule>& rules) {
   return chain + "}\n";
 }
 
+// With bridge-nf-call-iptables, conntrack sees what a router sends to its peers. A flow with a forged
+// address would open the node's rules for its replies, and masquerading would lead them to that
+// address, even to a tunnel's port. The second rule keeps the other direction from counting as invalid.
+std::string routers_chain() {
+  const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
+  return "chain routers {\n type filter hook prerouting priority raw\n" + from +
+         "fib saddr . iif oif missing notrack\n" + from +
+         "fib daddr type unicast fib daddr . iif oif missing notrack\n}\n";
+}
+
 // The source MAC is at bit 48 of the frame.
 std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   std::string lines;
@@ -88,8 +98,8 @@ void Firewall::apply(const std::vector<Rule>& rules) {
     nftables_.run(removal);
   } else {
     const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
-    nftables_.run(removal + table_ + " {\n" + masquerade_chain(rules) + input_chains(rules) +
-                  forward + "}\n");
+    nftables_.run(removal + table_ + " {\n" + routers_chain() + masquerade_chain(rules) +
+                  input_chains(rules) + forward + "}\n");
     forwarding_.enable();
   }
   applied_ = dump();

@@ -43,7 +43,7 @@ void TunnelGuard::write() {
     chain arrivals {
       iifname ")" +
               door_ + R"(" notrack accept
-      ip saddr @nodes ip daddr @nodes )" +
+      ip hdrlength 5 ip saddr @nodes ip daddr @nodes )" +
               not_from_bridge + R"( notrack accept
       ip daddr @nodes drop
       fib daddr type != unicast drop
@@ -51,6 +51,7 @@ void TunnelGuard::write() {
     chain prerouting {
       type filter hook prerouting priority raw
       udp dport @ports goto arrivals
+      udp sport @ports ip saddr @nodes ip daddr @nodes drop
     }
     chain departures {
       @ll,0,8 >= 0 notrack accept

@@ -3,12 +3,17 @@
 // A load beyond the frame's end would make the program return 0, which tc takes for "accept". So every
 // program begins by dropping short frames. It also drops VLAN tags, which the kernel has taken out of
 // the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the frame.
+//
+// A sender can leave a checksum to the device and choose its place. So two adjacent bytes of a frame
+// may change after all filters have seen it, and become a tunnel's port (decision 0059).
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/port_filter.hpp"
 
 #include <linux/if_ether.h>
 #include <linux/pkt_cls.h>
+#include <netinet/ip_icmp.h>
 
+#include <algorithm>
 #include <initializer_list>
 
 #include "sdk/net/libnl.hpp"
@@ -22,9 +27,18 @@ constexpr uint32_t kSourceMacAt = 6;
 constexpr uint32_t kFrameTypeAt = 12;
 constexpr uint32_t kArpSenderMacAt = 22;
 constexpr uint32_t kArpSenderAt = 28;
+constexpr uint32_t kIpVersionAt = 14;
+constexpr uint32_t kIpLengthAt = 16;
+constexpr uint32_t kIpFragmentAt = 20;
+constexpr uint32_t kIpProtocolAt = 23;
 constexpr uint32_t kIpSourceAt = 26;
 constexpr uint32_t kIpDestinationAt = 30;
 constexpr uint32_t kFrameBytesMin = 34;
+// These hold without IP options.
+constexpr uint32_t kIcmpTypeAt = 34;
+constexpr uint32_t kQuotedDestinationAt = 58;
+constexpr uint32_t kVxlanFlagsAt = 42;
+constexpr uint32_t kTunnelledTypeAt = 62;
 constexpr auto kHasVlanTagAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT);
 
 constexpr uint32_t kAllBits = 0xffffffff;
@@ -45,6 +59,8 @@ struct FrameTest {
 
 constexpr FrameTest kIsIp = {kFrameTypeAt, ETH_P_IP, kAllBits, BPF_H};
 constexpr FrameTest kIsArp = {kFrameTypeAt, ETH_P_ARP, kAllBits, BPF_H};
+constexpr FrameTest kIsForGroup = {kIpDestinationAt, kGroupBits, kGroupBits};
+constexpr FrameTest kIsFirstFragment = {kIpFragmentAt, 0, IP_OFFMASK, BPF_H};  // or a whole packet
 
 // `count` bytes of an address, from the byte `first` on.
 uint32_t number_in(const std::string& text, int family, unsigned first, unsigned count) {
@@ -85,9 +101,21 @@ class FilterRules {
     add(kDropFrame, {!FrameTest{kHasVlanTagAt, 0}});
   }
 
+  // The rule doesn't hold for a frame that ends before one of its tests.
   void add(uint32_t verdict, std::initializer_list<FrameTest> tests) {
     size_t end = program_.size() + 1;
-    for (const FrameTest& test : tests) end += test.mask == kAllBits ? 2 : 3;
+    uint32_t bytes = 0;
+    for (const FrameTest& test : tests) {
+      end += test.mask == kAllBits ? 2 : 3;
+      const uint32_t width = test.width == BPF_W ? 4 : test.width == BPF_H ? 2 : 1;
+      if (test.at != kHasVlanTagAt) bytes = std::max(bytes, test.at + width);
+    }
+    if (bytes > kFrameBytesMin) {
+      end += 2;
+      emit(BPF_LD | BPF_W | BPF_LEN, 0);
+      sock_filter& jump = emit(BPF_JMP | BPF_JGE | BPF_K, bytes);
+      jump.jf = static_cast<uint8_t>(end - program_.size());
+    }
     for (const FrameTest& test : tests) {
       emit(BPF_LD | test.width | BPF_ABS, test.at);
       if (test.mask != kAllBits) emit(BPF_ALU | BPF_AND | BPF_K, test.mask);
@@ -116,6 +144,26 @@ class FilterRules {
   FrameFilter program_;
 };
 
+// The first two rules keep the headers where the others look for them: no options, and no fragment
+// below 64 bytes but the last.
+void restrict_forwarded(FilterRules& filter, const std::string& address) {
+  filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsForGroup});
+  filter.add(kDropFrame, {FrameTest{kIpFragmentAt, IP_MF, IP_MF, BPF_H},
+                          FrameTest{kIpLengthAt, 0, 0xffc0, BPF_H}, kIsIp});
+  // VXLAN with IPv4 or ARP inside, whatever its protocol, address and port seem to be.
+  filter.add(kDropFrame, {FrameTest{kVxlanFlagsAt, 0x08000000},
+                          FrameTest{kTunnelledTypeAt, ETH_P_IP, 0xfff9, BPF_H}});
+  // Conntrack and the balancers take an error for a packet of the flow that it quotes.
+  filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, address),
+                          !FrameTest{kIpProtocolAt, IPPROTO_ICMP, kAllBits, BPF_B}});
+  for (const uint32_t type :
+       std::initializer_list<uint32_t>{ICMP_DEST_UNREACH, ICMP_SOURCE_QUENCH, ICMP_REDIRECT,
+                                       ICMP_TIME_EXCEEDED, ICMP_PARAMETERPROB}) {
+    filter.add(kDropFrame, {kIsIp, kIsFirstFragment, FrameTest{kIcmpTypeAt, type, kAllBits, BPF_B},
+                            !is_address(kQuotedDestinationAt, address)});
+  }
+}
+
 }  // namespace
 
 FrameFilter filter_from_task(const PortRules& rules) {
@@ -130,7 +178,10 @@ FrameFilter filter_from_task(const PortRules& rules) {
     filter.add(kDropFrame, {in_subnet_of(kIpDestinationAt, rules.address),
                             !is_address(kIpDestinationAt, rules.gateway), kIsIp,
                             mac_ends(kDestinationMacAt, rules.gateway_mac)});
+    // A bridge hands frames for 01:80:c2:00:00:0x to the node past its own filter.
+    filter.add(kDropFrame, {FrameTest{kDestinationMacAt, 0x0180c200}});
   }
+  if (rules.forwarded) restrict_forwarded(filter, rules.address);
   if (rules.router) {
     filter.add(kPassFrame, {kIsIp});
   } else {
@@ -156,7 +207,7 @@ FrameFilter filter_to_task(const PortRules& rules) {
   } else {
     const FrameTest subnet = in_subnet_of(kIpDestinationAt, rules.address);
     filter.add(kPassFrame, {kIsIp, is_address(kIpDestinationAt, rules.address)});
-    filter.add(kPassFrame, {kIsIp, FrameTest{kIpDestinationAt, kGroupBits, kGroupBits}});
+    filter.add(kPassFrame, {kIsIp, kIsForGroup});
     filter.add(kPassFrame, {kIsIp, FrameTest{kIpDestinationAt, subnet.value | ~subnet.mask}});
   }
   filter.add(kPassFrame, {kIsArp});

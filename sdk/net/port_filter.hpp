@@ -28,6 +28,9 @@ struct PortRules {
   bool apart = false;  // it exchanges frames with that gateway only, and can't broadcast
   // It sends no IPv4 to that gateway or to a group. Its peers' MACs must begin like the gateway's.
   bool peers_only = false;
+  // The gateway passes its packets on. It may send no VXLAN, no IP options except to a group, and no
+  // ICMP error about another's packet.
+  bool forwarded = false;
 };
 
 // Passes IPv4 and ARP from the endpoint's MAC and address.

@@ -27,6 +27,9 @@ TUNNEL_PORT = 4789
 NOBODY = 65534
 OTHER_PROTOCOL = 0x88b5
 BROADCAST = b"\xff" * 6
+LINK_LOCAL = bytes.fromhex("0180c200000e")
+SOL_PACKET, PACKET_VNET_HDR, MORE_FRAGMENTS = 263, 15, 0x2000
+DATAGRAM_NUMBERS = itertools.count(1)
 ATTACKS = []
 
 
@@ -47,10 +50,13 @@ class Link:
         self.namespace, self.name, self.peer = namespace, name, shown.get("link_index")
         self.mac, self.address = bytes.fromhex(shown["address"].replace(":", "")), shown["addr_info"][0]["local"]
 
-    def send(self, to_mac, kind, payload, mac=None):
+    def send(self, to_mac, kind, payload, mac=None, checksum_at=0):
+        """With `checksum_at`, the checksum of the frame from that byte on is left to be written there."""
+        offload = struct.pack("=2B4H", checksum_at > 0, 0, 0, 0, checksum_at, 0)
         with inside(self.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+            raw.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
             with contextlib.suppress(BlockingIOError):
-                raw.sendto(to_mac + (mac or self.mac) + bytes.fromhex(kind) + payload, (self.name, 0))
+                raw.sendto(offload + to_mac + (mac or self.mac) + bytes.fromhex(kind) + payload, (self.name, 0))
 
     def claim(self, address, victim, mac=None):
         """Tells `victim` by ARP that `address` has this link's MAC, or `mac`."""
@@ -58,11 +64,22 @@ class Link:
                   bytes(6) + socket.inet_aton(victim.address))
 
 
+def checksum(data):
+    return struct.pack("!H", -int.from_bytes(data, "big") % 0xffff)
+
+
+def packet(source, destination, protocol, payload, options=b"", number=0, fragment=0):
+    start = struct.pack("!2B3H2B", 0x45 + len(options) // 4, 0, 20 + len(options) + len(payload), number, fragment, 64, protocol)
+    rest = socket.inet_aton(source) + socket.inet_aton(destination) + options
+    return start + checksum(start + rest) + rest + payload
+
+
+def udp(port, text, source_port=4000):
+    return struct.pack("!4H", source_port, port, 8 + len(text), 0) + text
+
+
 def datagram(source, destination, port, text, source_port=4000):
-    addresses = socket.inet_aton(source) + socket.inet_aton(destination)
-    header = struct.pack("!2B3H2BH", 0x45, 0, 28 + len(text), 0, 0, 64, 17, 0) + addresses
-    checksum = -sum(struct.unpack("!10H", header)) % 0xffff
-    return header[:10] + struct.pack("!H", checksum) + addresses + struct.pack("!4H", source_port, port, 8 + len(text), 0) + text
+    return packet(source, destination, socket.IPPROTO_UDP, udp(port, text, source_port))
 
 
 # A way is a function that sends a text to a port.
@@ -83,6 +100,21 @@ def plainly(namespace, destination, source_port=0, user=0):
         with sender, contextlib.suppress(PermissionError):
             sender.bind(("0.0.0.0", source_port))
             sender.sendto(text, (destination, port))
+    return send
+
+
+def changed_late(link, destination, port=9, at=2, split=1000, options=b""):
+    """Through node 2's bridge to `port`. Then a checksum replaces the port at byte `at` of the UDP header.
+
+    A veth writes no checksum. So this sends fragments, and the node writes it before it fragments them again.
+    """
+    def send(late_port, text):
+        data = udp(port, text + bytes(1600 + len(text) % 2))
+        data = data[:-2] + checksum(data[at:] + struct.pack("!H", late_port))
+        number = next(DATAGRAM_NUMBERS)
+        for start, end, more in ((0, split, MORE_FRAGMENTS), (split, 1200, MORE_FRAGMENTS), (1200, None, 0)):
+            part = packet(link.address, destination, socket.IPPROTO_UDP, data[start:end], options, number, more | start // 8)
+            link.send(bridge.mac, "0800", part, checksum_at=34 + len(options) + at)
     return send
 
 
@@ -111,7 +143,7 @@ def expect_arrivals(namespace, wanted, ways):
             way(53, name.encode())
         # No event says that a packet was dropped. One that passes is no slower than the wanted ones.
         while select.select([listener], [], [], 0.05 if arrived >= wanted else 10)[0]:
-            arrived.add(listener.recv(100).decode())
+            arrived.add(listener.recv(100).rstrip(b"\0").decode())
     expect("the ways that arrive", sorted(arrived), sorted(wanted))
 
 
@@ -267,6 +299,35 @@ def no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback():
 
 
 @attack
+def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
+    ways = {"plainly": changed_late(thief.bridge, address_of(1)),
+            "with IP options": changed_late(thief.bridge, address_of(1), options=b"\1" * 4),
+            "with a short fragment": changed_late(thief.bridge, address_of(1), split=8),
+            "root": plainly(NODE, address_of(1))}
+    expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
+    from_port = changed_late(thief.bridge, address_of(1), port=8053, at=0)
+    expect_arrivals(far.namespace, {"from another port"}, {
+        "from the tunnel's port": to_port(TUNNEL_PORT, from_port),
+        "from the fabric's port": to_port(TUNNEL_PORT + 1, from_port),
+        "from another port": to_port(TUNNEL_PORT + 2, from_port)})
+
+
+@attack
+def a_container_sends_no_error_about_anothers_packet():
+    """It would pass as a reply in that flow, also from an internal network."""
+    with socket_in(OUTSIDE, socket.SOCK_DGRAM) as client, listener_in(web.namespace) as server, inside(OUTSIDE), \
+            socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_ICMP) as errors:
+        errors.settimeout(10)
+        client.sendto(b"", (address_of(2), 8054))
+        _, (_, port) = server.recvfrom(1)
+        for sender, text in ((thief.bridge, b"forged"), (web.bridge, b"honest")):
+            rest = bytes(4) + datagram(OUTSIDE_ADDRESS, web.bridge.address, 53, text, port)
+            error = b"\3\3" + checksum(b"\3\3" + rest) + rest
+            sender.send(bridge.mac, "0800", packet(sender.address, OUTSIDE_ADDRESS, socket.IPPROTO_ICMP, error))
+        expect("the first error", errors.recv(100)[-6:], b"honest")
+
+
+@attack
 def a_router_forges_only_within_its_networks():
     for sender, receiver in ((gate, peer), (router.overlay, thief.overlay)):
         expect_arrivals(receiver.namespace, {"address"}, {"MAC": frame(sender, receiver, mac=loose.mac),
@@ -275,8 +336,13 @@ def a_router_forges_only_within_its_networks():
         expect_arrivals(sender.namespace, {"for others"}, {"for others": frame(receiver, sender, "192.0.2.7")})
     hidden = Link(gate.namespace, "gw0")
     expect_arrivals(NODE, {"itself"}, {"on its bridge": frame(gate, own_bridge, source="192.0.2.7"),
+                                       "link-local": frame(gate, LINK_LOCAL, own_bridge.address, "192.0.2.7"),
                                        "on the node's": frame(hidden, bridge, source=loose.address),
                                        "itself": frame(gate, own_bridge)})
+    # A reply to a masqueraded packet would be led to its forged source.
+    with listener_in(peer.namespace) as listener:
+        frame(gate, peer, source=bridge.address)(53, b"")
+        expect("the source that its peer sees", listener.recvfrom(1)[1], (bridge.address, 4000))
 
 
 @attack

@@ -65,7 +65,9 @@ struct flow_state {
     struct choice choice;
     struct translation translation;
   };
-  __u32 stamp; /* TCP: the SYN's sequence number; UDP: the time of the last packet, in seconds */
+  /* TCP: the SYN's sequence number, and the client's latest once the flow is open. UDP: the time of
+   * the last packet, in seconds. */
+  __u32 stamp;
   __u32 phase;
 };
 
@@ -178,6 +180,7 @@ struct settings {
   __be32 bridge_mask;
   __u32 bridge_index;
   __u32 tunnel_index;
+  __u32 tunnel_port; /* in host byte order; the overlays have the one before it */
   __u32 segment_bytes_max;
   __u32 bridge_mtu;
   __u32 user_bridges; /* how many there are; 0 saves a lookup */

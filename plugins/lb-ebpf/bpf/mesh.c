@@ -264,9 +264,12 @@ static __always_inline int to_client(struct __sk_buff* skb, const struct setting
   return is_container(node, client) ? to_container(skb, node, client) : to_own_stack(skb);
 }
 
-/* Whether no client outside can have this address. Aliases and the nodes' inner addresses are in
- * 240.0.0.0/6. */
-static __always_inline bool is_forged(__be32 client) {
+/* Whether no client outside can have this source. Aliases and the nodes' inner addresses are in
+ * 240.0.0.0/6. A reply to a tunnel's port would pass the nodes' guards. */
+static __always_inline bool is_forged(const struct settings* node, const struct packet* packet) {
+  const __be32 client = packet->tuple.source;
+  const __u32 below_tunnel = node->tunnel_port - bpf_ntohs(packet->tuple.source_port);
+  if (packet->protocol == IPPROTO_UDP && below_tunnel <= 1) return true;
   return bpf_ntohl(client) >> 26 == alias_network >> 2 || is_own(client);
 }
 
@@ -295,16 +298,17 @@ static __noinline int find_target(struct __sk_buff* skb, const struct settings* 
   struct flow_state* known = find_choice(packet);
   if (!known || packet->flags & tcp_syn) {
     if (device != loopback_index && !is_own(packet->tuple.destination)) return pass;
-    if (is_syn_ack(packet) || has_socket(skb, packet) || is_tracked_reply(skb, packet)) {
+    if (has_socket(skb, packet) || is_tracked_reply(skb, packet)) {
       /* The rest of this connection must not follow the choice of an earlier one. */
       const struct flow_key earlier = key_of(packet, packet->tuple, flow_choice);
       if (known || is_syn(packet)) forget_flow(&earlier);
       return pass;
     }
+    if (is_syn_ack(packet)) return pass;
   }
   if (!is_allowed(node, packet, frontend)) return drop;
   if (!known || known->choice.device != device) {
-    if (!is_local_device(node, device) && is_forged(packet->tuple.source)) return drop;
+    if (!is_local_device(node, device) && is_forged(node, packet)) return drop;
     if (known && packet->form == form_plain) known->choice.device = device;
   }
   const struct backend* backend = choose(packet, frontend, known, device);
