@@ -71,7 +71,10 @@ static __always_inline const struct backend* choose(const struct packet* packet,
   struct half_open flow = {};
   struct choice* choice = &flow.state.choice;
   __be32 avoided = 0;
-  if (!is_syn(packet)) {
+  /* A SYN that is forged must not take an open connection from its backend. */
+  const bool open =
+      previous && known->phase == phase_open && known->choice.service == frontend->service;
+  if (!is_syn(packet) || open) {
     if (previous) {
       if (packet->flags & tcp_ack) known->choice.acknowledged = packet->acknowledged;
       const int change = follow_request(packet, &key, known);

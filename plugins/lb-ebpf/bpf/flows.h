@@ -4,6 +4,7 @@
  * - A TCP flow begins in `half_open_flows`, whatever its first packet is, and expires there.
  * - It moves to `open_flows`, and never times out, once the client has acknowledged a reply's sequence
  *   number. A sender of forged packets doesn't see that number, so no flood evicts a connection.
+ *   Nor does it know the client's own number, without which no packet changes an open flow.
  * - Closed connections and UDP flows are in `brief_flows`, so short ones don't evict an idle one either.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
@@ -27,6 +28,7 @@ enum {
   ephemeral_port_min = 32768, /* Linux's default */
   syn_data_bytes_max = 65535, /* a SYN-ACK may also acknowledge data (TCP Fast Open) */
   reply_bytes_max = 65535,
+  sequence_step_max = 1 << 21, /* between two segments of a client, in either direction */
 };
 
 static __always_inline __u32 now_s(void) {
@@ -109,7 +111,7 @@ static __always_inline struct half_open* refresh_flow(const struct flow_key* key
 }
 
 /* Stores `flow->state` for a flow that begins with this packet, in place of `known`. An open
- * connection stays open: the SYN may be forged. */
+ * flow stays open. */
 static __always_inline bool begin_flow(const struct packet* packet, const struct flow_key* key,
                                        struct half_open* flow, struct flow_state* known) {
   if (packet->protocol != IPPROTO_TCP) {
@@ -143,15 +145,21 @@ static __always_inline void forget_flow(const struct flow_key* key) {
   delete_entry(phase_brief, key);
 }
 
-/* Follows a request other than a SYN. Returns the change in the number of open connections; unless
+/* Follows a request that begins no flow. Returns the change in the number of open connections; unless
  * that is 0, `state` is invalid. */
 static __always_inline int follow_request(const struct packet* packet, const struct flow_key* key,
                                           struct flow_state* state) {
   struct half_open* half = refresh_flow(key, state);
-  if (is_last(packet)) return -close_flow(key, state);
-  if (!half || !(packet->flags & tcp_ack)) return 0;
+  if (state->phase == phase_open) {
+    const __u32 step = packet->sequence - state->stamp + sequence_step_max;
+    if (packet->form != form_plain || step > 2 * sequence_step_max) return 0;
+    state->stamp = packet->sequence;
+    return is_last(packet) ? -close_flow(key, state) : 0;
+  }
+  if (!half || is_last(packet) || !(packet->flags & tcp_ack)) return 0;
   if (bpf_ntohl(packet->acknowledged) - half->proof >= half->proof_span) return 0;
   half->state.phase = phase_open;
+  half->state.stamp = packet->sequence;
   const bool opened = add_entry(phase_open, key, &half->state);
   delete_entry(phase_half_open, key);
   return opened;
@@ -161,6 +169,9 @@ static __always_inline int follow_request(const struct packet* packet, const str
 static __always_inline void follow_reply(const struct packet* packet, const struct flow_key* key,
                                          struct flow_state* state) {
   struct half_open* half = refresh_flow(key, state);
+  /* The backend has accepted a new connection with the tuple of one that was never closed. */
+  if (state->phase == phase_open && is_syn_ack(packet))
+    state->stamp = bpf_ntohl(packet->acknowledged);
   if (!half || (packet->flags & (tcp_ack | tcp_rst)) != tcp_ack) return;
   const bool syn = packet->flags & tcp_syn;
   half->proof = packet->sequence + syn;
@@ -213,7 +224,7 @@ static __noinline bool translate_request(struct __sk_buff* skb, struct packet* p
                                          struct tuple* to, enum flow_kind kind, __be32 node) {
   struct flow_key key = key_of(packet, reversed(to), kind);
   struct flow_state* known = find_translation(packet, &key, node);
-  if (known && !is_syn(packet)) {
+  if (known && (!is_syn(packet) || known->phase == phase_open)) {
     follow_request(packet, &key, known);
   } else {
     if (packet->form != form_plain || packet->known_only || !key.tuple.destination_port)
@@ -234,8 +245,8 @@ static __noinline bool translate_reply(struct __sk_buff* skb, struct packet* pac
   struct flow_state* state = find_flow(&key);
   if (!state) return false;
   /* A handshake that we didn't translate: a direct connection now uses this tuple. */
-  if (is_syn(packet) ||
-      (is_syn_ack(packet) && bpf_ntohl(packet->acknowledged) - state->stamp > syn_data_bytes_max)) {
+  if (is_syn(packet) || (is_syn_ack(packet) && state->phase != phase_open &&
+                         bpf_ntohl(packet->acknowledged) - state->stamp > syn_data_bytes_max)) {
     forget_flow(&key);
     return false;
   }

@@ -7,6 +7,7 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import itertools
 import os
+import select
 import socket
 import unittest
 
@@ -16,6 +17,7 @@ from packets import ACK, FIN, REPLY, RST, SYN, datagram, link, mac_of, segment, 
 
 KINDS = (TCP, UDP)
 IP_MTU_DISCOVER = 10
+TCP_REPAIR, TCP_REPAIR_QUEUE, TCP_QUEUE_SEQ, TCP_SEND_QUEUE = 19, 20, 21, 2
 FLOWS = 1024  # the least that the driver accepts
 AS_A_ROUTER = "echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce"  # its ARP requests don't name the client
 
@@ -259,6 +261,45 @@ class EbpfStrangers(Strangers):
             self.assertEqual(who(self.node.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
             self.publish(self.near)
             self.assertEqual(who(self.connect_from("172.20.0.99", kind)), (self.near.name, "242.20.0.99"))
+
+    def connect_with(self, sequence, port=0):
+        client = self.enterContext(self.client.new_socket(port=port))
+        for option in ((TCP_REPAIR, 1), (TCP_REPAIR_QUEUE, TCP_SEND_QUEUE), (TCP_QUEUE_SEQ, sequence), (TCP_REPAIR, 0)):
+            client.setsockopt(socket.IPPROTO_TCP, *option)
+        client.connect((self.node.address, 8080))
+        return client
+
+    def test_a_long_connection_closes_its_flow_also_one_that_was_left_open(self):
+        listener = self.enterContext(self.far.new_socket(port=93))
+        listener.listen()
+        self.publish(self.far, target=93)
+        before = self.table("ingress", "connections")["used"]
+        for end in (self.connect_with(1 << 29, port=5093), listener.accept()[0]):
+            end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
+            end.close()
+        with self.connect_with(1 << 30, port=5093) as client, listener.accept()[0] as server:
+            for _ in range(200):
+                client.sendall(bytes(30_000))
+                self.assertEqual(len(server.recv(30_000, socket.MSG_WAITALL)), 30_000)
+        eventually(lambda: self.table("ingress", "connections")["used"] <= before)
+
+    def test_no_forged_segment_takes_a_connection_from_its_backend(self):
+        """The forger knows the client's address and port, but not its sequence number."""
+        tasks = (self.near, self.far)
+        listeners = [self.enterContext(task.new_socket(port=92)) for task in tasks]
+        for listener in listeners:
+            listener.listen()
+        self.publish(self.far, target=92, backends=backends("bridge", tasks, ()))
+        for forged in ((SYN, SYN), (SYN | ACK,), (RST, SYN, SYN), (SYN, ACK | FIN, SYN, SYN)):
+            with self.subTest(forged):
+                client = self.connect_with(sequence=1 << 30)
+                server = self.enterContext(select.select(listeners, [], [], 10)[0][0].accept()[0])
+                server.settimeout(10)
+                for flags in forged:
+                    self.to_uplink(segment(client.getsockname(), client.getpeername(), flags))
+                for sender, receiver in ((server, client), (client, server)):
+                    sender.send(b"!")
+                    self.assertEqual(receiver.recv(1), b"!")
 
     def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
         namesake = self.near.place("bridge")["address"]
