@@ -7,7 +7,6 @@
 #include <filesystem>
 #include <fstream>
 #include <nlohmann/json.hpp>
-#include <regex>
 #include <set>
 #include <sstream>
 #include <string>
@@ -103,7 +102,6 @@ TEST_CASE("unknown members are allowed everywhere, so adding one is compatible")
 }
 
 TEST_CASE("no pattern has unbounded repetition, which could overflow the stack") {
-  const std::regex brackets(R"(\[[^\]]*\])");
   for (const Schema& schema : schemas()) {
     INFO(schema.interface);
     const json file = json::parse(schema.text);
@@ -111,7 +109,9 @@ TEST_CASE("no pattern has unbounded repetition, which could overflow the stack")
     for (const auto& [where, value] : flat.items()) {
       if (!where.ends_with("/pattern") || !value.is_string()) continue;
       INFO(where);
-      const std::string outside = std::regex_replace(value.get<std::string>(), brackets, "");
+      std::string outside = value.get<std::string>();  // of brackets
+      for (size_t open = 0; (open = outside.find('[')) != std::string::npos;)
+        outside.erase(open, outside.find(']', open) - open);
       CHECK(outside.find_first_of("*+") == std::string::npos);
     }
   }
