@@ -73,10 +73,6 @@ asio::awaitable<Result<T>> ask_about_scope(Plugin& plugin, const host::Operation
   return ask<T>(plugin, operation, scope, to_text({{"scope", scope}}), std::move(options), read);
 }
 
-bool has_port_exceptions(const json& capabilities) {
-  return capabilities.value("port_exceptions", false);
-}
-
 bool has_exception(const BalancedService& service) {
   return std::ranges::any_of(service.ports, [](const auto& port) { return !port.except.empty(); });
 }
@@ -135,8 +131,7 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
 asio::awaitable<Status> BalancerDriver::drop_unknown_exceptions(
     NumberedChange<BalancedService>& change) {
   if (std::ranges::none_of(change.upsert, has_exception)) co_return Status();
-  SKEP_CO_TRY_ASSIGN(const bool known,
-                     co_await ask_balancer_capability(*plugin_, &has_port_exceptions));
+  SKEP_CO_TRY_ASSIGN(const bool known, co_await has_port_exceptions());
   if (known) co_return Status();
   const auto is_loopback = [](const std::string& address) { return address.starts_with("127."); };
   for (BalancedService& service : change.upsert) {
@@ -176,6 +171,11 @@ asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
 asio::awaitable<Result<bool>> BalancerDriver::has_port_addresses() {
   return ask_balancer_capability(
       *plugin_, [](const json& reply) { return reply.value("port_addresses", false); });
+}
+
+asio::awaitable<Result<bool>> BalancerDriver::has_port_exceptions() {
+  return ask_balancer_capability(
+      *plugin_, [](const json& reply) { return reply.value("port_exceptions", false); });
 }
 
 asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {

@@ -85,6 +85,8 @@ class BalancerDriver {
   virtual Reply<void> endpoint_detach(std::string scope, std::string endpoint);
   // Whether apply() honours a port's address. A driver without that would open it on all.
   virtual Reply<bool> has_port_addresses();
+  // Whether apply() honours a port's exceptions. Only such a driver knows the reserving sockets.
+  virtual Reply<bool> has_port_exceptions();
   // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
   // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
   // as closed ones, and check() names them.

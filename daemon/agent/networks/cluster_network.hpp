@@ -100,6 +100,7 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
   boost::asio::awaitable<void> reserve_ports();
+  boost::asio::awaitable<Status> begin_reserving_udp();
   void change_table(const endpoints::Change& change);
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
@@ -121,7 +122,8 @@ class ClusterNetwork {
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   Way way_ = Way::clear;          // of the last create, which may be behind `entry_`
   bool present_ = false;
-  bool created_ = false;  // by this skepd, in the running drivers
+  bool created_ = false;       // by this skepd, in the running drivers
+  bool reserves_udp_ = false;  // what the balancer has in the kernel knows the reserving sockets
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round
