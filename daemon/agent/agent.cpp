@@ -605,10 +605,10 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   node.plugins = std::move(plugins);
   node.takes_no_tasks = core_->disk_full();
   if (node.takes_no_tasks) node.trouble = "the disk that holds the images is full";
-  const std::set<model::Port> in_use =
-      taken_beyond_loopback(core_->networks().cluster().reserved().yielded());
+  ClusterNetworks& cluster = core_->networks().cluster();
+  const std::set<model::Port> in_use = cluster.reserved().closed(cluster.plane().own_address());
   node.ports_in_use.assign(in_use.begin(), in_use.end());
-  core_->networks().cluster().plane().describe_key(node);
+  cluster.plane().describe_key(node);
   core_->probes().describe(node);
   return node;
 }

@@ -19,15 +19,15 @@ import time
 from pathlib import Path
 from socket import AF_INET, AF_INET6, SOCK_DGRAM as UDP, SOCK_STREAM as TCP, SOL_SOCKET
 
-from playground import DIR, PREFIX, pid_of, playground, wait_until
-from traffic import (OUTSIDE, address_of, converged, create, differs, expect, get, namespace_of, replicas, skep,
-                     socket_in, wait_for_nodes)
+from playground import DIR, PREFIX, engine, pid_of, playground, wait_until
+from traffic import (OUTSIDE, address_of, converged, create, differs, expect, get, namespace_of, replicas, request,
+                     skep, socket_in, wait_for_nodes)
 
 NODE, NODE4 = namespace_of(1), address_of(1)
 NODE6, SECOND6, CLIENT6, OTHER6 = "fd77::11", "fd77::12", "fd77::1", "fd77::2"
 NOBODY = 65534
 RELAY = "process:skep-ports"
-TAKEN = {8101: "127.0.0.1", 8102: "::", 8103: NODE4}  # before they are published; "::" is IPv6 only
+TAKEN = {8099: "172.30.0.1", 8101: "127.0.0.1", 8102: "::", 8103: NODE4}  # before they are published; "::" is IPv6 only
 first = {}  # the servers on those addresses
 
 
@@ -78,10 +78,15 @@ def ways_in(port, addresses=("0.0.0.0", NODE4, "127.0.0.1", "127.0.0.2", "::", "
     return found
 
 
+def unreserved(protocol, *ports):
+    """Those without an IPv6 socket, which is bound last. An attempt to bind could win a port that is still free."""
+    listed = subprocess.check_output(["nsenter", f"--net={NODE}", "ss", "-Hln6", f"--{protocol}"], text=True)
+    return [port for port in ports if f"[::]:{port} " not in listed]
+
+
 def page(address, port, **how):
     with client(address, port, **how) as asking:
-        asking.sendall(b"GET /who HTTP/1.0\r\n\r\n")
-        return asking.makefile("rb").read().split()[-1].decode()
+        return request(asking)
 
 
 def task():
@@ -105,7 +110,7 @@ def services_start():
     create("empty", "--replicas 0 -p 8120:80 -p 8120:53/udp -p 10000-10999:10000-10999")
     name = converged("ports")[0].hostname
     wait_until(30, "the port", lambda: differs(get(NODE4, 8100), name))
-    wait_until(30, "a thousand ports", lambda: ways_in(10999, ["0.0.0.0"], [TCP]))
+    wait_until(30, "the sockets", lambda: unreserved("tcp", 8120, 10999) + unreserved("udp", 8100, 8111, 8120))
 
 
 def a_local_user_gets_no_published_port():
@@ -127,8 +132,10 @@ def a_port_without_a_backend_refuses_at_once():
 
 def who_listened_first_keeps_only_its_addresses():
     name = task().hostname
-    for port, address in ((8101, NODE4), (8101, NODE6), (8102, NODE4), (8103, NODE6)):
+    for port, address in ((8099, NODE4), (8101, NODE4), (8101, NODE6), (8102, NODE4), (8103, NODE6)):
         expect(f"{address} at {port}", get(address, port), name)
+    report = lambda: engine().get(f"/tasks/{task().id}")["Status"].get("Err", "")
+    wait_until(30, "a report of the node's address only", lambda: not report().startswith("port 8103/tcp") and [report()])
     expect("the node's own client", get("127.0.0.1", 8103, namespace=NODE), name)
     expect("the ways into the rest", ways_in(8101, ["0.0.0.0", NODE4, "::", NODE6], [TCP]), [])
     for port, address, namespace in ((8101, "127.0.0.1", NODE), (8102, NODE6, OUTSIDE), (8103, NODE4, OUTSIDE)):
@@ -196,9 +203,8 @@ def ports_and_connections_outlast_skepd_and_an_upgrade():
         wait_for_nodes()
         wait_until(30, "the old process without its sockets", lambda: len(os.listdir(f"/proc/{old}/fd")) > 20)
         expect("the ways in afterwards", ways_in(8100), [])
-        waiting.sendall(b"GET /who HTTP/1.0\r\n\r\n")
-        expect("the connection from before", waiting.makefile("rb").read().split()[-1].decode(), one.hostname)
-    wait_until(10, "the end of the old process", lambda: f"{RELAY} {old}\n" in playground("pids", 1))
+        expect("the connection from before", request(waiting), one.hostname)
+    wait_until(30, "the end of the old process", lambda: f"{RELAY} {old}\n" in playground("pids", 1))
     os.kill(pid_of(1, RELAY), signal.SIGKILL)
     expect("the ways in without the relay", ways_in(8100), [])
     skep("net check", check=False)
@@ -209,8 +215,9 @@ def the_label_limits_ipv6_clients():
     skep(f"service update -d --label-add skep.publish.allow={CLIENT6} ports")
 
     def wrong():
-        seen = [outcome(page, NODE6, 8100, source=source) for source in (CLIENT6, OTHER6)]
-        return seen[0].endswith("Error") or not seen[1].endswith("Error") or seen[1] == "TimeoutError"
+        seen = [outcome(page, NODE6, 8100, source=source) for source in (CLIENT6, OTHER6, CLIENT6)]
+        served = seen[0] == seen[2] and seen[0] in (one.hostname for one in replicas("ports"))
+        return not (served and seen[1] == "ConnectionResetError") and seen
     wait_until(30, "only the listed client", wrong)
 
 

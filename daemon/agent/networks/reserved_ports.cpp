@@ -32,10 +32,10 @@ boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
   co_return before.yielded != reserved_.yielded;
 }
 
-std::set<model::Port> ReservedPorts::closed() const {
+std::set<model::Port> ReservedPorts::closed(model::Ipv4 address) const {
   std::set<model::Port> found;
   for (const auto& [port, addresses] : yielded()) {
-    if (addresses.contains(model::Ipv4())) found.insert(port);
+    if (addresses.contains(model::Ipv4()) || addresses.contains(address)) found.insert(port);
   }
   return found;
 }

@@ -34,8 +34,8 @@ class ReservedPorts {
   // If false, call reserve() again after kLookPeriod.
   bool settled() const { return reserved_.settled; }
 
-  // The ports that yield all addresses.
-  std::set<model::Port> closed() const;
+  // The ports that yield all addresses, or at least this one.
+  std::set<model::Port> closed(model::Ipv4 address = {}) const;
   // Tells each port of the service which addresses it yields.
   void add_exceptions(drivers::BalancedService& service) const;
   const ports::Taken& yielded() const { return reserved_.yielded; }
