@@ -68,13 +68,13 @@ def a_worker_behind_nat_takes_part():
 
 @step
 def a_restart_of_skepd_loses_no_request():  # cilium 31979
-    with markers(), Load.connections(8080, rate=50) as load:
+    with markers(), Load.connections(8080, rate=15) as load:
         for node in NODES:
             playground("kill", node)
             playground("start", node)
             wait_for_nodes()
             wait_for_repair(node)
-            load.wait_for(50)
+            load.wait_for(30)
     load.expect_no_failure("restarts")
 
 

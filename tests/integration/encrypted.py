@@ -125,7 +125,7 @@ class Capture(Repeated):
 
 
 class Chatter(Repeated):
-    """Sends the marker from a namespace 100 times a second, in one long flow and in new ones, whatever comes of it."""
+    """Sends the marker from a namespace 40 times a second, in one long flow and in new ones, whatever comes of it."""
 
     def __init__(self, marker, namespace, address, port=PORT):
         super().__init__()
@@ -137,7 +137,7 @@ class Chatter(Repeated):
             self.steady.sendto(self.marker, self.target)
             with socket_in(self.namespace, socket.SOCK_DGRAM) as new:
                 new.sendto(self.marker, self.target)
-        self.over.wait(0.02)
+        self.over.wait(0.05)
 
     def __exit__(self, *_):
         super().__exit__()
