@@ -350,6 +350,7 @@ TEST_CASE_METHOD(NodeWithTasks, "both processes are replaced when the root proce
 }
 
 // Finding 9 of the audit. Each query here has 4 000 addresses to choose from.
+// Only an idle machine shows the fault, because a busy one limits the process anyway.
 TEST_CASE_METHOD(NodeWithTasks, "a task with costly queries on many sockets gets half the time") {
   ZoneChange many{.zone = "z", .name = "net"};
   for (int host = 0; host < 4000; ++host) {
