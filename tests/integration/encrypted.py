@@ -97,7 +97,7 @@ class Repeated(threading.Thread):
 
 
 class Capture(Repeated):
-    """Counts what passes the switch between the nodes: markers, "wireguard" packets and "fragments"."""
+    """Counts what passes the switch between the nodes: markers, those "in VXLAN", "wireguard" packets and "fragments"."""
 
     def __init__(self, *markers):
         super().__init__()
@@ -111,6 +111,8 @@ class Capture(Repeated):
             frame = self.tap.recv(1 << 17)
             self.seen.update(marker for marker in self.markers if marker in frame)
             if frame[12:14] == b"\x08\x00" and frame[23] == socket.IPPROTO_UDP:
+                if int.from_bytes(frame[36:38], "big") in (4789, 4790):
+                    self.seen["in VXLAN"] += any(marker in frame for marker in self.markers)
                 self.seen["fragments"] += bool(frame[20] & 0x20)
                 self.seen["wireguard"] += struct.pack("!H", 7946) in (frame[34:36], frame[36:38])
 
