@@ -147,20 +147,22 @@ class FilterRules {
 // The first two rules keep the headers where the others look for them: no options, and no fragment
 // below 64 bytes but the last.
 void restrict_forwarded(FilterRules& filter, const std::string& address) {
+  using Numbers = std::initializer_list<uint32_t>;
   filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsForGroup});
   filter.add(kDropFrame, {FrameTest{kIpFragmentAt, IP_MF, IP_MF, BPF_H},
                           FrameTest{kIpLengthAt, 0, 0xffc0, BPF_H}, kIsIp});
-  // VXLAN with IPv4 or ARP inside, whatever its protocol, address and port seem to be.
-  filter.add(kDropFrame, {FrameTest{kVxlanFlagsAt, 0x08000000},
-                          FrameTest{kTunnelledTypeAt, ETH_P_IP, 0xfff9, BPF_H}});
+  const FrameTest is_icmp = {kIpProtocolAt, IPPROTO_ICMP, kAllBits, BPF_B};
+  const FrameTest is_vxlan = {kVxlanFlagsAt,
+                              0x08000000};  // whatever the protocol and port seem to be
+  filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, address), !is_icmp, !is_vxlan});
+  for (const uint32_t type : Numbers{ETH_P_IP, ETH_P_ARP, ETH_P_8021Q, ETH_P_8021AD})
+    filter.add(kDropFrame, {is_vxlan, FrameTest{kTunnelledTypeAt, type, kAllBits, BPF_H}});
   // Conntrack and the balancers take an error for a packet of the flow that it quotes.
-  filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, address),
-                          !FrameTest{kIpProtocolAt, IPPROTO_ICMP, kAllBits, BPF_B}});
-  for (const uint32_t type :
-       std::initializer_list<uint32_t>{ICMP_DEST_UNREACH, ICMP_SOURCE_QUENCH, ICMP_REDIRECT,
-                                       ICMP_TIME_EXCEEDED, ICMP_PARAMETERPROB}) {
-    filter.add(kDropFrame, {kIsIp, kIsFirstFragment, FrameTest{kIcmpTypeAt, type, kAllBits, BPF_B},
-                            !is_address(kQuotedDestinationAt, address)});
+  for (const uint32_t type : Numbers{ICMP_DEST_UNREACH, ICMP_SOURCE_QUENCH, ICMP_REDIRECT,
+                                     ICMP_TIME_EXCEEDED, ICMP_PARAMETERPROB}) {
+    filter.add(kDropFrame,
+               {kIsIp, is_icmp, kIsFirstFragment, FrameTest{kIcmpTypeAt, type, kAllBits, BPF_B},
+                !is_address(kQuotedDestinationAt, address)});
   }
 }
 

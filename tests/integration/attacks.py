@@ -305,6 +305,10 @@ def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
             "with a short fragment": changed_late(thief.bridge, address_of(1), split=8),
             "root": plainly(NODE, address_of(1))}
     expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
+    with listener_in(OUTSIDE) as listener:  # some receivers ignore a VLAN tag inside
+        for kind in ("0806", "8100", "88a8", "0000"):
+            plainly(thief.namespace, OUTSIDE_ADDRESS)(53, b"\x08" + bytes(19) + bytes.fromhex(kind))
+        expect("the first frame type that leaves", listener.recv(100)[20:].hex(), "0000")
     from_port = changed_late(thief.bridge, address_of(1), port=8053, at=0)
     expect_arrivals(far.namespace, {"from another port"}, {
         "from the tunnel's port": to_port(TUNNEL_PORT, from_port),
