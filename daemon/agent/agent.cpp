@@ -564,7 +564,9 @@ asio::awaitable<netcheck::NodeReport> Agent::check_networks(netcheck::NodeChoice
 
 asio::awaitable<void> Agent::probe_nodes() {
   const netcheck::NodeChoice sample;
-  co_await core_->probes().examine(sample, base::mono_time() + kProbingLimit);
+  co_await core_->probes().examine(sample, base::mono_time() + kJoinProbingLimit);
+  // This waits for the node's key. The guard's own coroutine reports a failure.
+  std::ignore = co_await core_->networks().cluster().plane().guard_tunnels();
 }
 
 std::string Agent::tunnel_trouble() const {

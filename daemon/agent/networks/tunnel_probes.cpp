@@ -32,8 +32,9 @@ uint32_t mtu_needed_by(const model::NetworkSpec& network) {
   return mtu;
 }
 
+// Both tunnels may fail for one reason, which is said once.
 void add_clause(std::string& text, const std::string& clause) {
-  if (!clause.empty()) text += (text.empty() ? "" : "; ") + clause;
+  if (text.find(clause) == text.npos) text += (text.empty() ? "" : "; ") + clause;
 }
 
 }  // namespace
@@ -94,7 +95,7 @@ void TunnelProbes::follow_directory(Lane& lane) const {
       if (probed && address_of(*node) != address_of(*self)) lane.peers.insert(node->id);
     }
   }
-  const bool able = lane.state != model::TunnelState::unprobed;
+  const bool able = lane.failed_calls < kFailedProbeCallsMax;
   lane.survey.set_nodes(plane.self(), able ? lane.peers : std::set<model::NodeId>());
 }
 
@@ -159,6 +160,7 @@ asio::awaitable<Status> TunnelProbes::run_round(Lane& lane) {
 
 void TunnelProbes::conclude(Lane& lane, const Status& called) {
   using model::TunnelState;
+  const bool was_able = lane.failed_calls < kFailedProbeCallsMax;
   if (called) {
     if (lane.wanted) lane.failed_calls = 0;
   } else if (called.error().kind == ErrorKind::unimplemented) {
@@ -170,17 +172,25 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const bool able = lane.failed_calls < kFailedProbeCallsMax;
   const TunnelState before = lane.state;
   lane.state = able ? TunnelState::probed : TunnelState::unprobed;
-  if (able != (before != TunnelState::unprobed)) follow_directory(lane);
-  if (lane.survey.cut_off()) lane.state = TunnelState::cut_off;
+  if (able != was_able) follow_directory(lane);
+  // The driver is down, or the node lacks its address. After other failures the overlays may work.
+  const bool no_tunnel = !able && lane.wanted && lane.failure.kind == ErrorKind::unavailable;
+  if (no_tunnel || lane.survey.cut_off()) lane.state = TunnelState::cut_off;
 
   std::array<std::vector<probes::Fault>, 2> by_kind;  // the silent nodes, and those with an MTU
   for (const probes::Fault& fault : faults_of(lane)) {
     if (fault.lasting) by_kind[fault.mtu != 0].push_back(fault);
   }
-  std::string text;
+  std::string text = no_tunnel ? lane.failure.message : "";
   for (const auto& faults : by_kind) add_clause(text, sentence(lane, faults));
-  const bool is_new = std::exchange(lane.trouble, text) != text;
-  if (is_new && !text.empty()) base::log_warning("agent", text);
+  // A mistyped address looks like one behind NAT, and then like a closed port.
+  if (lane.survey.cut_off() && !lane.encrypted &&
+      lane.wanted->address != lane.wanted->tunnel->local)
+    add_clause(text, "its address " + lane.wanted->address + " is on none of its interfaces");
+  const std::string earlier = std::exchange(lane.trouble, text);
+  const bool is_new = earlier != text;
+  if (is_new && text.empty()) base::log_info("agent", "no longer found: " + earlier);
+  if (is_new && !text.empty() && !no_tunnel) base::log_warning("agent", text);
   if ((is_new || lane.state != before) && context_.options.description_changed)
     context_.options.description_changed();
 
@@ -228,16 +238,17 @@ std::vector<std::string> TunnelProbes::beacons() const {
 }
 
 std::string TunnelProbes::trouble() const {
-  std::string text;
-  for (const Lane& lane : lanes_) add_clause(text, lane.trouble);
-  return text;
+  model::NodeDescription node;
+  context_.plane.describe_key(node);
+  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.trouble);
+  return node.trouble;
 }
 
 void TunnelProbes::describe(model::NodeDescription& node) const {
   if (!context_.plane.configured()) return;
   node.clear_tunnel = lanes_.front().state;
   node.encrypted_tunnel = lanes_.back().state;
-  add_clause(node.trouble, trouble());
+  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.trouble);
 }
 
 asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::NodeChoice nodes,
@@ -249,13 +260,13 @@ asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::
     co_await advanced_.changed_within(deadline - base::mono_time());
   for (Lane& lane : lanes_) lane.survey.examine(nodes);
   wake();
+  std::string unknown;
   for (const Lane& lane : lanes_) {
     while (lane.survey.examining() && base::mono_time() < deadline)
       co_await advanced_.changed_within(deadline - base::mono_time());
-    if (lane.survey.examining())
-      findings.push_back({"", "its probes didn't end in time", State::unchecked});
-    if (lane.state == model::TunnelState::unprobed && !lane.peers.empty())
-      findings.push_back({"", "it can't probe: " + lane.failure.message, State::unchecked});
+    if (lane.survey.examining()) add_clause(unknown, "its probes didn't end in time");
+    if (lane.failed_calls >= kFailedProbeCallsMax && !lane.peers.empty())
+      add_clause(unknown, "it can't probe: " + lane.failure.message);
     size_t listed = 0;
     for (const probes::Fault& fault : faults_of(lane)) {
       if ((!nodes.empty() && !nodes.contains(fault.node)) || ++listed > kFaultsListedMax) continue;
@@ -263,6 +274,7 @@ asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::
       findings.push_back({"", sentence(lane, {fault}), state, {}, fault.node, lane.encrypted});
     }
   }
+  if (!unknown.empty()) findings.push_back({"", std::move(unknown), State::unchecked});
   co_return findings;
 }
 

@@ -673,6 +673,22 @@ TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port tha
   CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
 }
 
+TEST_CASE_METHOD(ProbingNode, "a node that can't set its tunnel up is cut off, and says why") {
+  skep::testing::need_root();
+  const auto working = std::exchange(overlay.reached, [](const drivers::ReachRequest&) {
+    return Result<std::vector<drivers::Reached>>(fail(ErrorKind::unavailable, "it has no address"));
+  });
+  const auto becomes = [&](model::TunnelState state) {
+    return world.until([&] { return world.agent->description({}).clear_tunnel == state; });
+  };
+  start();
+  REQUIRE(becomes(model::TunnelState::cut_off));
+  CHECK(world.agent->description({}).trouble == "it has no address");
+  overlay.reached = working;
+  REQUIRE(becomes(model::TunnelState::probed));
+  CHECK(world.agent->tunnel_trouble().empty());
+}
+
 TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accuses nobody") {
   skep::testing::need_root();
   overlay.reached = nullptr;
