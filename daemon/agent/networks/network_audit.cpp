@@ -198,7 +198,8 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
                   Finding::State::unchecked});
     co_return;
   }
-  if (!network->outcome()) found.insert({name, network->outcome().error().message});
+  const bool set_up = network->outcome().has_value();
+  if (!set_up) found.insert({name, network->outcome().error().message});
   if (!cluster_.plane().balancer()) co_return;  // the outcome says why
   const auto balanced = co_await cluster_.plane().balancer()->check(scope);
   const auto overlay = co_await cluster_.plane().overlay().check(id.str(), "");
@@ -206,8 +207,11 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   if (scope == drivers::kIngressScope) sockets = co_await cluster_.reserved().sockets().check();
   if (!wanted(id)) co_return;
   add_drift(name, sockets, found);
-  add_drift(name, balanced, found);
-  add_drift(name, overlay, found);
+  // The outcome has already said why a driver doesn't know the network.
+  for (const auto* drift : {&balanced, &overlay}) {
+    if (*drift || set_up || drift->error().kind != ErrorKind::not_found)
+      add_drift(name, *drift, found);
+  }
 }
 
 asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {

@@ -206,6 +206,27 @@ TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with
   CHECK(world.agent->description({}).public_key.empty());
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt its published ports says why, once") {
+  skep::testing::need_root();
+  overlay.obstacle = "it has no WireGuard";
+  overlay.drift = [this]() -> Result<std::vector<std::string>> {
+    if (overlay.networks.empty()) return fail(ErrorKind::not_found, "there is no such network");
+    return {};
+  };
+  world.start_agent();
+  publish(8080);
+  const endpoints::NetworkEntry ports{
+      {.id = ingress, .spec = {"ingress"}, .ingress = true}, 4790, true};
+  tell({endpoints::kDirectory, true, {self, ports}});
+  tell({ingress, true, published});
+  world.run(world.agent->probe_nodes());
+  CHECK(world.agent->tunnel_trouble() == overlay.obstacle);
+  CHECK(world.agent->description({}).trouble == overlay.obstacle);
+  const netcheck::NodeReport report = world.run(world.agent->check_networks());
+  REQUIRE(report.findings.size() == 1);
+  CHECK(report.findings[0].text == overlay.obstacle);
+}
+
 model::PortConfig in_host_mode(uint16_t published) {
   return {.protocol = model::PortProtocol::udp,
           .target = 53,
