@@ -55,11 +55,13 @@ Status validate_labels(std::string_view field, const Labels& labels, bool reserv
   for (const auto& [key, value] : labels) {
     if (key.empty()) return refuse(field, "a label has an empty name");
     if (!key.starts_with(kReservedPrefix)) continue;
-    const bool known = reserved_known &&
-                       std::find(kKnownReservedLabels.begin(), kKnownReservedLabels.end(), key) !=
-                           kKnownReservedLabels.end();
-    if (!known) {
+    if (std::ranges::count(kKnownReservedLabels, key) == 0) {
       return refuse(field, "label '" + key + "' is in the reserved range skep. and not known");
+    }
+    if (!reserved_known) {
+      return refuse(field, "label '" + key +
+                               "' belongs on the service: use its --label, or deploy.labels in a "
+                               "stack file");
     }
   }
   return {};

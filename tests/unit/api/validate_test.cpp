@@ -24,6 +24,12 @@ void check_refused(const ServiceSpec& spec, const std::string& field) {
   CHECK(status.error().message.starts_with(field + ":"));
 }
 
+TEST_CASE("a service's setting among its containers' labels is told where it belongs") {
+  ServiceSpec spec = good();
+  spec.task.container.labels["skep.publish.allow"] = "192.0.2.1";
+  CHECK_THAT(validate_service_spec(spec).error().message, Catch::Contains("deploy.labels"));
+}
+
 TEST_CASE("a cluster's durations are at most ten years, so that no date overflows") {
   for (const auto field : {&ClusterSpec::node_cert_expiry, &ClusterSpec::heartbeat_period}) {
     ClusterSpec spec;
