@@ -52,6 +52,8 @@ void print_swarm(const Json& swarm) {
     field("  ", "ClusterID", text_at(swarm, "/Cluster/ID"));
     std::printf("  Managers: %s\n  Nodes: %s\n", count(swarm, "/Managers").c_str(),
                 count(swarm, "/Nodes").c_str());
+    const bool all = flag_at(swarm, "/Cluster/Spec/EncryptionConfig/EncryptNetworks");
+    std::printf("  Encrypt Networks: %s\n", all ? "true" : "false");
   }
   field("  ", "Node Address", text_at(swarm, "/NodeAddr"));
   const Json& managers = array_at(swarm, "/RemoteManagers");

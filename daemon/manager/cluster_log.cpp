@@ -92,6 +92,19 @@ std::optional<LogLine> line_of(const store::Replaced<model::Task>& change,
   return LogLine{LogLevel::warning, "task " + model::task_name(*after) + where + " " + what};
 }
 
+std::optional<LogLine> line_of(const store::Replaced<model::Cluster>& change, const store::View&) {
+  const auto& [before, after] = change;
+  if (!before || !after) return std::nullopt;
+  const bool encrypts = after->spec.encrypt_networks.value_or(false);
+  std::string text;
+  if (encrypts != before->spec.encrypt_networks.value_or(false))
+    text = std::string("the encryption of all networks was switched ") + (encrypts ? "on" : "off");
+  if (after->spec.network_key_generation != before->spec.network_key_generation)
+    text += std::string(text.empty() ? "" : ", and ") + "every node gets a new network key";
+  if (text.empty()) return std::nullopt;
+  return LogLine{LogLevel::info, text};
+}
+
 template <class Row>
 std::optional<LogLine> line_of(const store::Replaced<Row>&, const store::View&) {
   return std::nullopt;

@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 import http.server
 import json
 import os
+import pathlib
 import socket
 import socketserver
 import subprocess
@@ -167,6 +168,9 @@ def one_setting_encrypts_running_tasks_and_published_ports():
     skep("swarm update --encrypt-networks")
     docker("swarm", "update", "--task-history-limit", "2")  # this client drops the member
     expect("the setting", engine().get("/swarm")["Spec"]["EncryptionConfig"]["EncryptNetworks"], True)
+    expect("the setting in `info`", "Encrypt Networks: true" in skep("info"), True)
+    wait_until(60, "the line in the log", lambda: differs(True, "the encryption of all networks was switched on"
+                                                          in pathlib.Path(folder(1), "skepd.log").read_text()))
     wait_until(60, "the MTUs", lambda: differs([mtu_of(one, "open0") for one in tasks], [1370, 1370]))
     wait_for_encrypted_fabrics()
     wait_until(60, "the port", lambda: wrong_port(8080, tasks))
