@@ -111,6 +111,8 @@ void print_pretty(const Json& node) {
   }
   std::printf(" Availability:         \t%s\n", capitalized(text("/Spec/Availability")).c_str());
   std::printf(" Address:\t\t%s\n", text("/Status/Addr").c_str());
+  if (const std::string address = text("/Status/DataPathAddr"); !address.empty())
+    std::printf(" Data Path Address:\t%s\n", address.c_str());
   if (value_at(node, "/ManagerStatus").is_object()) {
     std::printf("Manager Status:\n Address:\t\t%s\n", text("/ManagerStatus/Addr").c_str());
     std::printf(" Raft Status:\t\t%s\n", capitalized(text("/ManagerStatus/Reachability")).c_str());

@@ -83,6 +83,8 @@ std::span<const Field<NodeView>> status_rows() {
       field<T, [](auto& n) -> auto& { return n.node.status.message; }>(
           "Message", Show::if_not_empty),
       field<T, [](auto& n) -> auto& { return n.node.status.address; }>("Addr"),
+      field<T, [](auto& n) -> auto& { return n.node.data_path; }>(
+          "DataPathAddr", Show::if_not_empty),
   };
   return rows;
 }
