@@ -39,7 +39,9 @@ Result<Destination> parse_destination(std::string_view text) {
   const std::string_view protocol = rest.substr(read.ptr - rest.data());
   if (port.number == 0 || !(protocol.empty() || protocol == "/tcp" || protocol == "/udp")) {
     return fail(ErrorKind::invalid,
-                fmt::format("invalid destination \"{}\": expected HOST, HOST:PORT or PORT", text));
+                fmt::format("invalid destination \"{}\": expected a name or an IPv4 address, a "
+                            "port such as 80 or 53/udp, or both as HOST:PORT",
+                            text));
   }
   if (protocol == "/udp") port.protocol = model::PortProtocol::udp;
   return Destination{std::string(bare_port ? "" : text.substr(0, colon)), port};
@@ -107,7 +109,8 @@ class Tracer {
 
   Outcome from_task() {
     if (task_->status.state != model::TaskState::running || !store_.node(task_->node)) {
-      say("Task {} isn't running.", label(*task_));
+      const std::string& why = task_->status.error;
+      say("Task {} isn't running{}{}.", label(*task_), why.empty() ? "" : ": ", why);
       return Outcome::fails;
     }
     say("The client is task {} on {}.", label(*task_), hostname(task_->node));
@@ -303,8 +306,8 @@ class Tracer {
         }
       }
     }
-    say("No service publishes port {}; only a process of {} could answer.", port_text(*to_.port),
-        hostname(node));
+    say("No service publishes port {}; a process or a plain container of {} could answer.",
+        port_text(*to_.port), hostname(node));
     return Outcome::leaves;
   }
 
