@@ -41,7 +41,9 @@ namespace asio = boost::asio;
 
 namespace {
 
+// A verdict takes 6 s. A manager waits 15 s for a node's check, but a join has time for a slow machine.
 constexpr std::chrono::seconds kProbingLimit{10};
+constexpr std::chrono::seconds kJoinProbingLimit{20};
 
 // The volumes that these containers hold or are about to hold.
 VolumeHolders holders_of(const OwnedContainers& containers) {
