@@ -145,8 +145,8 @@ TEST_CASE_METHOD(NetworkedNode,
 
 TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its local address") {
   skep::testing::need_root();
-  model::Ipv4 local = ip("172.16.0.5");
-  world.local_address = [&local](model::Ipv4) { return local; };
+  const auto local = std::make_shared<model::Ipv4>(ip("172.16.0.5"));
+  world.local_address = [local](model::Ipv4) { return *local; };
   start();
   const auto listed = [&] { return overlay.nodes.entries.at(self.id.str()).address; };
   CHECK(listed() == "172.16.0.5");
