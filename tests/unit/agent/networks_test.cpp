@@ -151,7 +151,7 @@ TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its lo
   const auto listed = [&] { return overlay.nodes.entries.at(self.id.str()).address; };
   CHECK(listed() == "172.16.0.5");
   const endpoints::TaskEntry own{task.task.id, service.id, "web.1", self, ip("10.0.1.3"), true};
-  remote.node.address = local;  // its task must not pass for a local one
+  remote.node.address = *local;  // its task must not pass for a local one
   tell({net, true, {service, own, remote}});
   REQUIRE(
       world.until([&] { return backends().size() == 1 && backends()[0].address == "10.0.1.3"; }));
