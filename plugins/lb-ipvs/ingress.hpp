@@ -15,7 +15,7 @@
 // Flows 2 and 3 must return by the device they came from, wherever the client is. So while such a
 // packet is routed, a placeholder behind that device stands in for the client's address. Policy
 // routing can't do that: the client may be this very node (decisions/0020).
-// The same leads flow 1 back to an outside client that has an address of the bridge's range.
+// The same leads flow 1 back to an outside client that has an address of a bridge's range.
 //
 // Throws sdk::Failure. Works in the namespace of the calling thread.
 // SPDX-License-Identifier: Apache-2.0

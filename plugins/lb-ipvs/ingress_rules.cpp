@@ -104,6 +104,7 @@ constexpr const char* kTranslationRules = R"(
   }
   chain to_backend {
     ip saddr $bridge_subnet goto alias_client
+    meta mark $alias_mark goto alias_client
     $alias_shadowed
     snat to ip saddr
   }
@@ -131,11 +132,11 @@ constexpr const char* kClientRules = R"(
   set flooded { type inet_service; flags dynamic; timeout 1m; size 65536; }
 
   chain check_container {
-    ip saddr != $bridge_subnet drop
+    iifname "$bridge" ip saddr != $bridge_subnet drop
     meta l4proto . th dport @closed_to_containers drop
   }
   chain check_client {
-    iifname "$bridge" goto check_container
+    iifname $bridges goto check_container
     iif != 0 ip saddr 240.0.0.0/6 drop
     iif != 0 fib saddr type local drop
     meta l4proto . th dport != @restricted return
@@ -188,12 +189,13 @@ constexpr const char* kRoutingRules = R"(
   }
   chain hide_client {
     type filter hook prerouting priority 500
-    ip saddr $bridge_subnet ip daddr $director iifname != "$bridge" fib saddr oifname "$bridge" \
-      ip saddr set $behind_uplink
-    ip daddr $bridge_subnet ip saddr $director ct status ! snat fib daddr oifname "$bridge" \
+    ip daddr $director iifname != $bridges fib saddr oifname $bridges ip saddr set $behind_uplink
+    ip saddr $director ct reply ip daddr != $veth_address fib daddr oifname $bridges \
       ip daddr set $behind_uplink
     ct original zone != { $director_zone, $tunnel_zone } accept
     ct timeout set "handshake"
+    # For the chain `to_backend`, whose hook can't look up a route.
+    ct status ! confirmed ip daddr $bridge_subnet fib saddr oifname $bridges meta mark set $alias_mark
     ct original zone $director_zone ct direction original ip saddr set $behind_veth
     ct original zone $director_zone ct direction reply ip daddr set $behind_veth
     ct original zone $tunnel_zone ct direction original ip saddr set $behind_tunnel \
@@ -272,6 +274,8 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"tunnel_port", std::to_string(udp_port_of(fabric.device))},
       {"segment_bytes", std::to_string(fabric.mtu - kTcpIpHeaderBytes)},
       {"bridge", bridge.interface},
+      // With the user-defined ones of net-bridge. A route's link can be known by its name only.
+      {"bridges", "{ \"" + bridge.interface + "\", \"skb*\", \"ski*\" }"},
       {"bridge_subnet", subnet.text()},
       {"bridge_first", std::to_string(subnet.first)},
       {"bridge_mask", std::to_string(mask)},
@@ -287,6 +291,7 @@ Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge
       {"group", std::to_string(net::kGroupFamily)},
       {"group_mask", std::to_string(net::kGroupFamilyMask)},
       {"cookie_mark", "0x736b636b"},
+      {"alias_mark", "0x736b616c"},
       {"aliases", kAliasSubnet},
       {"director_zone", "29547"},  // "sk"
       {"tunnel_zone", "29548"},

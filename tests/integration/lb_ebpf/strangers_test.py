@@ -85,6 +85,21 @@ class Strangers(unittest.TestCase):
         for kind in KINDS:
             self.assertEqual(who(self.connect_from("10.0.1.99", kind)), (self.near.name, "242.0.1.99"))
 
+    def test_18_the_range_of_a_user_defined_bridge_has_strangers_and_containers(self):
+        ids, container = {"network": "user"}, Namespace()
+        self.node.bridge("create", name="user", subnet="172.20.0.0/20", **ids)
+        for one, interface in ((container, "eth0"), (self.near, "eth2")):
+            self.node.bridge("endpoint_create", endpoint=f"user-{one.name}", **ids)
+            self.node.bridge("join", endpoint=f"user-{one.name}", netns=one.path, interface=interface,
+                             default_route=False, **ids)
+        for task, kind in itertools.product((self.near, self.far), KINDS):
+            self.publish(task, allow=[f"{self.node.address}/32"])
+            self.assertEqual(who(container.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
+            self.publish(task)
+            self.assertEqual(who(self.node.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
+            seen_as = "242.20.0.99" if task is self.near else "172.20.0.99"
+            self.assertEqual(who(self.connect_from("172.20.0.99", kind)), (task.name, seen_as))
+
     def test_18_the_answer_leaves_by_the_interface_of_the_request(self):
         other = Namespace()
         self.node.run(f"""ip link add eth1 up type veth peer name eth0 netns {other.name}
@@ -247,20 +262,6 @@ class Strangers(unittest.TestCase):
 
 class EbpfStrangers(Strangers):
     """lb-ipvs leaves these to the node's routes (docs/limits.md)."""
-
-    def test_18_the_range_of_a_user_defined_bridge_has_strangers_and_containers(self):
-        ids, container = {"network": "user"}, Namespace()
-        self.node.bridge("create", name="user", subnet="172.20.0.0/20", internal=True, **ids)
-        for one, interface in ((container, "eth0"), (self.near, "eth2")):
-            self.node.bridge("endpoint_create", endpoint=f"user-{one.name}", **ids)
-            self.node.bridge("join", endpoint=f"user-{one.name}", netns=one.path, interface=interface,
-                             default_route=False, **ids)
-        for task, kind in itertools.product((self.near, self.far), KINDS):
-            self.publish(task, allow=[f"{self.node.address}/32"])
-            self.assertEqual(who(container.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
-            self.assertEqual(who(self.node.connect("172.20.0.1", 8080, kind)), (task.name, self.node.address))
-            self.publish(self.near)
-            self.assertEqual(who(self.connect_from("172.20.0.99", kind)), (self.near.name, "242.20.0.99"))
 
     def connect_with(self, sequence, port=0):
         client = self.enterContext(self.client.new_socket(port=port))
