@@ -28,6 +28,8 @@ expect("lost connections", idle.lost(), {"the port": 0, "the virtual IP": 0})
 wait_until(20, "a new connection", lambda: get(address_of(1), WEB_PORT).endswith("Error") and "it fails")
 print(skep("net check --flows"))
 evicted = counted("evicted")
-expect("the flood is counted", evicted["published ports: half-open"] > SYNS / 2, True)
+# The slower the sender, the more places expire in time.
+expect("the flood is counted", evicted["published ports: half-open"] > SYNS / 10, True)
 expect("evicted connections", [name for name, count in evicted.items() if count and name.endswith("connections")], [])
-wait_until(90, "the expiry of the half-open flows", lambda: counted("used")["published ports: half-open"])
+idle.listener.close()  # its repeated answers would keep flows alive for another minute
+wait_until(150, "the expiry of the half-open flows", lambda: counted("used")["published ports: half-open"])

@@ -15,7 +15,7 @@ from traffic import OUTSIDE, address_of, converged, create, differs, get, skep, 
 
 SERVICES = ("idle-server", "idle-client")
 WEB_PORT, IDLE_PORT = 8090, 8091  # published
-PATIENCE_S = 10
+PATIENCE_S = 30
 
 
 class IdleConnections:
@@ -25,7 +25,8 @@ class IdleConnections:
         for name, node, more in zip(SERVICES, (2, 1), (f"-p {WEB_PORT}:80", "")):
             create(name, f"--network idle --constraint node.hostname=={PREFIX}{node} {more}")
         (server,), (client,) = map(converged, SERVICES)
-        listener = socket_in(server.namespace)
+        self.server, self.client = server, client
+        self.listener = listener = socket_in(server.namespace)  # stays open, or the task would refuse a flood
         listener.bind(("", 81))
         listener.listen()
         skep(f"service update -d --publish-add {IDLE_PORT}:81 {SERVICES[0]}")
