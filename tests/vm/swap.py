@@ -16,11 +16,11 @@ from traffic import Load, converged, create, differs, expect, remove_everything,
 
 RATE = 15  # of each load; an emulated processor manages little more
 OPEN_MAX = 2  # connections that a load has open at one moment, which is what a swap may break
-# Prints the name of each balancer that has something in any namespace of a node.
+# Prints the name of each balancer that has something in any namespace of a node. A port filter has no id.
 TRACES = r"""
 for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$1/"); do
   nsenter --net=$namespace sh -c 'nft list tables; bpftool net'
-done | sed -n 's/.*skep_ipvs.*/ipvs/p; s/.*clsact.*/ebpf/p'
+done | sed -n 's/.*skep_ipvs.*/ipvs/p; s/.*clsact.* id [0-9].*/ebpf/p'
 """
 
 
