@@ -690,7 +690,8 @@ TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port tha
   CHECK(world.agent->tunnel_trouble() == closed + " with large packets: an MTU of 1350 works");
   silent = true;
   CHECK(world.run(world.agent->check_networks()).findings.at(0).text == closed);
-  CHECK(world.agent->description({}).clear_tunnel == model::TunnelState::cut_off);
+  CHECK(world.until(
+      [&] { return world.agent->description({}).clear_tunnel == model::TunnelState::cut_off; }));
   CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
 }
 
