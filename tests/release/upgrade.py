@@ -1,29 +1,35 @@
-"""Upgrades three managers and a worker from 0.4 to the current build, node by node, under load.
+"""Upgrades three managers and a worker from an old release to the current build, node by node, under load.
 
 `upgrade.py FOLDER` takes the new programs from FOLDER/bin and the new drivers from FOLDER/lib. The users come from
 managers_chaos.py. They call managers of any version, and their acknowledged state is finally compared with the machines.
 
 In the first round the new daemons load the old drivers. In the second they restart with the new ones. An untouched
-service must keep its processes throughout, and idle connections must outlast the change of the balancer's tables.
+service must keep its processes throughout, and no connection or request through a published port or a virtual IP may fail.
+In the end the nodes' UDP port 4790 is closed, which the old release needed.
 
-The feature level rises when the last manager is upgraded. Only then can a service get the label skep.node-loss-grace,
+The feature level rises when the last manager is upgraded. Only then can a service get the label skep.publish.allow,
 and an old node can no longer become a manager. So the worker is upgraded last.
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import glob
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
+import threading
 import time
 
 from chaos import complaint
 from idle_connections import SERVICES, IdleConnections
 from managers_chaos import MANAGERS, PATIENCE_S, SETTLE_S, User, settle, tolerant
 from playground import DIR, NODES, PREFIX, Reality, container_id, engine, pid_of, playground, service_spec, wait_until
+from traffic import OUTSIDE, Load, address_of, expect, skep, socket_in, virtual_ip
 
+LABEL = "skep.publish.allow"
 WORKER = 4
 STEADY = 4  # replicas of the service that is left alone
 MIXED_S = 3  # load time for each mix of versions
@@ -57,7 +63,7 @@ def refused(status, answer):
     """Only a refusal that names the label counts: a leader may be missing for a moment."""
     if status < 400:
         sys.exit("FAIL: a service got the new label though a manager has the old program")
-    if b"skep.node-loss-grace" not in answer:
+    if LABEL.encode() not in answer:
         return answer
     print(f"refused: {answer.decode().strip()}", flush=True)
     return ""
@@ -85,38 +91,105 @@ def unfiltered_ports(node):
         tc filter show dev $port ingress | grep -q bytecode || echo $port; done""")
 
 
+def greet_clients(server):
+    server.settimeout(None)
+    while server.type == socket.SOCK_DGRAM:
+        server.sendto(b"!", server.recvfrom(1)[1])
+    server.listen(1024)
+    while True:
+        with contextlib.suppress(OSError), server.accept()[0] as client:
+            client.recv(1)
+            client.send(b"!")
+
+
+def missing_greeting(namespace, kind, target):
+    try:
+        with socket_in(namespace, kind) as client:
+            client.connect(target)
+            client.send(b"?")
+            return unless(client.recv(1) == b"!", "no answer")
+    except OSError as error:
+        return str(error)
+
+
+class Traffic(contextlib.ExitStack):
+    """Idle connections and new flows to a task on node 2: through each node's published ports, and its virtual IP.
+
+    The servers are sockets of this process. The image's web server has too short a queue for a busy machine.
+    """
+
+    PORT = 8092
+    RATE = 10  # of each load, in requests a second
+
+    def __init__(self):
+        super().__init__()
+        self.idle = IdleConnections(20)
+        skep(f"service update -d --publish-add {self.PORT}:82 --publish-add {self.PORT}:82/udp {SERVICES[0]}")
+        ways = {"the port": (OUTSIDE, [(address_of(node), self.PORT) for node in NODES]),
+                "the virtual IP": (self.idle.client.namespace, [(virtual_ip(SERVICES[0], "idle"), 82)])}
+        self.loads = {}
+        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+            server = socket_in(self.idle.server.namespace, kind)
+            server.bind(("", 82))
+            threading.Thread(target=greet_clients, args=[server], daemon=True).start()
+            for name, (namespace, targets) in ways.items():
+                for target in targets:
+                    wait_until(30, f"{target}", lambda: missing_greeting(namespace, kind, target))
+                load = Load(namespace, kind, targets, b"?", b"!".__eq__, self.RATE)
+                self.loads[f"{name} ({kind.name})"] = self.enter_context(load)
+
+    def check(self, when):
+        expect(f"lost idle connections {when}", self.idle.lost(), dict.fromkeys(self.idle.pairs, 0))
+        for name, load in self.loads.items():
+            load.wait_for(self.RATE)
+            expect(f"failures of {name} {when}", load.failures[:5], [])
+
+
+def unshared_addresses(node):
+    """The other nodes to which this one still sends on port 4790."""
+    rules = playground("exec", node, "--", "nft", "list ruleset")
+    shared = rules.partition("set sharing {")[2].partition("}")[0]
+    return [address_of(other) for other in NODES if other != node and address_of(other) not in shared]
+
+
+def close_old_tunnel_port(node):
+    playground("exec", node, "--", "nft", """table ip closed {
+        chain arrivals { type filter hook prerouting priority -500; udp dport 4790 drop; }; }""")
+
+
 def stop_gracefully(node):
     """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
     os.kill(pid_of(node, "skepd"), signal.SIGTERM)
-    wait_until(20, f"the end of node {node}'s daemon", lambda: unless(not pid_of(node, "skepd"), "it runs"))
+    wait_until(60, f"the end of node {node}'s daemon", lambda: unless(not pid_of(node, "skepd"), "it runs"))
 
 
-def restart(node, users, wanted):
+def restart(node, users, traffic, wanted):
     """Restarts the daemon, and checks that it runs version `wanted` and that no user saw an inconsistency."""
     asked = next(other for other in MANAGERS if other != node)
     stopped = time.monotonic()
     stop_gracefully(node)
     playground("start", node)
     took = time.monotonic() - stopped
-    wait_until(30, f"node {node} as {wanted}",
+    wait_until(90, f"node {node} as {wanted}",
                lambda: tolerant(lambda: unless(version(asked, node) == wanted, "not yet")))
     if node in MANAGERS:
-        wait_until(30, f"node {node} among the managers", lambda: tolerant(lambda: unless(
+        wait_until(90, f"node {node} among the managers", lambda: tolerant(lambda: unless(
             nodes(asked)[f"{PREFIX}{node}"].get("ManagerStatus", {}).get("Reachability") == "reachable",
             "it can't be reached")))
     time.sleep(MIXED_S)
     for user in users:
         if user.wrong:
             sys.exit(f"FAIL: after the restart of node {node}: {user.wrong}")
+    traffic.check(f"after the restart of node {node}")
     print(f"node {node}: {wanted}, its daemon was away for {took:.1f} s", flush=True)
 
 
 def use_new_feature(asked, name):
-    """Requests a label that 0.4 doesn't know, and new tasks. Returns (status, answer)."""
+    """Requests a label that the old release doesn't know, and new tasks. Returns (status, answer)."""
     service = engine(asked).get(f"/services/{name}")
     spec = service["Spec"]
     spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["UPGRADED=yes"]
-    spec["Labels"] = {"skep.node-loss-grace": "1m"}
+    spec["Labels"] = {LABEL: "192.0.2.0/24"}
     return engine(asked, PATIENCE_S).exchange(
         "POST", f"/services/{service['ID']}/update?version={service['Version']['Index']}", spec)
 
@@ -134,7 +207,7 @@ def main():
             sys.exit(f"FAIL: creating a service: {status} {answer}")
     wait_until(60, "the steady service", steady_is_there)
     steady = steady_processes()
-    idle = IdleConnections(20)
+    traffic = Traffic()
     users = [User(number, "upgrade") for number in range(3)]
     for user in users:
         user.start()
@@ -144,17 +217,23 @@ def main():
     for node in MANAGERS:
         # An old leader doesn't know the label. A new one refuses because old managers couldn't read it.
         wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*use_new_feature(MANAGERS[0], "changed"))))
-        restart(node, users, new)
+        restart(node, users, traffic, new)
     wait_until(20, "the new label", lambda: tolerant(lambda: accepted(*use_new_feature(MANAGERS[0], "changed"))))
     status, answer = promote(WORKER)
     if status != 503 or b"too old" not in answer:
         sys.exit(f"FAIL: promoting a node with the old program: {status} {answer}")
-    restart(WORKER, users, new)
+    restart(WORKER, users, traffic, new)
     install(glob.glob(f"{sys.argv[1]}/lib/skep/plugins/*"), "plugins")
     for node in (*MANAGERS, WORKER):
-        restart(node, users, new)
-    if any((lost := idle.lost()).values()):
-        sys.exit(f"FAIL: lost idle connections: {lost}")
+        restart(node, users, traffic, new)
+    for node in NODES:
+        wait_until(30, f"the shared port on node {node}", lambda: unshared_addresses(node))
+    for node in NODES:
+        close_old_tunnel_port(node)
+    traffic.check("without port 4790")
+    traffic.close()  # waits for the requests that are under way
+    for name, load in traffic.loads.items():
+        load.expect_no_failure(name)
     for name in SERVICES:
         wait_until(20, f"the removal of {name}", lambda: tolerant(lambda: unless(
             engine(1).call("DELETE", f"/services/{name}")[0] in (200, 404), "it is refused")))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades a cluster from 0.4, node by node, under load: see upgrade.py. The old programs are built once from git
-# history, in out/old. SKEP_OLD names an existing build instead: a folder with bin/ and lib/.
+# history, in out/old. SKEP_OLD names an existing build of any release instead: a folder with bin/ and lib/.
 # SPDX-License-Identifier: Apache-2.0
 export SKEP_PLAYGROUND_NODES=4
 source "$(dirname "$0")/../integration/lib.sh"
