@@ -22,6 +22,7 @@ expect_match "'eth9' must be an IPv4 address" join 3 worker 198.51.100.1 --data-
 expect_match '198.51.100.2 belongs to another node' join 3 worker 198.51.100.1 --data-path-addr 198.51.100.2
 at 1 node rm "$(name 3)" >/dev/null
 join 3 worker 198.51.100.1 --data-path-addr data0
+wait_until 30 expect 10.77.0.113 at 1 node inspect -f '{{.Status.DataPathAddr}}' "$(name 3)"
 all_connected 198.51.100.1 198.51.100.2 10.77.0.13
 
 # A node's own clients, also by way of its public address.
