@@ -32,8 +32,9 @@ SKEP_MAP(addresses, LPM_TRIE, struct range_key, __u32);
 SKEP_MAP(ranges, LPM_TRIE, struct range_key, __u32);
 SKEP_MAP(targets, HASH, struct target_key, __u64);
 SKEP_MAP(links, HASH, __u32, __u8); /* device -> link_kind */
-/* The open connections of all scopes before 0.8. */
-SKEP_MAP(former_flows, LRU_HASH, struct flow_key, struct flow_state);
+/* The flows of all scopes before 0.8. */
+SKEP_MAP(former_open, LRU_HASH, struct flow_key, struct flow_state);
+SKEP_MAP(former_brief, LRU_HASH, struct flow_key, struct flow_state);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
 enum { client_alias_network = 242, ip_dont_fragment = 0x4000 };
@@ -133,13 +134,15 @@ static __always_inline bool is_local_device(const struct settings* node, __u32 d
   return device == loopback_index || device == node->bridge_index;
 }
 
-/* The driver copies the former table, but a connection may be younger than its copy. */
+/* The driver copies the former tables, but a flow may be younger than its copy. */
 static __always_inline void inherit(const struct settings* node, const struct packet* packet,
                                     struct tuple tuple, enum flow_kind kind) {
   if (!node->inherits) return;
   const struct flow_key key = key_of(packet, tuple, kind);
-  const struct flow_state* state = bpf_map_lookup_elem(&former_flows, &key);
+  const struct flow_state* state = bpf_map_lookup_elem(&former_open, &key);
   if (state && !find_live_flow(&key)) add_entry(phase_open, &key, state);
+  state = bpf_map_lookup_elem(&former_brief, &key);
+  if (state) add_entry(phase_brief, &key, state);
 }
 
 static __always_inline int to_neighbour(__u32 device, __be32 address) {
