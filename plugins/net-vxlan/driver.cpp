@@ -238,8 +238,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::scoped_lock lock(shape_);
     if (!in_kernel(network.settings))
       throw Failure(SKEP_E_NOTFOUND, "network " + object.id + " is gone");
-    if (!network.settings.is_ingress())
+    if (network.settings.is_ingress()) {
+      guard_->upgrade(network.settings.tunnel.port);
+    } else {
       network.sandbox = std::make_shared<Sandbox>(path_of(object.id));
+    }
     const std::scoped_lock book(book_);
     networks_.try_emplace(object.id, std::move(network));
   }

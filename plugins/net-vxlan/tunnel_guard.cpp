@@ -10,6 +10,11 @@ namespace {
 // An empty chain. It tells the next process that the table is needed without a tunnel.
 constexpr const char* kMemberMark = "chain member";
 
+std::string not_from_bridge() {
+  return "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
+         " != " + std::to_string(net::kGroupFamily);
+}
+
 }  // namespace
 
 TunnelGuard::TunnelGuard(net::LinkGroup owner)
@@ -18,6 +23,15 @@ TunnelGuard::TunnelGuard(net::LinkGroup owner)
 void TunnelGuard::protect(int64_t port) {
   ports_.insert(port);
   write();
+}
+
+void TunnelGuard::upgrade(int64_t port) {
+  const std::string present = listing();
+  if (!written_.empty() || present.empty() || present.find("from_shared_port") != std::string::npos)
+    return;
+  const std::string from_node = "ip saddr @nodes ip daddr @nodes " + not_from_bridge();
+  nftables_.run("table " + table_ + " {\n" + SharedPort::receiving_chain(port - 1, from_node) +
+                "}\n");
 }
 
 std::set<int64_t> TunnelGuard::cluster_ports() const {
@@ -30,8 +44,6 @@ std::set<int64_t> TunnelGuard::cluster_ports() const {
 }
 
 void TunnelGuard::write() {
-  const std::string not_from_bridge = "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
-                                      " != " + std::to_string(net::kGroupFamily);
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // A table that was changed may have chains, policies and flags that survive a flush.
@@ -44,7 +56,7 @@ void TunnelGuard::write() {
       iifname ")" +
               door_ + R"(" notrack accept
       ip hdrlength 5 ip saddr @nodes ip daddr @nodes )" +
-              not_from_bridge + R"( notrack accept
+              not_from_bridge() + R"( notrack accept
       ip daddr @nodes drop
       fib daddr type != unicast drop
     }
