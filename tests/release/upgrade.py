@@ -252,7 +252,8 @@ def main():
             print(task["ID"], task["Slot"], task["NodeID"], task["DesiredState"], task["Status"])
         sys.exit(f"FAIL: the steady service had {steady}, and has {steady_processes()}")
     for node in NODES:
-        wait_until(20, f"filters for the old containers of node {node}", lambda: unfiltered_ports(node))
+        # The port of an ended container gets none, and may wait long for its removal.
+        wait_until(SETTLE_S, f"filters for the old containers of node {node}", lambda: unfiltered_ports(node))
     status, answer = promote(WORKER)
     if status != 200:
         sys.exit(f"FAIL: promoting the upgraded node: {status} {answer}")
