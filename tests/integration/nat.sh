@@ -19,7 +19,13 @@ net=${router%.*}
 gateway sysctl -qew net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=0 \
   net.ipv4.conf.all.send_redirects=0 "net.ipv4.conf.$bridge.send_redirects=0"
 gateway ip route replace 198.51.100.0/24 dev "$bridge"
-for namespace in /run/netns/"$prefix"*; do ip -n "${namespace##*/}" route replace default via "$router"; done
+for namespace in /run/netns/"$prefix"*; do
+  ip -n "${namespace##*/}" route replace default via "$router"
+  # `ethtool -K eth0 tx off`. A real NAT gets finished packets; Linux 6.1 spoils a tunnel's checksum in unfinished ones.
+  nsenter --net="$namespace" python3 -Sc 'import array, fcntl, socket, struct
+off = array.array("I", [0x17, 0])
+fcntl.ioctl(socket.socket(), 0x8946, struct.pack("16sP16x", b"eth0", off.buffer_info()[0]))'
+done
 
 for node in "$@"; do
   private=$net.$((10 + node))
