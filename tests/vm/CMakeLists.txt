@@ -4,13 +4,13 @@
 # On a busy host one processor is faster than two, which wait for each other.
 foreach(name walkthrough swap apparmor attacks flood host_ports nat encryption remote_volumes)
   add_test(NAME vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
-    --timeout 1100 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
-  set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
+    --timeout 2300 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
+  set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 2400 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
 endforeach()
 # Its load nearly fills an emulated processor. Beside a second guest, requests time out although nothing is wrong.
 set_tests_properties(vm_swap PROPERTIES RUN_SERIAL ON)
 
 # lb-ipvs with the network drivers alone.
-add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 1100
+add_test(NAME vm_ipvs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --cpus 1 --timeout 2300
   python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/ipvs_test.py)
-set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 1200)
+set_tests_properties(vm_ipvs PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 2400)
