@@ -1,11 +1,10 @@
 // The nftables rules of the namespace in which the object was created, as text.
 //
-// Throws sdk::Failure. Thread-safe.
+// Throws sdk::Failure. Thread-safe: of all drivers in a process, one call runs at a time.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <string>
 
 struct nft_ctx;
@@ -22,7 +21,6 @@ class Nftables {
   std::string list(const std::string& object);
 
  private:
-  std::mutex mutex_;
   std::unique_ptr<nft_ctx, void (*)(nft_ctx*)> context_;
 };
 

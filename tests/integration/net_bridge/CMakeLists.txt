@@ -1,6 +1,6 @@
 # net-bridge against a real kernel, through the daemon's own plugin loader.
 add_executable(net_bridge_test net_bridge_test.cpp out_of_memory_test.cpp namespaces.cpp)
-target_link_libraries(net_bridge_test PRIVATE skep_drivers skep_json_schema skep_test_main)
+target_link_libraries(net_bridge_test PRIVATE skep_drivers skep_json_schema skep_sdk_net skep_test_main)
 target_compile_definitions(net_bridge_test PRIVATE
   SKEP_TEST_NET_BRIDGE="$<TARGET_FILE:net-bridge>"
   SKEP_TEST_IPTABLES="${CMAKE_SOURCE_DIR}/out/firewalls/iptables"

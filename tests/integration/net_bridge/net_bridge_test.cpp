@@ -15,6 +15,7 @@
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <cstdlib>
+#include <future>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -25,6 +26,7 @@
 
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/plugin.hpp"
+#include "sdk/net/nftables.hpp"
 #include "sdk/schema/documents.hpp"
 #include "tests/integration/net_bridge/namespaces.hpp"
 #include "tests/unit/drivers/open_plugin.hpp"
@@ -491,6 +493,24 @@ TEST_CASE("the driver's memory doesn't grow with the node's nftables tables") {
   host.create();
   CHECK(host.run(host.driver().check("net1", "")).value().empty());
   CHECK(used_bytes() < before + (size_t{2} << 20));
+}
+
+// Regression: two drivers that used libnftables at once crashed skepd.
+TEST_CASE("several threads can list rules that name an interface") {
+  NamedNamespace node("node");
+  const Inside inside(node);
+  skep::net::Nftables().run("table ip other { chain loopback { iif lo accept; }; }");
+  std::vector<std::future<bool>> readers;
+  for (int reader = 0; reader < 4; ++reader) {
+    readers.push_back(std::async(std::launch::async, [] {
+      for (int round = 0; round < 200; ++round) {
+        if (skep::net::Nftables().list("table ip other").find("iif \"lo\"") == std::string::npos)
+          return false;
+      }
+      return true;
+    }));
+  }
+  for (std::future<bool>& reader : readers) CHECK(reader.get());
 }
 
 int main(int argc, char** argv) {
