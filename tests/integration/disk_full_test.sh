@@ -22,4 +22,4 @@ for node in 1 2 3; do
 done
 python3 -u "$(dirname "$0")/disk_full.py"
 playground down
-! losetup -a | grep -q "$SKEP_PLAYGROUND_DIR" || fail "a loop device is left: $(losetup -a)"
+! losetup -a | finds "$SKEP_PLAYGROUND_DIR" || fail "a loop device is left: $(losetup -a)"

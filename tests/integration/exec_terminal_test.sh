@@ -10,7 +10,7 @@ scratch=$(mktemp -d)
 # One server per program, or a new client might reach the previous server as it exits.
 terminal() { env -u TMUX tmux -S "$scratch/of-${program##*/}" "$@"; }
 keys() { terminal send-keys -t window "$@"; }
-screen_has() { terminal capture-pane -p -t window | grep -Eq -- "$1"; }
+screen_has() { terminal capture-pane -p -t window | finds -E -- "$1"; }
 shows() { wait_until 10 screen_has "$1"; }
 
 shared_playground

@@ -15,7 +15,7 @@ export DOCKER_CONFIG=$scratch PATH=$scratch:$PATH
 
 push() { echo "$1" >"$scratch/build"; }
 plain_http() { mkdir -p "$certs/$1" && printf 'server = "http://%s"\n[host."http://%s"]\n' "$1" "$1" >"$certs/$1/hosts.toml"; }
-container() { docker ps -q -f "name=$1\\." | head -n1 | grep .; }
+container() { docker ps -q -f "name=$1\\." | sed -n 1p | grep .; }
 inside() { docker exec "$(container "$1")" sh -c "$2"; }
 serves() { [[ $(inside "$1" 'echo $BUILD') == "$2" ]]; }
 runs() { [[ $(docker service ps "$1" | grep -c 'Running  *Running') == "$2" ]]; }
@@ -128,7 +128,7 @@ scene_read_only() {
 }
 
 build_of() { docker run --rm --network none "$1" sh -c 'read -r build </build; echo $build'; }
-has() { docker images --digests --no-trunc | grep -q "$1"; }
+has() { docker images --digests --no-trunc | finds "$1"; }
 stored() {
   for what in 'content ls' 'content active' 'snapshots ls' 'leases ls' 'images ls'; do
     ctr -a "$(sed -n 's/^address = "\(.*\)"/\1/p' "$certs/../skepd.toml")" -n k8s.io $what | cut -d' ' -f1 | cut -f1

@@ -46,6 +46,9 @@ expect_match() {
 # expect_failure COMMAND...: it must not succeed.
 expect_failure() { if "$@" >/dev/null 2>&1; then fail "\`$*\` succeeded"; fi; }
 
+# COMMAND | finds GREP_ARGUMENTS...: unlike `grep -q` it reads to the end, so the command can't die of SIGPIPE.
+finds() { grep "$@" >/dev/null; }
+
 # Only for outages of a fixed length. To wait for something, poll its state.
 pause() { read -rt "$1" <> <(:) || true; }
 

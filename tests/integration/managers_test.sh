@@ -23,7 +23,7 @@ playground_up >/dev/null
 # One node joins with the manager token and one is promoted. Both become members.
 at 2 swarm leave >/dev/null
 address=$(api 1 /nodes | jq -r '.[] | select(.ManagerStatus.Leader).ManagerStatus.Addr')
-at 2 swarm join --token "$(at 1 swarm join-token -q manager)" "$address" | grep -q 'as a manager' || fail "node 2 is no manager"
+at 2 swarm join --token "$(at 1 swarm join-token -q manager)" "$address" | finds 'as a manager' || fail "node 2 is no manager"
 at 1 node rm --force "$(at 1 node ls --format '{{.ID}} {{.Status}}' | sed -n 's/ Down$//p')" >/dev/null
 at 1 node promote "$(name 3)" >/dev/null
 for node in 1 2 3; do
@@ -63,7 +63,7 @@ wait_until 20 unmoved
 echo "a dead leader costs nobody a task"
 
 # As in an upgrade, the leader shuts down gracefully and stays down longer than a lease. The next leader knows about it.
-stopped() { ! playground pids "$1" | grep -q '^skepd '; }
+stopped() { ! playground pids "$1" | finds '^skepd '; }
 leads=$(leader $follower)
 follower=$((leads % 3 + 1))
 tasks_before=$(tasks $follower)

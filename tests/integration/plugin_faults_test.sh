@@ -37,7 +37,7 @@ running() {
 }
 tasks() { api /tasks | jq -r '.[] | [.ID, .NodeID, .DesiredState, .Status.State] | @tsv' | sort; }
 failed() { [[ $(api /tasks | jq '[.[] | select(.Status.State == "failed")] | length') == "$1" ]]; }
-node_says() { at 1 node inspect "${SKEP_PLAYGROUND_PREFIX}2" | grep -q "$1"; }
+node_says() { at 1 node inspect "${SKEP_PLAYGROUND_PREFIX}2" | finds "$1"; }
 
 unmoved() {
   expect "$tasks_before" tasks
@@ -97,7 +97,7 @@ expect_match "driver runtime-containerd is unhealthy: lost 5 times in 2 minutes"
 wait_until 10 node_says "driver runtime-containerd is unhealthy"
 unmoved "given up"
 at 1 service create --detach --name late --constraint "node.hostname==${SKEP_PLAYGROUND_PREFIX}2" httpd:2.4.34 >/dev/null
-late_waits() { at 1 service ps late --no-trunc | grep -q "1 node not available for new tasks"; }
+late_waits() { at 1 service ps late --no-trunc | finds "1 node not available for new tasks"; }
 wait_until 10 late_waits
 at 1 service rm late >/dev/null
 

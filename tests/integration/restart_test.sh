@@ -108,7 +108,7 @@ wait_until 20 running 9
 expect "$cut_off" here 3
 echo "cut off: its containers run on, and all replicas run elsewhere"
 # Exited containers are kept for their logs.
-empty() { ! here "$1" | grep -q RUNNING; }
+empty() { ! here "$1" | finds RUNNING; }
 playground heal 3
 wait_until 20 nodes_are ready 3
 wait_until 20 empty 3

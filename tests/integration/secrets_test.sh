@@ -11,7 +11,7 @@ password=$(openssl rand -hex 16)
 worker=$SKEP_PLAYGROUND_DIR/${SKEP_PLAYGROUND_PREFIX}2
 
 on_worker() { docker -H "unix://$worker/skep.sock" "$@"; }
-inside() { on_worker exec "$(on_worker ps -q -f name=app | head -n1)" sh -c "$1"; }
+inside() { on_worker exec "$(on_worker ps -q -f name=app | sed -n 1p)" sh -c "$1"; }
 reads() { [[ $(inside "cat $1") == "$2" ]]; }
 tmpfs_count() { playground exec "$1" -- awk '/\/run\/secrets\/[0-9a-f]+ tmpfs/ { n++ } END { print n + 0 }' /proc/self/mounts; }
 files_with() { grep -rlF -D skip --exclude-dir=containerd -e "$1" "$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX"[12] || (($? == 1)); }

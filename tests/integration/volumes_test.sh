@@ -31,8 +31,8 @@ refused() {
 }
 here() { echo "--constraint node.hostname==${host1}$1"; }
 task_error() { docker_at 1 service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "$1"; }
-error_is() { task_error "$1" | grep -Eq -- "$2"; }
-container_of() { docker_at "$1" ps -q --no-trunc --filter "label=com.docker.swarm.service.name=$2" | head -n1; }
+error_is() { task_error "$1" | finds -E -- "$2"; }
+container_of() { docker_at "$1" ps -q --no-trunc --filter "label=com.docker.swarm.service.name=$2" | sed -n 1p; }
 runs_on() { [[ $(docker_at "$1" ps -q --filter "label=com.docker.swarm.service.name=$2" | wc -l) == "$3" ]]; }
 inside() { docker_at "$1" exec "$(container_of "$1" "$2")" sh -c "$3"; }
 no_container() { [[ -z $(docker_at "$1" ps -aq --filter "label=com.docker.swarm.service.name=$2") ]]; }

@@ -37,7 +37,7 @@ exit_code() {
   "$@" >/dev/null 2>&1 || code=$?
   echo $code
 }
-node_shows() { type 1 node ls | grep -Eq "$1"; }
+node_shows() { type 1 node ls | finds -E "$1"; }
 # The nodes of the replicas whose desired and actual state is running, one per line, sorted.
 places() {
   type 1 service ps -f desired-state=running --format '{{.Node}} {{.CurrentState}}' web_server |
@@ -45,7 +45,7 @@ places() {
 }
 spread() { places | uniq -c | awk '{print $1}' | sort | xargs; }
 runs() { [[ $(places | wc -l) == "$1" ]]; }
-runs_off() { runs "$1" && ! places | grep -qx "$prefix$2"; }
+runs_off() { runs "$1" && ! places | finds -x "$prefix$2"; }
 spreads() { [[ $(spread) == "$1" ]]; }
 none_running() { [[ -z $(type "$1" ps -q) ]]; }
 no_containers() { [[ -z $(type "$1" ps -aq) ]]; }
@@ -113,9 +113,9 @@ run_a_service() {
 
 look_at_it() {
   local node id address
-  node=$(places | head -n1)
+  node=$(places | sed -n 1p)
   node=${node#"$prefix"}
-  id=$(type "$node" ps -q -f name=web_server | head -n1)
+  id=$(type "$node" ps -q -f name=web_server | sed -n 1p)
   says '^CONTAINER ID +IMAGE +COMMAND +CREATED +STATUS +PORTS +NAMES$' type "$node" ps
   says "^$id +httpd:latest +.* Up .* web_server\.[1-5]\.[0-9a-z]{25}$" type "$node" ps
   address=$(type "$node" inspect -f '{{.NetworkSettings.IPAddress}}' "$id")
@@ -146,7 +146,7 @@ look_at_it() {
 
 survive_a_power_cut() {
   local cut now
-  places | grep -qx "${prefix}2" || fail "node 2 runs nothing: $(places | xargs)"
+  places | finds -x "${prefix}2" || fail "node 2 runs nothing: $(places | xargs)"
   cut=$(date +%s%N)
   playground crash 2
   wait_until 30 runs_off 3 2
@@ -168,7 +168,7 @@ reach_it() {
   expect web_server type 1 service rm web_server
   says 'converged$' type 1 service create --name web_server --replicas=2 httpd
   node=$(node_of web_server)
-  address=$(type "$node" inspect -f '{{.NetworkSettings.IPAddress}}' "$(type "$node" ps -q -f name=web_server | head -n1)")
+  address=$(type "$node" inspect -f '{{.NetworkSettings.IPAddress}}' "$(type "$node" ps -q -f name=web_server | sed -n 1p)")
   says 'It works!' on "$node" curl -sS --max-time 3 "http://$address/"
 
   before=$(type 1 service ps -q web_server)
@@ -294,7 +294,7 @@ keep_its_data() {
 }
 
 leave_and_clear() {
-  places | grep -qx "${prefix}3" || says converged type 1 service scale web_server=6
+  places | finds -x "${prefix}3" || says converged type 1 service scale web_server=6
   local wanted
   wanted=$(places | wc -l)
   says '^Node left the swarm\.$' type 3 swarm leave
