@@ -60,6 +60,10 @@ void TunnelGuard::write() {
       ip daddr @nodes drop
       fib daddr type != unicast drop
     }
+    chain fragments {
+      type filter hook prerouting priority -450
+      ip frag-off & 0x3fff == 0x2000 ip length < 64 udp dport @ports ip daddr @nodes drop
+    }
     chain prerouting {
       type filter hook prerouting priority raw
       udp dport @ports goto arrivals

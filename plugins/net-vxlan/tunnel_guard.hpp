@@ -4,8 +4,8 @@
 // a container's bridge, where its source could be forged or masqueraded to a node's address. Tunnel packets skip
 // connection tracking. No other packet between nodes may come from a tunnel's port, because its reply
 // would go into the tunnel: masquerading keeps the source port that a container chose. The receiver
-// checks that too, and refuses IP options, since a packet can change after its sender's rules
-// (sdk/net/port_filter.cpp).
+// checks that too, and refuses IP options and very short first fragments, since a packet can change
+// after its sender's rules (sdk/net/port_filter.cpp).
 //
 // No user of the node but root may send to a tunnel's port. A tunnel's own packet still belongs to the
 // socket that sent the frame inside, so the owner can't tell them apart. But only a packet that has

@@ -29,6 +29,7 @@ OTHER_PROTOCOL = 0x88b5
 BROADCAST = b"\xff" * 6
 LINK_LOCAL = bytes.fromhex("0180c200000e")
 SOL_PACKET, PACKET_VNET_HDR, MORE_FRAGMENTS = 263, 15, 0x2000
+IP_NODEFRAG = 22
 DATAGRAM_NUMBERS = itertools.count(1)
 ATTACKS = []
 
@@ -100,6 +101,18 @@ def plainly(namespace, destination, source_port=0, user=0):
         with sender, contextlib.suppress(PermissionError):
             sender.bind(("0.0.0.0", source_port))
             sender.sendto(text, (destination, port))
+    return send
+
+
+def in_fragments(split):
+    """From root on node 2 to node 1. The first fragment has `split` bytes of the datagram."""
+    def send(port, text):
+        data, number = udp(port, text), next(DATAGRAM_NUMBERS)
+        with inside(NODE), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_RAW) as sender:
+            sender.setsockopt(socket.IPPROTO_IP, IP_NODEFRAG, 1)
+            for part, place in ((data[:split], MORE_FRAGMENTS), (data[split:], split // 8)):
+                sender.sendto(packet(address_of(2), address_of(1), socket.IPPROTO_UDP, part, b"", number, place),
+                              (address_of(1), 0))
     return send
 
 
@@ -303,7 +316,8 @@ def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
     ways = {"plainly": changed_late(thief.bridge, address_of(1)),
             "with IP options": changed_late(thief.bridge, address_of(1), options=b"\1" * 4),
             "with a short fragment": changed_late(thief.bridge, address_of(1), split=8),
-            "root": plainly(NODE, address_of(1))}
+            "a short first fragment": in_fragments(8),  # a checksum can make one of a reply's later fragment
+            "root": in_fragments(48)}
     expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
     with listener_in(OUTSIDE) as listener:  # some receivers ignore a VLAN tag inside
         for kind in ("0806", "8100", "88a8", "0000"):
