@@ -51,7 +51,9 @@ Status unmount_namespaces() {
   }
   if (!mounts.eof()) return fail(last_error("reading the list of mounts"));
   for (auto point = points.rbegin(); point != points.rend(); ++point) {
-    if (umount2(point->c_str(), MNT_DETACH) != 0) return fail(last_error("unmounting " + *point));
+    // Another program's namespace may have been deleted meanwhile, or be hidden by a later mount.
+    if (umount2(point->c_str(), MNT_DETACH) != 0 && errno != ENOENT && errno != EINVAL)
+      return fail(last_error("unmounting " + *point));
   }
   return {};
 }
