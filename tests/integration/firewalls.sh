@@ -14,7 +14,7 @@ need_packages() {
 lay_packages() {
   on "$1" bash -euc '
     mkdir -p /run/packages/{usr/sbin,etc,work} && cd /run/packages
-    layers() { find "$1"/firewalls/*/ "$1"/dockerd/ -maxdepth 1 -name "$2" -printf %p: 2>/dev/null || true; }
+    layers() { for layer in "$1"/firewalls/*/"$2" "$1/dockerd/$2"; do [[ ! -d $layer ]] || printf %s: "$layer"; done; }
     for name in ip{,6}tables{,-restore,-save}; do ln -s "xtables-$2-multi" "usr/sbin/$name"; done
     if [[ -d $1/firewalls/ufw ]]; then
       mkdir usr/lib && cp -r "$1/firewalls/ufw/lib/ufw" usr/lib/
