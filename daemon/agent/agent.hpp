@@ -60,7 +60,7 @@ class Agent {
   // Takes this node's row, as the leader has it. Requires: start() has succeeded.
   void take_row(const model::Node& row);
   // Audits the networks now and starts repairing them. Also probes `peers`, or a sample of all
-  // nodes if there are none. Takes at most ten seconds. Requires: start() has succeeded.
+  // nodes if `peers` is empty. Takes at most ten seconds. Requires: start() has succeeded.
   boost::asio::awaitable<netcheck::NodeReport> check_networks(
       netcheck::NodeChoice peers = netcheck::NodeChoice());
   // Probes that sample alone, so that tunnel_trouble() is up to date.

@@ -1,4 +1,4 @@
-// The filter is a list of rules, each of which allows one call. Whatever passes them all is refused.
+// The filter is a list of rules, each of which allows one call. Any other call is refused.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/sandbox.hpp"
 

@@ -166,7 +166,7 @@ class Control {
   virtual void serve_tunnels(transport::TunnelHandler handler) = 0;
 
   // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
-  // there are none. Returns within ten seconds.
+  // `peers` is empty. Returns within ten seconds.
   virtual asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) = 0;
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;

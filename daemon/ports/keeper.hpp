@@ -21,7 +21,7 @@ class Keeper {
   Keeper(std::string program, std::string path)
       : program_(std::move(program)), path_(std::move(path)) {}
 
-  // The sockets of the process that an earlier skepd has left; none if there is none.
+  // The sockets that a running skep-ports holds. Empty if none runs.
   std::vector<Descriptor> adopt();
   // Starts a process without sockets, unless one is linked that runs the program on disk. Returns
   // whether it did. Errors: internal, with the system's reason.

@@ -24,7 +24,7 @@ namespace skep::ports {
 
 using Watched = boost::asio::posix::stream_descriptor;
 
-// Gives a descriptor to the loop. The result is closed if that fails, or if there is none.
+// Gives a descriptor to the loop. The result is closed if that fails, or if `socket` is empty.
 Watched watch(const boost::asio::any_io_executor& loop, Descriptor socket);
 // Waits for an event. False if the socket is closed. It must outlive the wait.
 boost::asio::awaitable<bool> ready(Watched& socket, Watched::wait_type event);

@@ -35,7 +35,7 @@ bool has_ipv4_wildcard(model::Port port);
 Result<std::set<Address>> interface_addresses();
 
 // A socket beside which nobody can bind. With TCP, an IPv6 one listens. An IPv4 one doesn't, and is
-// bound whoever else has the port: look for listeners first. Needs CAP_NET_ADMIN. Errors: conflict
+// bound even if the port is in use: look for listeners first. Needs CAP_NET_ADMIN. Errors: conflict
 // (another socket is in the way), unimplemented (the kernel has no IPv6), internal.
 Result<Descriptor> reserving_socket(model::Port port, const Address& address);
 // Where such a socket is. None if it is no IP socket, or if `ss --kill` has ended its listening.
