@@ -35,9 +35,10 @@ GONE = None  # a service's state is a replica count or GONE
 class User(threading.Thread):
     """`book`: {name: set of possible states}. `wrong`: the first inconsistent reply."""
 
-    def __init__(self, number, seed):
+    def __init__(self, number, seed, pause_max_s=0.3):
         super().__init__(daemon=True)
         self.number = number
+        self.pause_max_s = pause_max_s
         self.random = random.Random(f"{seed} user {number}")
         self.over = threading.Event()
         self.book = {f"chaos{number}-{i}": {GONE} for i in range(SERVICES_PER_USER)}
@@ -52,7 +53,7 @@ class User(threading.Thread):
                 if self.act(self.random.choice(list(self.book))):
                     self.longest = max(self.longest, time.monotonic() - answered)
                     answered = time.monotonic()
-                self.over.wait(self.random.uniform(0.02, 0.3))
+                self.over.wait(self.random.uniform(0.02, self.pause_max_s))
         except AssertionError as error:
             self.wrong = str(error)
 

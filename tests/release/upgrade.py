@@ -33,6 +33,7 @@ LABEL = "skep.publish.allow"
 WORKER = 4
 STEADY = 4  # replicas of the service that is left alone
 MIXED_S = 3  # load time for each mix of versions
+USER_PAUSE_MAX_S = 4  # faster users ask for more containers than two cores can start
 
 
 def install(paths, folder):
@@ -95,6 +96,7 @@ def greet_clients(server):
     server.settimeout(None)
     while server.type == socket.SOCK_DGRAM:
         server.sendto(b"!", server.recvfrom(1)[1])
+    server.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 60)  # a silent client holds up no other
     server.listen(1024)
     while True:
         with contextlib.suppress(OSError), server.accept()[0] as client:
@@ -208,7 +210,7 @@ def main():
     wait_until(60, "the steady service", steady_is_there)
     steady = steady_processes()
     traffic = Traffic()
-    users = [User(number, "upgrade") for number in range(3)]
+    users = [User(number, "upgrade", USER_PAUSE_MAX_S) for number in range(3)]
     for user in users:
         user.start()
     install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
