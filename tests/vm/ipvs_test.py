@@ -5,6 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import itertools
 import pathlib
+import re
 import socket
 import subprocess
 import sys
@@ -161,8 +162,9 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
 
     def test_what_the_tunnel_teaches_expires(self):
         who(self.connect(TCP))
-        for name in ("entry_nodes", "target_ports"):
-            self.assertIn("expires", self.far.node.run(f"nft list map ip skep_ipvs {name}"))
+        maps = self.far.node.run("nft list table ip skep_ipvs").split("\n\n")
+        taught = [one for one in maps if re.search(r"\bmap .*flags dynamic.*elements", one, re.DOTALL)]
+        self.assertEqual(["expires" in one for one in taught], [True, True], taught)
 
     def test_an_upgrade_keeps_the_senders_of_idle_flows(self):
         self.node.run("""nft 'table ip skep_ipvs {
