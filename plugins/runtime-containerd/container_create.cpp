@@ -18,7 +18,6 @@
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "github.com/containerd/containerd/api/services/tasks/v1/tasks.pb.h"
 #include "runtime-containerd/bind_sources.hpp"
-#include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
 #include "runtime-containerd/populate.hpp"
@@ -235,7 +234,7 @@ std::optional<json> Containers::create_again(const json& request) {
   const TaskState state = task_state(draft.id);
   const bool runs = state == TaskState::running || state == TaskState::paused;
   if (runs || !old.extensions().contains(kImageExtension)) return std::nullopt;
-  if (state != TaskState::none) end_process(old);
+  if (state != TaskState::none) end_process(draft.id, request_of(old));
   draft.has_record = true;
   const json config = {{"config", json::parse(old.extensions().at(kImageExtension).value())}};
   draft.image = std::make_shared<const ImageFacts>(
@@ -391,11 +390,10 @@ void Containers::undo(const Draft& draft) {
   };
   if (draft.leased.valid()) draft.leased.wait();  // or the delete could overtake the create
   if (draft.has_record) {
-    attempt([&] { delete_task(draft.id); });
     containers::DeleteContainerRequest request;
     request.set_id(draft.id);
     attempt([&] {
-      remove_cgroup(cgroup_path(draft.request));  // first: only the record leads to it
+      end_process(draft.id, draft.request);  // first: only the record leads to all of it
       rpc_.call<Empty>("/containerd.services.containers.v1.Containers/Delete", request);
     });
     monitor_.disown(draft.id);

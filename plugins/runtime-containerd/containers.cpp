@@ -370,17 +370,17 @@ json Containers::release(const json& request) {
   const ContainerRecord known = record(id_of(request));
   const TaskState state = task_state(known.id());
   if (state == TaskState::running || state == TaskState::paused) throw still_running(known.id());
-  end_process(known);
+  end_process(known.id(), request_of(known));
   return json::object();
 }
 
-void Containers::end_process(const ContainerRecord& known) {
-  delete_task(known.id());
-  await_cleanup({known.id()});  // if task creation was interrupted
-  remove_cgroup(cgroup_path(request_of(known)));
-  remove_runc_state(config_, known.id());
+void Containers::end_process(const std::string& id, const json& request) {
+  delete_task(id);
+  await_cleanup({id});  // if task creation was interrupted
+  remove_cgroup(cgroup_path(request));
+  remove_runc_state(config_, id);
   std::error_code ignored;
-  fs::remove(start_file(known.id()), ignored);
+  fs::remove(start_file(id), ignored);
 }
 
 void Containers::delete_task(const std::string& id) {
@@ -457,7 +457,7 @@ json Containers::remove(const json& request) {
     const TaskState state = task_state(id);
     if (state == TaskState::running || state == TaskState::paused) throw still_running(id);
   }
-  end_process(known);
+  end_process(id, request_of(known));
   delete_snapshot(id);
   // Delete the record last: after a crash, a retry needs it to find the rest.
   containers::DeleteContainerRequest over;

@@ -115,7 +115,7 @@ class Containers {
   TaskState live_state(const std::string& id);
   void set_paused(const std::string& id, bool paused);
   // Deletes the task, and what it leaves: a stray shim, the cgroup, the time of its start.
-  void end_process(const ContainerRecord& known);
+  void end_process(const std::string& id, const sdk::json& request);
   // Returns those of `ids` that no create is working on. New creates of them wait until the result
   // is destroyed.
   std::shared_ptr<const std::set<std::string>> claim(const std::vector<std::string>& ids);

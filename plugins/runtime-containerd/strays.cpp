@@ -5,10 +5,12 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/mount.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <charconv>
 #include <chrono>
 #include <filesystem>
@@ -19,6 +21,7 @@
 #include <vector>
 
 #include "runtime-containerd/text.hpp"
+#include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
 
@@ -95,6 +98,18 @@ fs::path bundle_of(const std::string& id, const Config& config) {
   return fs::path("/run/containerd/io.containerd.runtime.v2.task") / config.space / id;
 }
 
+// Lazily, because a process that runc left may still use the root. It may be several mounts.
+void unmount_root(const fs::path& bundle) {
+  const fs::path root = bundle / "rootfs";
+  do {
+    // Or the mounts below it would be unmounted in a shared bind's source too.
+    mount(nullptr, root.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr);
+  } while (umount2(root.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0);
+  if (errno == EINVAL || errno == ENOENT) return;  // nothing is mounted there
+  const std::string reason = std::generic_category().message(errno);
+  throw sdk::Failure(SKEP_E_INTERNAL, "can't unmount " + root.string() + ": " + reason);
+}
+
 // Files and empty folders only: a root that is still mounted must not be emptied.
 void remove_bundle(const fs::path& bundle) {
   std::error_code ignored;  // leftovers are small; containerd's next start removes them
@@ -141,8 +156,9 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
   const auto deadline = std::chrono::steady_clock::now() + kPatience;
   if (ids.empty()) return;
   auto pause = 2ms;  // usually a shim is just exiting
-  while (look_once(config, ids, has_task, std::chrono::steady_clock::now() > deadline)) {
-    if (std::chrono::steady_clock::now() > deadline) break;
+  while (true) {
+    const bool given_up = std::chrono::steady_clock::now() > deadline;
+    if (!look_once(config, ids, has_task, given_up) || given_up) break;
     std::this_thread::sleep_for(pause);
     pause = std::min(pause * 2, kStrayPollInterval);
   }
@@ -157,7 +173,9 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
     while (fs::exists(bundle, ignored) && std::chrono::steady_clock::now() < cleaned) {
       std::this_thread::sleep_for(kStrayPollInterval);
     }
-    if (fs::exists(bundle, ignored) && !has_task(id)) remove_bundle(bundle);
+    if (!fs::exists(bundle, ignored) || has_task(id)) continue;
+    unmount_root(bundle);
+    remove_bundle(bundle);
   }
 }
 

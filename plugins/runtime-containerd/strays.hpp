@@ -24,9 +24,9 @@ bool has_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task);
 
 // Waits until the containers in `ids` that have no task have no shim or bundle either. Kills shims
-// that are orphaned or still running after 15 s. Removes bundles that containerd left behind: it
-// gives up cleanup after 5 s, which a busy machine may exceed. `has_task` is polled and may throw.
-// Blocks, but returns immediately if there is no shim or bundle.
+// that are orphaned or still running after 15 s. Unmounts and removes bundles that containerd left
+// behind: it gives up cleanup after 5 s, which a busy machine may exceed. `has_task` is polled and
+// may throw. Throws Failure if a root stays mounted. Blocks, unless there is no shim or bundle.
 void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task);
 

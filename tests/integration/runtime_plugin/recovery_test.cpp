@@ -151,7 +151,8 @@ TEST_CASE("a restore does not wait for containerd to undo an interrupted create"
   const std::string bundle = "/run/containerd/io.containerd.runtime.v2.task/k8s.io/" + id;
   world.shell(ctr + "leases create --id skep-" + id +
               " io.skep.node=node-1 io.skep.container=" + id);
-  std::filesystem::create_directories(bundle);
+  std::filesystem::create_directories(bundle + "/rootfs");
+  world.shell("mount -t tmpfs root " + bundle + "/rootfs");
 
   const auto plugin = world.plugin();
   CHECK(plugin->call(plugin->base->restore_done, {{"ids", json::array()}}).ok());
@@ -160,6 +161,20 @@ TEST_CASE("a restore does not wait for containerd to undo an interrupted create"
 
   wait_until(
       [&] { return world.shell(ctr + "leases ls").find("io.skep.node") == std::string::npos; });
+  CHECK_FALSE(std::filesystem::exists(bundle));
+}
+
+// Regression: a root stayed mounted when a busy containerd gave up undoing a create.
+TEST_CASE("a create that fails leaves no root mounted, even if containerd does") {
+  World& world = World::get();
+  const auto plugin = world.plugin();
+  const std::string id = world.new_id();
+  const std::string bundle = "/run/containerd/io.containerd.runtime.v2.task/k8s.io/" + id;
+  std::filesystem::create_directories(bundle + "/rootfs");
+  world.shell("mount -t tmpfs root " + bundle + "/rootfs");
+  json request = world.request(id, "");
+  request["command"] = {"/no/such/program"};
+  CHECK(plugin->call(plugin->runtime->create, request).status == SKEP_E_INVALID);
   CHECK_FALSE(std::filesystem::exists(bundle));
 }
 
