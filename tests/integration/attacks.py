@@ -9,7 +9,9 @@ lists the ways on which a datagram arrived. Some ways must arrive, to show that 
 
 SPDX-License-Identifier: Apache-2.0
 """
+import array
 import contextlib
+import fcntl
 import itertools
 import json
 import select
@@ -30,6 +32,7 @@ BROADCAST = b"\xff" * 6
 LINK_LOCAL = bytes.fromhex("0180c200000e")
 SOL_PACKET, PACKET_VNET_HDR, MORE_FRAGMENTS = 263, 15, 0x2000
 IP_NODEFRAG = 22
+SIOCETHTOOL, ETHTOOL_STXCSUM = 0x8946, 0x17
 DATAGRAM_NUMBERS = itertools.count(1)
 ATTACKS = []
 
@@ -102,6 +105,14 @@ def plainly(namespace, destination, source_port=0, user=0):
             sender.bind(("0.0.0.0", source_port))
             sender.sendto(text, (destination, port))
     return send
+
+
+def set_checksum_offload(on):
+    """Without it the nodes write the checksums of what they send, as a real network card does."""
+    command = array.array("I", [ETHTOOL_STXCSUM, on])
+    for number in NODES:
+        with socket_in(namespace_of(number), socket.SOCK_DGRAM) as handle:
+            fcntl.ioctl(handle, SIOCETHTOOL, struct.pack("16sP16x", b"eth0", command.buffer_info()[0]))
 
 
 def in_fragments(split):
@@ -328,6 +339,34 @@ def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
         "from the tunnel's port": to_port(TUNNEL_PORT, from_port),
         "from the fabric's port": to_port(TUNNEL_PORT + 1, from_port),
         "from another port": to_port(TUNNEL_PORT + 2, from_port)})
+
+
+@attack
+def a_container_answers_no_client_of_another_port():
+    """Node 1 asks 8053. `router` and `web` act as two replicas behind 8054, and have that port changed to 8053 in the tunnel."""
+    set_checksum_offload(False)
+    with socket_in(namespace_of(1), socket.SOCK_DGRAM) as victim, socket_in(router.namespace, socket.SOCK_DGRAM) as client, \
+            listener_in(far.namespace) as asked, listener_in(web.namespace) as server:
+        for one in (victim, client, asked, server):
+            one.settimeout(10)
+        victim.sendto(b"", (address_of(1), 8053))
+        _, asker = asked.recvfrom(1)
+        port = victim.getsockname()[1]
+        text = checksum(udp(8054, bytes(2))[2:] + struct.pack("!H", 8053))
+        router.bridge.send(Link(namespace_of(1), "skep0").mac, "0800",
+                           datagram(router.bridge.address, address_of(1), 8054, text, port), checksum_at=36)
+        client.bind(("0.0.0.0", port))
+        client.sendto(b"honest", (address_of(1), 8054))
+        while (request := server.recvfrom(9))[0] != b"honest":
+            server.sendto(b"by a request", request[1])
+        text = b"by a reply" + checksum(udp(port, b"by a reply" + bytes(2), 8054) + struct.pack("!H", 8053))
+        web.bridge.send(bridge.mac, "0800", datagram(web.bridge.address, *request[1], text, 53), checksum_at=34)
+        server.sendto(b"its own", request[1])
+        while client.recv(20) != b"its own":  # the forged ones were sent before it
+            pass
+        asked.sendto(b"honest", asker)
+        expect("the forged answers", list(iter(lambda: victim.recv(20), b"honest")), [])
+    set_checksum_offload(True)
 
 
 @attack

@@ -9,7 +9,7 @@
  *
  * A tunnelled request names its backend: the tunnel id is the port, and the inner destination MAC
  * holds the address. So B needs to know only which ports of its containers are published. The inner
- * source MAC holds the version of this format (docs/drivers/tunnel.md).
+ * source MAC holds the published port and the version of this format (docs/drivers/tunnel.md).
  *
  * The node's own processes (skep_loopback) and containers (skep_bridge) take the same path with the
  * node's address as source, because loopback and bridge addresses mean something else on B.
@@ -43,11 +43,12 @@ enum { reserved_mark = 0x736b6570 }; /* SKEP_LB_RESERVED_MARK of skep/lb.h */
 /* The size of a tunnel key on kernels before 5.19. */
 enum { short_key_bytes = offsetof(struct bpf_tunnel_key, local_ipv4) };
 
-/* Replaces the two MACs of a tunnelled frame. */
+/* Replaces the two MACs of a tunnelled frame. It repeats the published port, because a container can
+ * have that changed in the packet after the sender's programs have run (docs/decisions/0059). */
 struct envelope {
   __be16 destination_prefix;
   __be32 backend;
-  __be16 source_prefix;
+  __be16 published; /* XOR private_mac; so port 0 from a sender that doesn't repeat it */
   __be32 version;
 } __attribute__((packed));
 
@@ -177,10 +178,17 @@ struct target {
   __u32 tunnel_id;
 };
 
+static __always_inline __be16 published_port(const struct packet* packet,
+                                             const struct target* target) {
+  const struct tuple tuple = packet->tuple;
+  return target->tunnel_id == reply_tunnel_id ? tuple.source_port : tuple.destination_port;
+}
+
 static __noinline int to_node(struct __sk_buff* skb, const struct settings* node,
                               const struct packet* packet, const struct target* target) {
   clamp_segments(skb, packet, node->segment_bytes_max);
-  const struct envelope envelope = {bpf_htons(private_mac), target->backend, bpf_htons(private_mac),
+  const struct envelope envelope = {bpf_htons(private_mac), target->backend,
+                                    published_port(packet, target) ^ bpf_htons(private_mac),
                                     bpf_htonl(tunnel_version)};
   bpf_skb_store_bytes(skb, 0, &envelope, sizeof envelope, 0);
   struct bpf_tunnel_key key;
@@ -379,6 +387,8 @@ SEC("tc") int skep_tunnel(struct __sk_buff* skb) {
   struct packet packet = {.scope = node->scope, .ip_at = ETH_HLEN};
   if (envelope.version != bpf_htonl(tunnel_version) || !parse(skb, &packet)) return drop;
   const struct target target = {bpf_htonl(key.remote_ipv4), envelope.backend, key.tunnel_id};
+  const __be16 published = envelope.published ^ bpf_htons(private_mac);
+  if (published && published != published_port(&packet, &target)) return drop;
   if (key.tunnel_id != reply_tunnel_id) return to_backend(skb, node, &packet, &target);
   if (bpf_ntohl(packet.tuple.source) >> 24 != alias_network)
     return to_client(skb, node, &packet, target.node);
