@@ -40,6 +40,18 @@ parent_cgroups() {
   done
 }
 
+# In version 1 a frozen process outlives SIGKILL until it is thawed, and its PID namespace waits for it. runc freezes
+# each container briefly. So this kills the processes of the test's freezer cgroup, and then thaws them. Fails if there
+# are none. The caller is spared if it is a namespace's first process.
+kill_and_thaw() {
+  local pids
+  [[ -e $1/freezer.state ]] || return 1
+  mapfile -t pids < <(find "$1" -name cgroup.procs -exec cat {} + 2>/dev/null)
+  ((${#pids[@]})) || return 1
+  kill -KILL "${pids[@]}" 2>/dev/null || true  # some have just ended
+  find "$1" -name freezer.state -exec tee {} + <<<THAWED &>/dev/null || true
+}
+
 case $1 in
   --join)
     for parent in $(parent_cgroups); do
@@ -55,6 +67,7 @@ case $1 in
     mount -t tmpfs -o mode=755 run /run
     ip link set lo up
     export SKEP_PLAYGROUND_DIR=$2/playground
+    trap 'kill_and_thaw /sys/fs/cgroup/freezer || true' EXIT
     "${@:3}"  # not exec: the first process must reap the orphans
     exit
     ;;
@@ -62,6 +75,13 @@ esac
 
 clean_up() {
   local parent
+  # Processes are left only if this script got a signal.
+  for parent in $(parent_cgroups); do
+    for _ in {1..100}; do
+      kill_and_thaw "$parent/${place##*/}" || break
+      sleep 0.1
+    done
+  done
   for parent in $(parent_cgroups); do
     [[ ! -d $parent/${place##*/} ]] || find "$parent/${place##*/}" -depth -type d -delete || true
   done

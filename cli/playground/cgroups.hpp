@@ -12,7 +12,7 @@
 namespace skep::cli::playground {
 
 // Removes /skep/NODE below every hierarchy (v1, unified, v2), and /skep when that leaves it empty.
-// The node's processes must be dead; waits a few seconds for the kernel to notice that they are.
+// The node's processes must have been killed; thaws them, and waits a few seconds for their end.
 Status remove_node_cgroups(const std::string& node_name);
 
 // Thaws the node's frozen processes. runc briefly freezes containers. If it is killed at that

@@ -217,18 +217,23 @@ Status start_skepd(const Node& node) {
   });
 }
 
-Status crash_node(const Layout& layout, const Node& node) {
-  if (link_state(node) == Link::up) SKEP_TRY(set_link(node, Link::down));
+Status kill_node(const Layout& layout, const Node& node) {
   // There are several only if two commands raced. Kill them all.
   for (const Process& init : find_processes(node_init_arguments(layout, node))) {
     Status ended;
     wait_until(kKillLimit, [&] {
-      thaw_node_cgroups(node.name);
       ended = kill_and_wait(init, kThawInterval);
+      if (!ended) thaw_node_cgroups(node.name);
       return ended.has_value();
     });
     SKEP_TRY(std::move(ended));
   }
+  return {};
+}
+
+Status crash_node(const Layout& layout, const Node& node) {
+  if (link_state(node) == Link::up) SKEP_TRY(set_link(node, Link::down));
+  SKEP_TRY(kill_node(layout, node));
   return remove_node_network(node);
 }
 

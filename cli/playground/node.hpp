@@ -48,6 +48,9 @@ Status start_containerd(const Node& node);
 Status start_rclone(const Layout& layout, const Node& node);
 Status start_skepd(const Node& node);
 
+// Kills all of the node's processes, frozen ones too, and waits until they have ended.
+Status kill_node(const Layout& layout, const Node& node);
+
 // Simulates a power cut: cuts the link, kills all processes, then removes the namespace.
 Status crash_node(const Layout& layout, const Node& node);
 

@@ -26,7 +26,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr milliseconds kInitKillLimit{15'000};
 // The children of a killed command hold its lock until they exit or start their program.
 constexpr milliseconds kLockLimit{5'000};
 constexpr const char* kLockFile = "/run/skep-playground.lock";
@@ -239,9 +238,7 @@ Status down(const Settings& settings) {
   };
   const bool owns_network = owner() == dir;
   for (const Node& node : layout.nodes()) {
-    for (const Process& init : find_processes(node_init_arguments(layout, node))) {
-      attempt(kill_and_wait(init, kInitKillLimit));
-    }
+    attempt(kill_node(layout, node));
     if (!owns_network) continue;
     attempt(remove_node_cgroups(node.name));
     attempt(remove_node_network(node));

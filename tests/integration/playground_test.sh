@@ -115,8 +115,12 @@ wait_until 5 web 10.77.0.12/who
 # A power cut kills every process. The disk remains, and container cgroups are removed at the next start. A container
 # may be frozen at that moment: runc does that briefly, and under cgroups v1 a kill alone doesn't end it.
 pids=$(playground pids 2 | cut -d' ' -f2)
-frozen=$(awk -F: '$2 == "freezer" {print $3}' "/proc/$(pid_of 2 container:web)/cgroup")
-[[ $frozen != /skep/* ]] || echo FROZEN >"/sys/fs/cgroup/freezer$frozen/freezer.state"
+freeze_web() {
+  local cgroup
+  cgroup=$(awk -F: '$2 == "freezer" {print $3}' "/proc/$(pid_of "$1" container:web)/cgroup")
+  [[ $cgroup != /skep/* ]] || echo FROZEN >"/sys/fs/cgroup/freezer$cgroup/freezer.state"
+}
+freeze_web 2
 playground crash 2
 for pid in $pids; do gone "$pid" || fail "process $pid survived the crash"; done
 expect_match '^node2 +10.77.0.12 +- ' playground status
@@ -128,12 +132,17 @@ wait_until 5 web 10.77.0.12/who
 
 # A second `up` leaves running processes alone and restarts missing ones.
 containerd=$(pid_of 1 containerd)
+freeze_web 2
 kill -9 "$(pid_of 3 containerd)" "$(pid_of 2 init)"
 playground up --no-skepd >/dev/null
 expect "$containerd" pid_of 1 containerd
 for node in 2 3; do [[ -n $(pid_of $node containerd) ]] || fail "node$node has no containerd"; done
 
 expect_match 'was made without --shared-volumes|--shared-volumes needs' playground up --no-skepd --shared-volumes
+
+on 2 ctr container rm web
+run_web 2
+freeze_web 2  # for `down`
 
 # Kill `up` at several points. Another `up` must finish the job, and `down` must clean up.
 for moment in 0.02 0.05 0.1 0.2 0.3 0.4; do
