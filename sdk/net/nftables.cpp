@@ -3,8 +3,14 @@
 #include "sdk/net/nftables.hpp"
 
 #include <nftables/libnftables.h>
+#include <unistd.h>
 
+#include <condition_variable>
 #include <cstdio>
+#include <deque>
+#include <future>
+#include <mutex>
+#include <thread>
 
 #include "skep/cpp/driver.hpp"
 
@@ -20,11 +26,6 @@ struct LibraryLock {
   ~LibraryLock() { ::funlockfile(stdin); }
 };
 
-void free_context(nft_ctx* context) {
-  const LibraryLock lock;
-  nft_ctx_free(context);
-}
-
 // A context keeps half a megabyte for each table that it has read, and reads it again anyway. Only
 // a command that fails makes it free that.
 void drop_cache(nft_ctx* context) {
@@ -34,32 +35,79 @@ void drop_cache(nft_ctx* context) {
 
 }  // namespace
 
-Nftables::Nftables() : context_(nullptr, &free_context) {
-  const LibraryLock lock;
-  context_.reset(nft_ctx_new(NFT_CTX_DEFAULT));
-  if (!context_ || nft_ctx_buffer_output(context_.get()) != 0 ||
-      nft_ctx_buffer_error(context_.get()) != 0) {
-    throw sdk::Failure(SKEP_E_INTERNAL, "libnftables can't be set up");
+// libnftables waits for its socket with select(), which aborts the process for a descriptor above
+// 1023. So a context lives on a thread with its own, empty table of descriptors. A thread begins in
+// the network namespace of its creator.
+class Nftables::Context {
+ public:
+  ~Context() {
+    if (context_ != nullptr) call([](nft_ctx* context) { nft_ctx_free(context); });
   }
+
+  // Runs `job` on the thread, and waits for it. Passes on what it throws.
+  template <class Job>
+  void call(Job job) {
+    std::packaged_task<void()> task([this, &job] {
+      const LibraryLock lock;
+      job(context_);
+    });
+    std::future<void> done = task.get_future();
+    {
+      const std::scoped_lock lock(mutex_);
+      tasks_.push_back(std::move(task));
+    }
+    arrived_.notify_one();
+    done.get();
+  }
+
+ private:
+  void serve(const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    while (arrived_.wait(lock, stop, [this] { return !tasks_.empty(); })) {
+      tasks_.front()();
+      tasks_.pop_front();
+    }
+  }
+
+  nft_ctx* context_ = nullptr;
+  std::mutex mutex_;
+  std::condition_variable_any arrived_;
+  std::deque<std::packaged_task<void()>> tasks_;
+  std::jthread thread_{[this](const std::stop_token& stop) { serve(stop); }};
+};
+
+Nftables::Nftables() : context_(std::make_unique<Context>()) {
+  context_->call([](nft_ctx*& context) {
+    if (::close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) == 0)
+      context = nft_ctx_new(NFT_CTX_DEFAULT);
+    if (!context || nft_ctx_buffer_output(context) != 0 || nft_ctx_buffer_error(context) != 0)
+      throw sdk::Failure(SKEP_E_INTERNAL, "libnftables can't be set up");
+  });
 }
 
+Nftables::~Nftables() = default;
+
 void Nftables::run(const std::string& commands) {
-  const LibraryLock lock;
-  const int result = nft_run_cmd_from_buffer(context_.get(), commands.c_str());
-  const std::string reason = nft_ctx_get_error_buffer(context_.get());
-  drop_cache(context_.get());
-  if (result != 0) {
-    throw sdk::Failure(SKEP_E_UNAVAILABLE,
-                       "nftables refused the rules: " + reason.substr(0, reason.find('\n')));
-  }
+  context_->call([&](nft_ctx* context) {
+    const int result = nft_run_cmd_from_buffer(context, commands.c_str());
+    const std::string reason = nft_ctx_get_error_buffer(context);
+    drop_cache(context);
+    if (result != 0) {
+      throw sdk::Failure(SKEP_E_UNAVAILABLE,
+                         "nftables refused the rules: " + reason.substr(0, reason.find('\n')));
+    }
+  });
 }
 
 std::string Nftables::list(const std::string& object) {
-  const LibraryLock lock;
-  const int result = nft_run_cmd_from_buffer(context_.get(), ("list " + object).c_str());
-  std::string text = nft_ctx_get_output_buffer(context_.get());
-  drop_cache(context_.get());
-  return result == 0 ? text : std::string();
+  std::string text;
+  context_->call([&](nft_ctx* context) {
+    const int result = nft_run_cmd_from_buffer(context, ("list " + object).c_str());
+    text = nft_ctx_get_output_buffer(context);
+    drop_cache(context);
+    if (result != 0) text.clear();
+  });
+  return text;
 }
 
 }  // namespace skep::net

@@ -7,13 +7,12 @@
 #include <memory>
 #include <string>
 
-struct nft_ctx;
-
 namespace skep::net {
 
 class Nftables {
  public:
   Nftables();
+  ~Nftables();
 
   // All commands in one transaction. UNAVAILABLE with the reason when they are refused.
   void run(const std::string& commands);
@@ -21,7 +20,8 @@ class Nftables {
   std::string list(const std::string& object);
 
  private:
-  std::unique_ptr<nft_ctx, void (*)(nft_ctx*)> context_;
+  class Context;
+  std::unique_ptr<Context> context_;
 };
 
 }  // namespace skep::net

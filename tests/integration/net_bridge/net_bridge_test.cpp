@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <arpa/inet.h>
 #include <malloc.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -15,6 +16,7 @@
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <cstdlib>
+#include <fstream>
 #include <future>
 #include <iostream>
 #include <memory>
@@ -511,6 +513,21 @@ TEST_CASE("several threads can list rules that name an interface") {
     }));
   }
   for (std::future<bool>& reader : readers) CHECK(reader.get());
+}
+
+// Regression: libnftables aborted a skepd that had many published ports or many workers.
+TEST_CASE("the driver works in a process with more than 1024 open files") {
+  NamedNamespace node("node");
+  const Inside inside(node);
+  rlimit limit{};
+  REQUIRE(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+  limit.rlim_cur = limit.rlim_max;
+  REQUIRE(setrlimit(RLIMIT_NOFILE, &limit) == 0);
+  std::vector<std::ifstream> files;
+  while (files.size() < FD_SETSIZE) REQUIRE(files.emplace_back("/dev/null").is_open());
+  Host host(kUsualConfig);
+  host.create();
+  CHECK(host.run(host.driver().check("net1", "")).value().empty());
 }
 
 int main(int argc, char** argv) {
