@@ -122,7 +122,12 @@ class EbpfBalancer final : public sdk::BalancerDriver {
       throw Failure(SKEP_E_EXISTS,
                     "endpoint " + endpoint.endpoint + " is attached with other arguments");
     }
-    attach(scope, endpoint);
+    try {
+      attach(scope, endpoint);
+    } catch (const Failure&) {  // No detach follows.
+      if (scope.overlay && known == scope.endpoints.end()) scope.overlay->forget(endpoint.endpoint);
+      throw;
+    }
     scope.endpoints.emplace(endpoint.endpoint, endpoint);
   }
 

@@ -225,6 +225,7 @@ void Services::upsert(Entries next) {
   const std::string service = next.applied.service;
   const auto [place, added] = services_.try_emplace(service);
   Entries& present = place->second;
+  if (added) present.id = next.id;
   try {
     write(next, present);
   } catch (const sdk::Failure&) {  // A map is full: the service stays as it was.

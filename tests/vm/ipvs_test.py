@@ -111,6 +111,7 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
     test_a_repeated_syn_leaves_a_draining_backend_also_on_the_same_node = None
     test_without_conntrack_only_ephemeral_ports_are_refused = None
     test_a_removed_filter_is_reported_and_repaired = None
+    test_a_removed_service_leaves_none_of_its_allowed_ranges = None
     test_programs_that_the_host_no_longer_names_are_removed_after_a_restart = None
 
     def rules(self, script):

@@ -197,6 +197,17 @@ class PublishedPorts(Balancing, unittest.TestCase):
         self.balance([self.far])
         self.assertEqual(self.servers(), {self.far.name})
 
+    def test_a_removed_service_leaves_none_of_its_allowed_ranges(self):
+        def ranges():
+            return self.node.run(f"""for id in $(awk '$1 == "map_type:" {{type = $2}} $1 == "map_id:" && type == 11 {{print $2}}' \
+                /proc/{self.node.balancer.process.pid}/fdinfo/*); do bpftool map dump id $id; done""")  # 11: a trie
+
+        before = ranges()
+        self.node.serve_ports([{"service": "new", "ports": [], "backends": [], "allow": ["192.0.2.0/24"]}])
+        self.assertNotEqual(ranges(), before)
+        self.balance([self.far])
+        self.assertEqual(ranges(), before)
+
     def test_programs_that_the_host_no_longer_names_are_removed_after_a_restart(self):
         self.node.restart_balancer()
         self.node.balancer("restore_done", ids=[])
