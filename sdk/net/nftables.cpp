@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <condition_variable>
+#include <csignal>
 #include <cstdio>
 #include <deque>
 #include <future>
@@ -62,6 +63,9 @@ class Nftables::Context {
 
  private:
   void serve(const std::stop_token& stop) {
+    sigset_t all;  // the process's handlers would use descriptors that this thread lacks
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, nullptr);
     std::unique_lock lock(mutex_);
     while (arrived_.wait(lock, stop, [this] { return !tasks_.empty(); })) {
       tasks_.front()();
@@ -78,8 +82,9 @@ class Nftables::Context {
 
 Nftables::Nftables() : context_(std::make_unique<Context>()) {
   context_->call([](nft_ctx*& context) {
-    if (::close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) == 0)
-      context = nft_ctx_new(NFT_CTX_DEFAULT);
+    if (::close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) != 0)
+      throw sdk::Failure(SKEP_E_INTERNAL, "close_range(2) failed; it needs Linux 5.9 or newer");
+    context = nft_ctx_new(NFT_CTX_DEFAULT);
     if (!context || nft_ctx_buffer_output(context) != 0 || nft_ctx_buffer_error(context) != 0)
       throw sdk::Failure(SKEP_E_INTERNAL, "libnftables can't be set up");
   });
