@@ -10,6 +10,7 @@
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/net/nftables.hpp"
 #include "sdk/net/sysctl.hpp"
+#include "skep/cpp/driver.hpp"
 
 namespace skep::net_vxlan {
 namespace {
@@ -103,8 +104,10 @@ bool has_routing_rules(net::Netlink& node) {
   node.request([&](nl_sock* socket) {
     nl_cache* list = nullptr;
     net::require(rtnl_rule_alloc_cache(socket, AF_INET, &list), "the list of routing rules");
-    net::consume<rtnl_rule>(list,
-                            [&](rtnl_rule* rule) { priorities.insert(rtnl_rule_get_prio(rule)); });
+    net::consume<rtnl_rule>(list, [&](rtnl_rule* rule) {
+      const char* const from = rtnl_rule_get_iif(rule);
+      if (from && std::string_view(from) == "lo") priorities.insert(rtnl_rule_get_prio(rule));
+    });
   });
   return priorities.contains(kToDoorPriority) && priorities.contains(kRefusalPriority);
 }
@@ -143,7 +146,9 @@ std::string Door::write_rules(const char* chains, int64_t port) const {
   commands += "add " + table_ + "\ndelete " + table_ + "\n" + table_ + " {" + chains + "}\n";
   net::Nftables nftables;
   nftables.run(commands);
-  return nftables.list(table_);
+  std::string written = nftables.list(table_);
+  if (written.empty()) throw sdk::Failure(SKEP_E_UNAVAILABLE, "nftables can't list " + table_);
+  return written;
 }
 
 // The prefix covers the vault's address, or a strict rp_filter would drop its ARP requests.
