@@ -24,6 +24,10 @@ Result<std::string> allowed_range(const std::string& text) {
   std::string range = text;
   if (text.find('/') == std::string::npos) range += ipv6 ? "/128" : "/32";
   if (ipv6 && range.size() <= kIpv6RangeCharsMax && is_address_block(range)) return range;
+  if (ipv6 && is_address_block(text.substr(0, text.find('/')))) {
+    return wrong_allow_label("has '" + text +
+                             "'; write a range such as 2001:db8::/32, or the address alone");
+  }
   const std::optional<Cidr> cidr = Cidr::parse(range);
   if (!cidr) {
     return wrong_allow_label("has '" + text +

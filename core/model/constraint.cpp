@@ -244,7 +244,12 @@ bool constraint_values_differ(const Node& before, const Node& after) {
 }
 
 bool is_address_block(std::string_view text) {
-  return parse_block(text).has_value();
+  const std::optional<AddressBlock> block = parse_block(text);
+  if (!block) return false;
+  for (size_t bit = block->prefix; bit < block->bytes.size() * 8; ++bit) {
+    if ((block->bytes[bit / 8] & (0x80u >> (bit % 8))) != 0) return false;
+  }
+  return true;
 }
 
 }  // namespace skep::model

@@ -38,7 +38,7 @@ bool matches_all(const std::vector<Constraint>& constraints, const Node& node);
 // Whether the two differ in anything that a constraint can read.
 bool constraint_values_differ(const Node& before, const Node& after);
 
-// Whether `text` is an IPv4 or IPv6 address, with or without a prefix length.
+// Whether `text` is an IPv4 or IPv6 address, or a range that has no bits beyond its prefix.
 bool is_address_block(std::string_view text);
 
 }  // namespace skep::model

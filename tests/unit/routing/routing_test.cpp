@@ -258,8 +258,10 @@ TEST_CASE("a wrong list of clients is refused with what to write instead") {
   CHECK(refusal("10.1.2.3/8") ==
         "Labels: label 'skep.publish.allow' has '10.1.2.3/8'; write 10.0.0.0/8 for the range, or "
         "10.1.2.3 for one client");
-  for (const char* list : {"", "10.0.0.0/8,", "10.0.0.0/33", "010.0.0.1", "::g", "::/129", "lan"})
+  for (const char* list : {"", "10.0.0.0/8,", "10.0.0.0/33", "010.0.0.1", "::g", "lan"})
     CHECK(refusal(list).ends_with("such as 192.0.2.0/24, with commas"));
+  for (const char* list : {"2001:db8::5/32", "::/129"})
+    CHECK(refusal(list).ends_with("such as 2001:db8::/32, or the address alone"));
   CHECK(refusal("10.0.0.0/8", "host").ends_with("use the node's firewall"));
 }
 
