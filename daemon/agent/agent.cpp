@@ -398,6 +398,8 @@ std::vector<TaskReport> Agent::Core::reports() const {
 std::set<model::TaskId> Agent::Core::lost_tasks() const {
   std::set<model::TaskId> lost;
   for (const auto& [id, task] : tasks_) {
+    // The managers have withdrawn the others. A probe has no room for a node's whole history.
+    if (!task->stored().assigned.task.wanted()) continue;
     const model::TaskStatus& status = task->stored().status;
     if (status.state > model::TaskState::running || status.unhealthy) lost.insert(id);
   }
