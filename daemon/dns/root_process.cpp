@@ -79,14 +79,18 @@ Status carry_out(const std::string& line, const std::filesystem::path& control,
   return fail(ErrorKind::invalid, "unknown request");
 }
 
+// Without a time limit: the root process may wait long for a lock of the kernel. None at the link's end.
+std::optional<base::LinkMessage> next_message(int link) {
+  pollfd wait{link, POLLIN, 0};
+  while (poll(&wait, 1, -1) < 0 && errno == EINTR) {
+  }
+  return base::receive_on_link(link);
+}
+
 [[noreturn]] void serve_as_root(int link, const std::filesystem::path& control) {
   prctl(PR_SET_NAME, "skep-dns-root");
   close(kControlDescriptor);
-  while (true) {
-    pollfd wait{link, POLLIN, 0};
-    if (poll(&wait, 1, -1) < 0 && errno == EINTR) continue;
-    const std::optional<base::LinkMessage> request = base::receive_on_link(link);
-    if (!request) break;
+  while (const std::optional<base::LinkMessage> request = next_message(link)) {
     base::LinkMessage answer;
     const Status done = carry_out(request->text, control, answer);
     const std::string text = done ? "+" + answer.text : "-" + done.error().message;
@@ -115,9 +119,9 @@ Result<base::LinkMessage> RootProcess::ask(const Request& request) const {
       fmt::format("{} {} {} {}", static_cast<int>(request.verb), request.first, request.second,
                   request.netns.substr(request.netns.rfind('/') + 1));
   std::optional<base::LinkMessage> answer;
-  if (base::send_on_link(link_.get(), line)) answer = base::receive_on_link(link_.get());
+  if (base::send_on_link(link_.get(), line)) answer = next_message(link_.get());
   if (!answer) {
-    std::fputs("skep-dns: its process skep-dns-root doesn't answer\n", stderr);
+    std::fputs("skep-dns: its process skep-dns-root has ended\n", stderr);
     std::_Exit(1);
   }
   const bool failed = answer->text.starts_with('-');

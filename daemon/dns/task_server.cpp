@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/task_server.hpp"
 
-#include <malloc.h>
-
 #include <algorithm>
 #include <array>
 #include <boost/asio/as_tuple.hpp>
@@ -44,7 +42,6 @@ constexpr std::chrono::milliseconds kCostMax{20};
 asio::awaitable<void> close_later(RuleWriter writer) {
   co_await elapsed(kRuleWriterLife);
   writer.reset();
-  malloc_trim(0);
 }
 
 }  // namespace

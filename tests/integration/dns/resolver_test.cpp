@@ -349,6 +349,17 @@ TEST_CASE_METHOD(NodeWithTasks, "both processes are replaced when the root proce
   CHECK(lookup(one, "web").answers == kWeb);
 }
 
+TEST_CASE_METHOD(NodeWithTasks, "the resolver outlasts a long stall of the root process") {
+  REQUIRE(attach(one));
+  const pid_t server = processes().at(0), root = processes("skep-dns-root").at(0);
+  kill(root, SIGSTOP);
+  const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(7);  // a link waits 5
+  run_until([&] { return std::chrono::steady_clock::now() > end; });
+  kill(root, SIGCONT);
+  CHECK(lookup(one, "web").answers == kWeb);
+  CHECK(waitpid(server, nullptr, WNOHANG) == 0);
+}
+
 // Finding 9 of the audit. Each query here has 4 000 addresses to choose from.
 // Only an idle machine shows the fault, because a busy one limits the process anyway.
 TEST_CASE_METHOD(NodeWithTasks, "a task with costly queries on many sockets gets half the time") {
