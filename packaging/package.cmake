@@ -5,7 +5,7 @@ install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-ports
 install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-copy
   volume-local volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
-install(FILES packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
+install(FILES packaging/skep-guard.service packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)
 install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
 install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)
 install(DIRECTORY DESTINATION /etc/skep COMPONENT node)
@@ -24,7 +24,7 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, passwd, procps, tini")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "containerd | containerd.io, ca-certificates, nftables, passwd, procps, tini")
 set(CPACK_DEBIAN_PACKAGE_BREAKS "runc (<< 1.1)")  # it would leave the mounts below a read-only one writable
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "apparmor, kmod")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm triggers)

@@ -62,8 +62,7 @@ void Beacon::build(net::Netlink& underlay, const Nodes& nodes) {
                                  {.name = device_,
                                   .tunnel = tunnel(),
                                   .mtu = network_.value().mtu,
-                                  .netns = file_.descriptor(),
-                                  .beacon = true});
+                                  .netns = file_.descriptor()});
   for (const std::string& address : single_addresses(netlink_, vxlan)) {
     if (address != address_) remove_single_address(netlink_, vxlan, address);
   }

@@ -37,8 +37,15 @@ class VxlanDriver final : public sdk::NetworkDriver {
     folder_ = place.run_dir;
     group_ = net::link_group(std::filesystem::path(place.data_dir).filename());
     node_.emplace(group_);
-    guard_.emplace(group_);
+    guard_.emplace(place, group_);
     vault_.emplace(place, group_);
+    try {
+      using enum TunnelGuard::Ports;
+      guard_->load(names_in_kernel().empty() ? unbound : bound);
+    } catch (const Failure& failure) {
+      // Without a driver the guard would never come.
+      log(SKEP_LOG_WARNING, std::string("the saved guard isn't in force: ") + failure.what());
+    }
   }
 
   sdk::CreatedNetwork create(const sdk::CreateNetwork& request) override {
@@ -176,6 +183,12 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const int64_t generation = guard_->apply(change);
     if (names_in_kernel().empty()) guard_->remove_unless_member();
     try {
+      guard_->save();
+    } catch (const Failure& failure) {
+      // The networks must go on with a full disk. The next change tries again.
+      log(SKEP_LOG_WARNING, failure.what());
+    }
+    try {
       if (guard_->nodes().known()) vault_->set_nodes(guard_->nodes().entries());
     } catch (const Failure& failure) {
       // Clear networks must go on. The check of each encrypted one finds the difference.
@@ -198,12 +211,13 @@ class VxlanDriver final : public sdk::NetworkDriver {
     beacon->set_note(request.note);
     if (!request.tunnel) return {};
     if (!guard_->nodes().known()) throw Failure(SKEP_E_UNAVAILABLE, "the nodes aren't known yet");
+    guard_->require_ports();
     NetworkSettings overlay_like{request.network};
     overlay_like.tunnel = {1, request.tunnel->port, request.tunnel->local};
     overlay_like.encryption = request.encryption;
     overlay_like.mtu = fitting_mtu(overlay_like);
     if (beacon->want(overlay_like, request.address)) {
-      guard_->protect(overlay_like.tunnel.port);
+      guard_->protect(overlay_like.tunnel);
       build_beacon(*beacon);
       trim_vault();
     }
@@ -304,7 +318,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
   void build(const NetworkSettings& settings, std::shared_ptr<Sandbox> sandbox) {
-    guard_->protect(settings.tunnel.port);
+    guard_->protect(settings.tunnel);
     if (settings.encryption) vault_->build(settings, mtu_at(*node_, settings.tunnel.local));
     if (settings.is_ingress()) {
       ensure_vxlan(*node_, *node_,
@@ -312,6 +326,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
                     .tunnel = settings.device_tunnel(),
                     .mtu = settings.mtu,
                     .group = group_,
+                    .external = true,
                     .ingress = fabric_spec(settings).ingress});
     } else {
       Sandbox::create(path_of(settings.id));

@@ -57,10 +57,10 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_vxlan_set_port(link.get(), static_cast<uint32_t>(tunnel.port)), what);
   require(rtnl_link_vxlan_set_local(link.get(), net::parse(tunnel.local, AF_INET).get()), what);
   require(rtnl_link_vxlan_disable_learning(link.get()), what);
-  if (tunnel.id == 0 && !request.beacon) {
+  require(rtnl_link_vxlan_set_id(link.get(), static_cast<uint32_t>(tunnel.id)), what);
+  if (request.external) {
     require(rtnl_link_vxlan_set_collect_metadata(link.get(), 1), what);
   } else {
-    require(rtnl_link_vxlan_set_id(link.get(), static_cast<uint32_t>(tunnel.id)), what);
     require(rtnl_link_vxlan_enable_proxy(link.get()), what);
   }
   require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);

@@ -15,11 +15,11 @@ namespace skep::net_vxlan {
 
 struct VxlanRequest {
   std::string name;
-  sdk::Tunnel tunnel;  // id 0: the sender of each packet chooses id and node
+  sdk::Tunnel tunnel;
   uint32_t mtu = 0;
   net::LinkGroup group;
-  int netns = -1;       // where the device goes (a descriptor, borrowed); -1: it stays on the node
-  bool beacon = false;  // id 0 is an ordinary id
+  int netns = -1;  // where the device goes (a descriptor, borrowed); -1: it stays on the node
+  bool external = false;  // the sender of each packet chooses id and node; only id 0 receives
   net::FrameFilter ingress = {};  // in force before the device comes up
 };
 

@@ -2,18 +2,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "node_key.hpp"
 
-#include <fcntl.h>
 #include <openssl/evp.h>
 #include <sys/random.h>
 
 #include <cerrno>
 #include <charconv>
-#include <cstdio>
 #include <cstring>
 #include <fstream>
 #include <memory>
 
-#include "sdk/os/descriptor.hpp"
+#include "saved_file.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net_vxlan {
@@ -69,11 +67,7 @@ KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name)
   // WireGuard sets these bits (RFC 7748), and the drift check compares the key that it reports.
   secret.front() = static_cast<uint8_t>(secret.front() & 248);
   secret.back() = static_cast<uint8_t>((secret.back() & 127) | 64);
-  const std::string content = key_text(secret) + "\n" + name;
-  const std::string draft = file.string() + ".new";
-  const Descriptor out(open(draft.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
-  must(out && write(out.get(), content.data(), content.size()) == std::ssize(content) &&
-       fsync(out.get()) == 0 && std::rename(draft.c_str(), file.c_str()) == 0);
+  must(save_file(file, key_text(secret) + "\n" + name));
   return with_public_half(name, secret);
 }
 

@@ -5,7 +5,7 @@
 // changes cancel in the UDP checksum. Filters at the usual priorities see only N (decision 0065).
 //
 // The kernel merges arriving tunnel packets (GRO) only for a port on which a VXLAN listens. The
-// beacon's does that while the node has no overlay. Not thread-safe.
+// port's holder does that while the node has no overlay. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -20,6 +20,8 @@ class SharedPort {
  public:
   // Takes the cluster's nodes, by id.
   void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
+  // The overlays' port; 0 if no node shares it.
+  int64_t port() const { return port_; }
   // The commands that add the rules to `table`, whose chains have been flushed. That table must
   // keep connection tracking away from both ports.
   std::string rules(const std::string& table) const;

@@ -2,7 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <utility>
+
 #include "door.hpp"
+#include "saved_file.hpp"
 
 namespace skep::net_vxlan {
 namespace {
@@ -15,14 +21,60 @@ std::string not_from_bridge() {
          " != " + std::to_string(net::kGroupFamily);
 }
 
+// The priority is after the change of port (shared_port.hpp).
+std::string closing_commands(const std::string& table, const std::string& ports) {
+  return "table " + table + " {\nchain closed {\ntype filter hook input priority 410\nudp dport " +
+         ports + " drop\n}\n}\n";
+}
+
 }  // namespace
 
-TunnelGuard::TunnelGuard(net::LinkGroup owner)
-    : table_("inet skep_vxlan_" + std::to_string(owner.number)), door_(Door::name_of(owner)) {}
+TunnelGuard::TunnelGuard(const sdk::Place& place, net::LinkGroup owner)
+    : table_("inet skep_vxlan_" + std::to_string(owner.number)),
+      door_(Door::name_of(owner)),
+      file_(place.data_dir + "/guard.nft"),
+      holders_(place.run_dir + "/holders") {}
 
-void TunnelGuard::protect(int64_t port) {
-  ports_.insert(port);
+void TunnelGuard::load(Ports ports) {
+  std::ifstream file(file_);
+  std::string commands;
+  if (!std::getline(file, commands, '\0') || exists()) return;
+  if (ports == Ports::bound) commands += "flush chain " + table_ + " closed\n";
+  nftables_.run(commands);
+}
+
+void TunnelGuard::save() {
+  std::string text;
+  if (nodes_.entries().size() > 1 && !cluster_ports().empty()) {
+    text = commands_ + closing_commands(table_, "@ports") + "add rule " + table_ +
+           " departures meta skuid != 0 drop\n";
+    if (text == saved_) return;
+  }
+  if (text.empty() ? unlink(file_.c_str()) != 0 && errno != ENOENT : !save_file(file_, text)) {
+    const std::string reason = std::strerror(errno);
+    throw sdk::Failure(SKEP_E_INTERNAL, "can't update " + file_ + ": " + reason);
+  }
+  saved_ = std::move(text);
+}
+
+void TunnelGuard::protect(const sdk::Tunnel& tunnel) {
+  ports_[tunnel.port] = tunnel.id == 0 ? PortHolders::Kind::fabric : PortHolders::Kind::overlay;
+  holders_.avoid(tunnel.id);
   write();
+}
+
+void TunnelGuard::require_ports() {
+  if (!unbound_.empty()) write();
+  if (!unbound_.empty()) throw sdk::Failure(SKEP_E_UNAVAILABLE, unbound_.begin()->second);
+}
+
+void TunnelGuard::hold_ports() {
+  std::map<int64_t, PortHolders::Kind> ports = ports_;
+  if (const int64_t shared = shared_port_.port()) {
+    ports.emplace(shared, PortHolders::Kind::overlay);
+    ports.emplace(shared + 1, PortHolders::Kind::fabric);
+  }
+  unbound_ = holders_.hold(ports);
 }
 
 void TunnelGuard::upgrade(int64_t port) {
@@ -44,6 +96,7 @@ std::set<int64_t> TunnelGuard::cluster_ports() const {
 }
 
 void TunnelGuard::write() {
+  hold_ports();
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // A table that was changed may have chains, policies and flags that survive a flush.
@@ -86,11 +139,15 @@ void TunnelGuard::write() {
   )";
   std::set<int64_t> ports = cluster_ports();
   if (!ports.empty()) commands += "table " + table_ + " { " + kMemberMark + " {\n}\n}\n";
-  ports.insert(ports_.begin(), ports_.end());
+  for (const auto& [port, kind] : ports_) ports.insert(port);
   for (const int64_t port : ports)
     commands += "add element " + table_ + " ports { " + std::to_string(port) + " }\n";
   if (nodes_.known()) commands += node_commands();
-  nftables_.run(commands + shared_port_.rules(table_));
+  commands += shared_port_.rules(table_);
+  commands_ = commands;
+  for (const auto& [port, reason] : unbound_)
+    commands += closing_commands(table_, std::to_string(port));
+  nftables_.run(commands);
   written_ = listing();
 }
 
@@ -98,6 +155,7 @@ void TunnelGuard::compare(net::Drift& drift) {
   const std::string present = listing();
   if (present.empty() || (!written_.empty() && present != written_))
     drift.push_back("nftables table " + table_ + " is missing or was changed");
+  for (const auto& [port, reason] : unbound_) drift.push_back(reason);
 }
 
 // Nodes change rarely, so the kernel's set is replaced as a whole.
@@ -119,11 +177,15 @@ std::string TunnelGuard::node_commands() const {
 }
 
 void TunnelGuard::remove_unless_member() {
-  ports_.clear();
-  if (nodes_.known() ? !cluster_ports().empty() : listing().find(kMemberMark) != std::string::npos)
+  const bool had_ports = !std::exchange(ports_, {}).empty();
+  if (nodes_.known() ? !cluster_ports().empty()
+                     : listing().find(kMemberMark) != std::string::npos) {
+    if (had_ports && nodes_.known()) write();  // frees those that aren't the cluster's
     return;
+  }
   if (exists()) nftables_.run("delete table " + table_);
   written_.clear();
+  unbound_ = holders_.hold({});
 }
 
 }  // namespace skep::net_vxlan

@@ -11,12 +11,18 @@
 // socket that sent the frame inside, so the owner can't tell them apart. But only a packet that has
 // passed a device has a link header (@ll).
 //
+// Nor may a user receive a tunnel's packets. The guard keeps the ports bound (port_holders.hpp), and
+// drops what arrives for one that it can't bind.
+//
 // The table exists while this node has a tunnel, or is a member: the nodes name tunnels. After a
-// restart it stays as it is until a full set comes. Throws sdk::Failure. Not thread-safe.
+// restart it stays as it is until a full set comes. A member saves it as guard.nft, which is loaded
+// after a reboot: by packaging/skep-guard.service, or else by load(). That copy is stricter, since
+// nothing holds the ports yet and nodes may have joined. Throws sdk::Failure. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include "claims.hpp"
+#include "port_holders.hpp"
 #include "sdk/net/drift.hpp"
 #include "sdk/net/nftables.hpp"
 #include "shared_port.hpp"
@@ -26,10 +32,19 @@ namespace skep::net_vxlan {
 class TunnelGuard {
  public:
   // `owner` distinguishes the tables of several plugins of this driver.
-  explicit TunnelGuard(net::LinkGroup owner);
+  TunnelGuard(const sdk::Place& place, net::LinkGroup owner);
 
-  // Call it before a tunnel listens on `port`.
-  void protect(int64_t port);
+  // Loads the saved table, unless the kernel has one. It lets nothing arrive, except with `Ports::bound`:
+  // tunnels of an earlier process are still there.
+  enum class Ports { unbound, bound };
+  void load(Ports ports);
+  // Saves the table if there are other nodes, and else removes the file. Call it after apply().
+  void save();
+
+  // Call it before a VXLAN of this tunnel is made.
+  void protect(const sdk::Tunnel& tunnel);
+  // Tries again to bind the ports that it couldn't. UNAVAILABLE, with the reason, if one remains.
+  void require_ports();
   // Call it for a restored fabric, which listens on `port`. A table from before 0.8 then takes its packets
   // on the shared port too: other nodes may learn of the upgrade before this one gets its set of nodes.
   void upgrade(int64_t port);
@@ -45,16 +60,22 @@ class TunnelGuard {
   std::string listing() { return nftables_.list("table " + table_); }
   bool exists() { return !listing().empty(); }
   std::set<int64_t> cluster_ports() const;
+  void hold_ports();
   void write();
   std::string node_commands() const;
 
   const std::string table_;
   const std::string door_;  // what comes through that link is from a node with a key
+  const std::string file_;
+  PortHolders holders_;
   SharedPort shared_port_;
   net::Nftables nftables_;
   Claims<sdk::NamedAddress> nodes_;
-  std::set<int64_t> ports_;  // of this node's tunnels
-  std::string written_;      // as the kernel listed it; empty before this process has written it
+  std::map<int64_t, PortHolders::Kind> ports_;  // of this node's tunnels
+  std::map<int64_t, std::string> unbound_;      // the ports that it can't hold, with the reasons
+  std::string commands_;  // that made the table, without the rules for `unbound_`
+  std::string saved_;     // what this process last wrote to the file
+  std::string written_;   // as the kernel listed it; empty before this process has written it
 };
 
 }  // namespace skep::net_vxlan

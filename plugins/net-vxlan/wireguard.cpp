@@ -214,8 +214,11 @@ class ProcessWireGuard final : public WireGuard {
     return settings;
   }
 
+  // wireguard-go closes its socket for every listen_port, and a user could then bind the port.
   void set_own(const KeyBytes& secret, uint16_t port) override {
-    ask("set=1\nprivate_key=" + key_text(secret) + "\nlisten_port=" + std::to_string(port) + "\n");
+    const std::string move =
+        read().port == port ? "" : "listen_port=" + std::to_string(port) + "\n";
+    ask("set=1\nprivate_key=" + key_text(secret) + "\n" + move);
   }
 
   void set_peer(const KeyBytes& key, const WireGuardPeer& peer, uint16_t port) override {

@@ -70,6 +70,11 @@ def on(node, script):
     return playground("exec", node, "--", "sh", "-ec", script)
 
 
+def tunnel_sockets():
+    """Node 2's, each with its number. Between one and its successor a user could bind the port."""
+    return on(2, "ss -Hlune4 | grep -E ':(4789|4790|7946) ' | grep -o 'sk:[0-9a-f]*' | sort").split()
+
+
 def overlay_forger(network):
     """Returns a function that sends to web's task on node 2, as if from node 1."""
     source, destination = (one.addresses[network] for one in web())
@@ -165,6 +170,8 @@ def one_setting_encrypts_running_tasks_and_published_ports():
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as client:
         received_until(server, b"clear", lambda: client.sendto(b"clear", (address_of(1), 9090)))
         CLEAR_FLOW.update(server=server, client=(OUTSIDE_ADDRESS, client.getsockname()[1]))
+    sockets = tunnel_sockets()
+    expect("the number of sockets", len(sockets), 3)
     skep("swarm update --encrypt-networks")
     docker("swarm", "update", "--task-history-limit", "2")  # this client drops the member
     expect("the setting", engine().get("/swarm")["Spec"]["EncryptionConfig"]["EncryptNetworks"], True)
@@ -182,16 +189,18 @@ def one_setting_encrypts_running_tasks_and_published_ports():
     expect("markers", capture.seen[b"mesh-marker"], 0)
     expect_no_forged("into the mesh", mesh_forger(echo), server, tasks[0], echo.addresses["open"])
     expect("the tasks", [one.id for one in web()], [one.id for one in tasks])
+    expect("the sockets", tunnel_sockets(), sockets)
 
 
 @step
 def nothing_goes_out_in_clear_while_keys_change():
     one, other = web()
-    before = [private_key(node) for node in NODES]
+    before, sockets = [private_key(node) for node in NODES], tunnel_sockets()
     with Capture(b"secret-marker") as capture, Chatter(b"secret-marker", one.namespace, other.addresses["secret"]):
         skep("swarm update --rotate-network-keys")
         wait_until(60, "new keys", lambda: {private_key(node) for node in NODES} & set(before))
         wait_until(60, "the overlay with new keys", lambda: wrong_overlay([one, other], "secret"))
+        expect("the sockets", tunnel_sockets(), sockets)
         if IN_KERNEL:  # with wireguard-go it takes longer, and is in tests/endurance
             in_vault(1, "ip link delete skepwg")
             wait_for_repair(1)

@@ -18,8 +18,8 @@ import threading
 import time
 
 from playground import PREFIX, container_id, engine, folder, pid_of, playground, wait_until
-from traffic import (IMAGES, OUTSIDE, Load, Replica, address_of, converged, differs, expect, get, inside, kernel_objects,
-                     lookup, namespace_of, skep, socket_in, virtual_ip)
+from traffic import (IMAGES, LIBC, OUTSIDE, Load, Replica, address_of, converged, differs, expect, get, inside,
+                     kernel_objects, lookup, namespace_of, skep, socket_in, virtual_ip)
 
 STEPS = []
 step = STEPS.append
@@ -303,6 +303,52 @@ def a_label_limits_the_clients_of_every_kind_of_port():
 
 
 @step
+def no_user_reaches_a_tunnel_after_a_reboot():
+    def user_socket():
+        with inside(namespace_of(2)):
+            LIBC.setfsuid(65534)  # the owner of a new socket
+            made = socket.socket(type=UDP)
+            LIBC.setfsuid(0)
+        return made
+
+    def expect_guard(when):
+        for node in (address_of(1), address_of(3)):  # it can't know yet who has joined meanwhile
+            with contextlib.suppress(PermissionError):
+                user.sendto(b"", (node, TUNNEL_PORT))
+                expect(f"a user sends to the tunnel of {node} {when}", True, False)
+
+    def expect_silence(when):
+        with socket_in(namespace_of(1), UDP) as sender:
+            for port in (TUNNEL_PORT + 1, user.getsockname()[1]):
+                sender.sendto(bytes(50), (address_of(2), port))
+        user.recv(100)  # the later one
+        expect(f"the user reads the tunnel {when}", select.select([thief], [], [], 0.05)[0], [])
+
+    def bound_ports():
+        return [port for port in (TUNNEL_PORT, TUNNEL_PORT + 1) if f":{port} " in run_in(namespace_of(2), "ss -Hlun4")]
+
+    for service in skep("service ls -q").split():
+        docker(f"service rm {service}")
+    wait_until(30, "no overlay and no published port", lambda: kernel_objects(2))
+    playground("kill", 1)
+    playground("crash", 2)
+    playground("start", 2)
+    with user_socket() as user, user_socket() as thief:
+        user.settimeout(10)
+        user.bind(("0.0.0.0", 0))
+        thief.bind(("0.0.0.0", TUNNEL_PORT + 1))
+        expect_guard("without a manager")
+        expect_silence("without a manager")
+        run_in(namespace_of(2), f"nft flush ruleset; nft -f {folder(2)}/data/plugins/net-vxlan/guard.nft")
+        expect_guard("after what skep-guard.service does")
+        playground("start", 1)
+        wait_until(60, "the warning", lambda: "4790 is in use" not in (shown := skep("node ls")) and shown)
+        expect_silence("with a manager")
+    wait_until(60, "both ports, without a network", lambda: differs(bound_ports(), [TUNNEL_PORT, TUNNEL_PORT + 1]))
+    wait_until(60, "the end of the warning", lambda: "is in use" in (shown := skep("node ls")) and shown)
+
+
+@step
 def the_guard_outlives_skepd_and_ends_with_the_membership():
     def guard():
         return "skep_vxlan" in run_in(namespace_of(2), "nft list tables")
@@ -316,6 +362,7 @@ def the_guard_outlives_skepd_and_ends_with_the_membership():
     expect("the guard without a manager", guard(), True)
     skep("swarm leave", node=2)
     expect("the guard after leaving", guard(), False)
+    expect("the saved guard", os.path.exists(f"{folder(2)}/data/plugins/net-vxlan/guard.nft"), False)
     wait_until(15, "no tunnel", lambda: run_in(namespace_of(2), "ss -Hlun"))
 
 

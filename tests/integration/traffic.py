@@ -303,7 +303,7 @@ ip rule | grep -vE 'from all lookup (local|main|default)' | sed 's/^/rule /'
 ip -4 route show table all | grep -vE 'dev (lo|eth0|skep0) (table local )?proto kernel' | sed 's/^/route /'
 nft list tables | grep -vE 'skep_(bridge|vxlan)'
 find /proc/[0-9]*/fd -lname 'anon_inode:bpf-*' -printf 'bpf %p %l\n' 2>/dev/null
-namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/" | grep -v /skp)  # a node also sees the machine's mounts
+namespaces=$(findmnt -rn -t nsfs -o TARGET | grep -F "$1/" | grep -vE '/skp|/holders$')  # a node also sees the machine's mounts
 for namespace in $namespaces; do echo "namespace $namespace"; done
 for namespace in /proc/self/ns/net $namespaces; do
   nsenter --net=$namespace ip -4 neigh show nud permanent | sed 's/^/neighbour /'

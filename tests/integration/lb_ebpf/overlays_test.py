@@ -18,7 +18,7 @@ class Overlays(unittest.TestCase):
         self.node = self.near.node
 
     def inside(self, command):
-        (sandbox,) = self.node.vxlan.folder.iterdir()
+        (sandbox,) = self.node.vxlan.folder.glob("skx*")
         return self.node.run(f"nsenter --net={sandbox} sh -ec '{command}'")
 
     def entries(self):
@@ -99,7 +99,7 @@ class Overlays(unittest.TestCase):
     def test_a_port_in_use_is_named_and_nothing_is_left(self):
         with self.node.new_socket(socket.SOCK_DGRAM, 5555):
             self.assertRaisesRegex(RuntimeError, "UDP port 5555 is in use", self.create, "second", 5000, 5555)
-        self.assertEqual(len(list(self.node.vxlan.folder.iterdir())), 1)
+        self.assertEqual(len(list(self.node.vxlan.folder.glob("skx*"))), 1)
 
     def test_isolated_tasks_do_not_meet_on_the_bridge(self):
         other = Task(self.node)
