@@ -573,6 +573,7 @@ json BridgeDriver::check(const json& request) {
     drift.push_back("nftables " + node().firewall.table() + " is missing or was changed");
   // The openings serve all networks, so they are checked only once in each round.
   if (network.device == node().config.bridge && endpoint.empty()) {
+    node().firewall.settle_disputes();
     for (std::string& sentence : node().host_firewalls.visit(HostFirewalls::Goal::check))
       drift.push_back(std::move(sentence));
   }

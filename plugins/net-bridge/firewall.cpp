@@ -6,26 +6,32 @@
 
 #include "sdk/net/netlink.hpp"
 #include "skep/lb.h"
+#include "source_ports.hpp"
 
 namespace skep::net_bridge {
 namespace {
 
-std::string masquerade_chain(const std::vector<Firewall::Rule>& rules) {
+std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
+  std::string subnets;
   std::string chain = "chain postrouting {\n type nat hook postrouting priority 100\n";
   for (const Firewall::Rule& rule : rules) {
-    chain += "ip saddr " + rule.subnet + " oifname != \"" + rule.bridge + "\" masquerade\n";
+    chain +=
+        "ip saddr " + rule.subnet + " oifname != \"" + rule.bridge + "\" goto to_node_address\n";
+    subnets += rule.subnet + ",";
   }
-  return chain + "}\n";
+  return source_port_rules("{" + subnets + "}") + chain + "}\n";
 }
 
 // With bridge-nf-call-iptables, conntrack sees what a router sends to its peers. A flow with a forged
 // address would open the node's rules for its replies, and masquerading would lead them to that
 // address, even to a tunnel's port. The second rule keeps the other direction from counting as invalid.
+// The chain comes after the tunnels' guard, so that their packets are untracked and cost no lookup.
 std::string routers_chain() {
   const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
-  return "chain routers {\n type filter hook prerouting priority raw\n" + from +
+  return "chain routers {\n type filter hook prerouting priority raw + 10\n" + from +
          "fib saddr . iif oif missing notrack\n" + from +
-         "fib daddr type unicast fib daddr . iif oif missing notrack\n}\n";
+         "fib daddr type unicast fib daddr . iif oif missing notrack\n"
+         "meta l4proto udp ct state != untracked goto note_servers\n}\n";
 }
 
 // The source MAC is at bit 48 of the frame.
@@ -58,6 +64,7 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   const std::string internal = std::string("\"") + kInternalBridgePrefix + "*\"";
   chain += "iifname " + internal + " oifname != " + internal + " drop\n";
   chain += "oifname " + internal + " iifname != " + internal + " drop\n";
+  chain += "ct status & (snat | dnat) == snat jump check_masquerade\n";
   // Nearly all packets end at this rule, and masquerading has had them tracked anyway.
   chain += "ct state established,related accept\n";
   // A port that lb-ipvs or the administrator has published.
@@ -98,7 +105,7 @@ void Firewall::apply(const std::vector<Rule>& rules) {
     nftables_.run(removal);
   } else {
     const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
-    nftables_.run(removal + table_ + " {\n" + routers_chain() + masquerade_chain(rules) +
+    nftables_.run(removal + table_ + " {\n" + masquerade_chains(rules) + routers_chain() +
                   input_chains(rules) + forward + "}\n");
     forwarding_.enable();
   }
@@ -106,7 +113,15 @@ void Firewall::apply(const std::vector<Rule>& rules) {
 }
 
 std::string Firewall::dump() {
-  return nftables_.list(table_);
+  std::string text = nftables_.list(table_);
+  for (size_t at = 0; (at = text.find("\t\telements = {", at)) != std::string::npos;)
+    text.erase(at, text.find("}\n", at) + 2 - at);
+  return text;
+}
+
+void Firewall::settle_disputes() {
+  const std::string set = "set" + table_.substr(table_.find(' ')) + " " + kDisputesSet;
+  if (nftables_.list(set).find("elements") != std::string::npos) end_disputed_flows();
 }
 
 }  // namespace skep::net_bridge

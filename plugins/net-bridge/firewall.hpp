@@ -6,7 +6,7 @@
 // Each plugin of this driver has one table. It is replaced as a whole in one transaction whenever the set
 // of networks changes; other tables are left to host_firewalls.hpp. Existing flows are unaffected,
 // because the kernel's connection table remembers their translation. Throws sdk::Failure.
-// Only dump() may run concurrently with other calls.
+// Only dump() and settle_disputes() may run concurrently with other calls.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,10 +40,12 @@ class Firewall {
   // Makes the table hold exactly these, or removes it if there are none.
   // Also switches forwarding: on after the rules are in place, off before they are removed.
   void apply(const std::vector<Rule>& rules);
-  // The table as the kernel has it; empty when there is none.
+  // The table as the kernel has it, without what its sets have learned; empty when there is none.
   std::string dump();
   // Whether the kernel's table is as apply() left it.
   bool intact() { return dump() == applied_; }
+  // Ends the flows that hold a port which the node needs (source_ports.hpp). Call it every few seconds.
+  void settle_disputes();
   // "table ip NAME".
   const std::string& table() const { return table_; }
 

@@ -1,0 +1,93 @@
+// nftables can't remove a flow. So the rules mark it, and one netlink request removes all with that mark.
+// SPDX-License-Identifier: Apache-2.0
+#include "source_ports.hpp"
+
+#include <arpa/inet.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+
+#include "sdk/net/libnl.hpp"
+#include "skep/lb.h"
+
+namespace skep::net_bridge {
+namespace {
+
+// lb-ipvs marks flows with a node's address. This is none, in either byte order.
+constexpr uint32_t kDisputedMark = 0xff736bff;
+
+constexpr const char* kSourcePortChains = R"(
+  set in_use { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
+  set claimed { type inet_proto . inet_service; flags dynamic; timeout 10m; size 131072; }
+  set disputes { type inet_proto; flags dynamic; timeout 10s; size 256; }
+
+  chain claim {
+    update @in_use { meta l4proto . th dport } add @claimed { meta l4proto . th dport }
+  }
+  # Other sockets from 32768 on are mostly clients'.
+  chain note_server {
+    socket mark $reserved_mark goto claim
+    th dport { 0-1023, 7946 } goto claim
+    th dport < 32768 update @in_use { meta l4proto . th dport }
+  }
+  # After conntrack, the lookup for a reply would use the container's address.
+  chain note_servers {
+    iif != lo meta l4proto . th dport != @claimed socket wildcard <= 1 goto note_server
+  }
+  # Only a destination can be looked up, so the source port stands in for it. This finds the servers
+  # that listen on all addresses. A write to `udp dport` would spoil a checksum of 0.
+  chain look_up_source {
+    th dport set th sport
+    socket wildcard 1 update @in_use { meta l4proto . th dport }
+    meta l4proto { tcp, udp } th dport set ct original proto-dst
+  }
+  chain new_flows {
+    type nat hook prerouting priority dstnat - 50
+    tcp flags & (syn | ack) == syn ip saddr $subnets goto look_up_source
+    meta l4proto udp ip saddr $subnets goto look_up_source
+  }
+  # A range without the old number forces a new one. Unlike a random one, it is the same for all
+  # destinations, as STUN needs.
+  chain to_node_address {
+    meta l4proto != { tcp, udp } masquerade
+    meta l4proto . th sport != @in_use masquerade
+    meta l4proto { tcp, udp } th sport < 61000 masquerade to :61000-65535
+    meta l4proto { tcp, udp } masquerade to :32768-60999
+  }
+  # A forged SYN must not end a connection. Flows in other zones are those of lb-ipvs.
+  chain dispute {
+    ct original zone != 0 return
+    ct original ip saddr != $subnets return
+    meta l4proto tcp ct status assured drop
+    meta l4proto tcp update @in_use { meta l4proto . ct reply proto-dst }
+    ct mark set $disputed_mark update @disputes { meta l4proto }
+    drop
+  }
+  chain check_masquerade {
+    tcp flags & (syn | ack) == syn ct direction reply goto dispute
+    meta l4proto udp meta l4proto . ct reply proto-dst @claimed goto dispute
+  }
+)";
+
+}  // namespace
+
+std::string source_port_rules(const std::string& subnets) {
+  return "define subnets = " + subnets +
+         "\ndefine reserved_mark = " + std::to_string(SKEP_LB_RESERVED_MARK) +
+         "\ndefine disputed_mark = " + std::to_string(kDisputedMark) + kSourcePortChains;
+}
+
+void end_disputed_flows() {
+  const auto must = [](int result) { net::require(result, "removing disputed flows"); };
+  const std::unique_ptr<nl_sock, net::Freer<nl_socket_free>> socket(
+      net::checked(nl_socket_alloc()));
+  must(nl_connect(socket.get(), NETLINK_NETFILTER));
+  std::unique_ptr<nl_msg, net::Freer<nlmsg_free>> message(
+      net::checked(nlmsg_alloc_simple(NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_DELETE, 0)));
+  nfgenmsg head = {.nfgen_family = AF_INET, .version = NFNETLINK_V0, .res_id = 0};
+  must(nlmsg_append(message.get(), &head, sizeof head, NLMSG_ALIGNTO));
+  must(nla_put_u32(message.get(), CTA_MARK, htonl(kDisputedMark)));
+  must(nla_put_u32(message.get(), CTA_MARK_MASK, ~uint32_t{0}));
+  must(nl_send_sync(socket.get(), message.release()));
+}
+
+}  // namespace skep::net_bridge

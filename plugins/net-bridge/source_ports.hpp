@@ -1,0 +1,35 @@
+// Keeps containers from taking the node's ports by sending from their numbers.
+//
+// Masquerading keeps a source port where it can, and NFS or SIP rely on that. But conntrack would then take
+// a client's request to that port of the node for a reply, and hand it to the container. So the rules
+// learn which numbers the node needs. They ask the kernel's sockets, and so need no balancer's help:
+//
+//   in_use    a new flow from such a number gets another one. A server of the node has it.
+//   claimed   an older UDP flow is disputed too. That takes a published port, one below 1024, or
+//             WireGuard's: if any server could claim a number, a user could take a container's flow.
+//
+// A TCP flow is disputed when a SYN comes as its reply. Such packets are dropped, and
+// end_disputed_flows() makes way for the client's next one.
+//
+// The functions that return rules only build text for Firewall's table. [any thread]
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+namespace skep::net_bridge {
+
+// The set that has an element for some seconds after a packet of a disputed flow.
+inline constexpr const char* kDisputesSet = "disputes";
+
+// Sets and chains. `subnets` is a set of the bridges' subnets, as text. The table must also jump to these:
+//   note_servers     for UDP in prerouting, before conntrack
+//   check_masquerade in forward, for flows with source NAT only
+//   to_node_address  in place of `masquerade`
+std::string source_port_rules(const std::string& subnets);
+
+// Removes the disputed flows from the connection table of the calling thread's namespace. The next packet
+// of each side then begins a flow of its own. Walks the whole table. Throws sdk::Failure.
+void end_disputed_flows();
+
+}  // namespace skep::net_bridge
