@@ -189,10 +189,13 @@ constexpr const char* kRoutingRules = R"(
   }
   chain hide_client {
     type filter hook prerouting priority 500
+    ip saddr $director iifname != "$veth" drop
     ip daddr $director iifname != $bridges fib saddr oifname $bridges ip saddr set $behind_uplink
     ip saddr $director ct reply ip daddr != $veth_address fib daddr oifname $bridges \
       ip daddr set $behind_uplink
     ct original zone != { $director_zone, $tunnel_zone } accept
+    # Replies have no zone, so a neighbour's packet with a backend's address would match.
+    ct direction reply iifname != "$bridge" iifname != "$tunnel" iif != lo drop
     ct timeout set "handshake"
     # For the chain `to_backend`, whose hook can't look up a route.
     ct status ! confirmed ip daddr $bridge_subnet fib saddr oifname $bridges meta mark set $alias_mark
@@ -210,6 +213,7 @@ constexpr const char* kRoutingRules = R"(
   chain into_tunnel {
     type filter hook postrouting priority 500
     oifname != "$tunnel" accept
+    ct state untracked drop  # it has missed the NAT chains, as all packets to a tunnel's port do
     tcp flags syn tcp option maxseg size set $segment_bytes
     ct original zone $tunnel_zone meta mark set ct mark
   }

@@ -7,17 +7,19 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import itertools
 import os
+import re
 import select
 import socket
 import unittest
 
 from balancing import TCP, UDP, echoes, eventually, serve, verify_checksums, who
-from cluster import CLIENT, VIP, Cluster, Namespace, backends, isolate
+from cluster import CLIENT, LIBC, VIP, Cluster, Namespace, backends, isolate
 from packets import ACK, FIN, REPLY, RST, SYN, datagram, link, mac_of, segment, tunnel
 
 KINDS = (TCP, UDP)
 IP_MTU_DISCOVER = 10
 TCP_REPAIR, TCP_REPAIR_QUEUE, TCP_QUEUE_SEQ, TCP_SEND_QUEUE = 19, 20, 21, 2
+RESERVED_MARK, NOBODY = 0x736b6570, 65534
 FLOWS = 1024  # the least that the driver accepts
 AS_A_ROUTER = "echo 2 > /proc/sys/net/ipv4/conf/all/arp_announce"  # its ARP requests don't name the client
 
@@ -258,6 +260,115 @@ class Strangers(unittest.TestCase):
             self.to_uplink(datagram(source, (self.node.address, 8080), b"forged"))
         self.to_uplink(datagram((CLIENT, 4003), (self.node.address, 8080), b"end"))
         self.assertEqual(received_before(receiver, b"end"), [b"local"])
+
+    def test_a_neighbour_is_not_taken_for_a_backend(self):
+        server = self.receiver(self.near, 94)
+        self.publish(self.near, target=94)
+        self.node.run("cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter eth0/rp_filter")
+        self.addCleanup(self.node.run, "echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
+        witness = self.receiver(self.node, 4005)
+        for client in (self.node.connect("127.0.0.1", 8080, UDP), self.client.connect(self.node.address, 8080, UDP)):
+            client.send(b"hello")
+            _, seen = server.recvfrom(100)
+            for source in ((self.near.place("bridge")["address"], 94), ("240.0.0.2", 8080)):
+                self.to_uplink(datagram(source, seen, b"forged"))
+            self.to_uplink(datagram((CLIENT, 4005), (self.node.address, 4005), b""))
+            witness.recv(1)
+            server.sendto(b"end", seen)
+            self.assertEqual(received_before(client, b"end"), [])
+
+    def test_a_user_passes_no_list_by_the_address_that_lb_ipvs_has_for_a_backend(self):
+        receiver = self.receiver(self.far, 95)
+        self.publish(self.far, target=95, allow=[f"{CLIENT}/32"])
+        aliases = {"240.0.0.2", *re.findall(r"240\.\d+\.\d+\.\d+", self.node.run("nft list ruleset"))}
+        with self.node.entered():
+            LIBC.setfsuid(NOBODY)  # the owner of a new socket
+            user = self.enterContext(socket.socket(type=UDP))
+            LIBC.setfsuid(0)
+        for destination in itertools.product(aliases, (95, 8080, 4789, 4790)):
+            with contextlib.suppress(PermissionError):
+                user.sendto(b"user", destination)
+        self.client.connect(self.node.address, 8080, UDP).send(b"end")
+        self.assertEqual(received_before(receiver, b"end"), [])
+
+    def reserve_and_publish(self, port, address=""):
+        """As skepd does."""
+        reserving = self.enterContext(self.node.new_socket(UDP))
+        reserving.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, RESERVED_MARK)
+        reserving.bind((address, port))
+        for node in self.nodes:
+            node.publish([self.far], port=port)
+
+    def test_a_container_keeps_its_source_port_unless_the_node_needs_that_number(self):
+        self.addCleanup(self.bridge_netfilter, 0)
+        peers = [self.receiver(self.client, port) for port in (4006, 4007)]
+        send = link(self.near, "eth0", mac_of(self.node, "skep0"))
+
+        def seen_from(port):
+            with self.near.new_socket(UDP, port) as own:
+                seen = set()
+                for peer in peers:  # without a checksum, which must stay so
+                    send(datagram((self.near.place("bridge")["address"], port), (CLIENT, peer.getsockname()[1]), b""))
+                    seen.add(source := peer.recvfrom(1)[1])
+                    peer.sendto(b"reply", source)
+                    self.assertEqual(own.recv(100), b"reply")
+                self.assertEqual(len(seen), 1)
+                return source[1]
+
+        for on in (0, 1):
+            self.bridge_netfilter(on)
+            for port in (700 + on, 5060 + on, 41_000 + on):
+                self.assertEqual(seen_from(port), port)
+            for port in (710 + on, 5070 + on, 42_000 + on, 62_000 + on):
+                self.reserve_and_publish(port)
+                self.assertNotEqual(seen_from(port), port)
+                self.receiver(self.node, port + 2)
+                self.assertNotEqual(seen_from(port + 2), port + 2)
+
+    def test_a_containers_flow_gives_way_to_a_port_that_is_published_later(self):
+        self.addCleanup(self.bridge_netfilter, 0)
+        ids, container = {"network": "thieves"}, Namespace()
+        self.node.bridge("create", name="thieves", subnet="172.21.0.0/20", **ids)
+        self.node.bridge("endpoint_create", endpoint="thief", **ids)
+        self.node.bridge("join", endpoint="thief", netns=container.path, interface="eth0", **ids)
+        self.receiver(self.client, 4008)
+        bystander = self.near.connect(CLIENT, 4008, UDP)
+        bystander.send(b"")
+        for on, namespace, port, address in ((0, self.near, 5080, ""), (1, container, 43_000, ""),
+                                             (0, container, 5081, self.node.address)):
+            self.bridge_netfilter(on)
+            client = self.client.connect(self.node.address, port, UDP)
+            thief = namespace.connect(*client.getsockname(), UDP, own_port=port)
+            thief.send(b"")
+            client.recv(1)
+            self.reserve_and_publish(port, address)
+            client.send(b"secret")
+            eventually(lambda: "elements" in self.node.run("nft list sets | sed -n '/set disputes/,/}/p'") or
+                       select.select([thief, client], [], [], 0)[0])
+            self.assertNotIn("nftables", str(self.node.bridge("check", network="bridge")["drift"]))
+            self.assertEqual(select.select([thief], [], [], 0)[0], [])
+            thief.send(b"")
+            client.send(b"end")
+            self.assertIn(received_before(client, b"end"), ([], [b"secret"]))  # the backend echoes
+        self.assertIn(f"sport={bystander.getsockname()[1]} ", self.node.run("cat /proc/net/nf_conntrack"))
+
+    def test_a_container_takes_no_connection_by_a_simultaneous_open(self):
+        """The second port gets a server of the node."""
+        self.client.run("nft 'table ip mute { chain input { type filter hook input priority 0; "
+                        "tcp flags == syn drop; }; }'")
+        self.addCleanup(self.client.run, "nft delete table ip mute")
+        for port, own_port, server in ((8080, 4009, self.far), (5090, 4010, self.node)):
+            thief, client = self.near.new_socket(port=port), self.client.new_socket(port=own_port)
+            self.enterContext(thief).setblocking(False)
+            thief.connect_ex((CLIENT, own_port))
+            eventually(lambda: f"dport={own_port} " in self.node.run("cat /proc/net/nf_conntrack"))
+            if server is self.node:
+                serve(self.node, port)
+            client.setblocking(False)
+            client.connect_ex((self.node.address, port))
+            eventually(lambda: self.node.bridge("check", network="bridge") and select.select([], [client], [], 0.2)[1])
+            client.settimeout(10)
+            self.assertEqual(who(client)[0], server.name)
 
 
 class EbpfStrangers(Strangers):
