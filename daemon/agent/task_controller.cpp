@@ -87,6 +87,8 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
+  // The transaction that stops a task also assigns its successor, so a port passes without a gap.
+  if (!unwanted()) node_.networks.keep_ports(stored_.assigned);
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
@@ -119,6 +121,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   stored_.assigned.task.desired = desired;
   listed_ = true;
   if (same) return;
+  if (unwanted()) node_.networks.free_ports(id());
   delay_ = std::chrono::milliseconds(0);
   if (const Status kept = context_.db.put(stored_); !kept) {
     base::log_error("agent", kept.error().message);
@@ -129,6 +132,7 @@ void TaskController::assign(const AssignedTask& assigned) {
 void TaskController::unlist() {
   if (!listed_) return;
   listed_ = false;
+  node_.networks.free_ports(id());
   delay_ = std::chrono::milliseconds(0);
   container_.changed().notify();
 }

@@ -221,6 +221,22 @@ def the_label_limits_ipv6_clients():
     wait_until(30, "only the listed client", wrong)
 
 
+def a_host_mode_port_waits_for_the_successor_of_a_crashed_task():
+    create("crash", f"--constraint node.hostname=={PREFIX}1 --restart-delay 1h -p mode=host,published=8130,target=80 "
+           "-p mode=host,published=8130,target=53,protocol=udp")
+    one, = converged("crash")
+    skep(f"kill {one.hostname}")
+    wait_until(30, "the end of its network", lambda: os.path.exists(one.namespace))
+    wait_until(30, "a prepared successor", lambda: "Ready" not in (
+        states := skep("service ps crash --format {{.CurrentState}}")) and [states])
+    expect("the ways in during the delay", ways_in(8130), [])
+    skep("service update -d --force --restart-delay 1s crash")
+    one, = converged("crash")
+    expect("the successor", get(NODE4, 8130), one.hostname)
+    skep("service rm crash")
+    wait_until(30, "the free port", lambda: differs(len(ways_in(8130, ["0.0.0.0"])), 16))
+
+
 def a_removed_port_is_free_and_the_relay_ends():
     skep("service rm ports empty")
     wait_until(30, "the free port", lambda: differs(len(ways_in(8100, ["0.0.0.0"])), 16))
@@ -231,7 +247,7 @@ for scene in (services_start, a_local_user_gets_no_published_port, a_port_withou
               who_listened_first_keeps_only_its_addresses, ipv6_clients_are_answered,
               the_relay_passes_on_half_closes_and_resets, the_relay_has_no_rights_and_is_small,
               ports_and_connections_outlast_skepd_and_an_upgrade, the_label_limits_ipv6_clients,
-              a_removed_port_is_free_and_the_relay_ends):
+              a_host_mode_port_waits_for_the_successor_of_a_crashed_task, a_removed_port_is_free_and_the_relay_ends):
     begun = time.monotonic()
     scene()
     print(f"ok: {scene.__name__.replace('_', ' ')} ({time.monotonic() - begun:.0f} s)", flush=True)

@@ -1,4 +1,5 @@
-// The row in agent.db is written before a driver creates anything, and removed last.
+// The row in agent.db is written before a driver creates anything, and removed last. The options
+// of the ingress network's row are the reserved ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster_network.hpp"
 
@@ -251,9 +252,17 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
     all = context_.host_ports.to_reserve();
     all.merge(wanted_ports(table_));
   }
+  // Also if this network goes: a plain container's ports pass to the next ingress network.
+  all.merge(context_.host_ports.kept());
   for (auto& [port, one] : all)
     one.binds = reserves_udp_ || port.protocol == model::PortProtocol::tcp;
   const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
+  model::Labels ports = context_.reserved.to_store();
+  if (present_ && ports != stored_.options) {
+    stored_.options = std::move(ports);
+    const Status saved = context_.db.put(stored_);
+    if (!saved) base::log_warning("agent", "storing the reserved ports: " + saved.error().message);
+  }
   if (!yields_changed) co_return;
   mark_host_ports();
   if (context_.options.description_changed) context_.options.description_changed();
@@ -326,6 +335,7 @@ asio::awaitable<Status> ClusterNetwork::remove() {
   SKEP_CO_TRY(co_await context_.plane.overlay().remove(stored_.id));
   SKEP_CO_TRY(context_.db.remove_network(stored_.id));
   stored_.handle.clear();
+  stored_.options.clear();
   present_ = false;
   co_return Status();
 }

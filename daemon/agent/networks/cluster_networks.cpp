@@ -3,6 +3,8 @@
 #include "daemon/agent/networks/cluster_networks.hpp"
 
 #include <algorithm>
+#include <filesystem>
+#include <fstream>
 
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/clock.hpp"
@@ -42,6 +44,7 @@ asio::awaitable<Status> ClusterNetworks::start() {
   for (StoredNetwork& row : rows) {
     if (const auto id = model::NetworkId::parse(row.id)) network(*id).adopt(std::move(row));
   }
+  co_await reserve_after_reboot();
   drivers::RestoreSource source = [this] { return overlay_plan(); };
   warn_of_restore(co_await plane_.overlay().restore_from(std::move(source)));
   warn_of_restore(co_await plane_.prepare());
@@ -51,6 +54,17 @@ asio::awaitable<Status> ClusterNetworks::start() {
   probes_.start(background_);
   if (context_.options.local_address) background_.start(watch_local_address());
   co_return Status();
+}
+
+// Without a reboot skep-ports still has the sockets, and knows better than agent.db.
+asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
+  const std::string mark = context_.options.run_dir + "/ports-restored";
+  std::error_code missing;
+  if (std::filesystem::exists(mark, missing)) co_return;
+  for (const auto& [id, network] : networks_) {
+    if (network.is_ingress()) co_await reserved_.restore(network.stored().options);
+  }
+  if (!std::ofstream(mark)) base::log_warning("agent", "can't write " + mark);
 }
 
 drivers::RestorePlan ClusterNetworks::overlay_plan() {
@@ -206,6 +220,10 @@ void ClusterNetworks::restore_host_ports(model::TaskId task, const model::TaskSt
   host_ports_.restore(task, status.local_address, status.host_ports);
   host_ports_.allow(task, spec.allowed_clients);
   host_ports_changed(task);
+}
+
+void ClusterNetworks::keep_host_ports(model::TaskId task, ports::WantedPorts ports) {
+  if (host_ports_.keep(task, std::move(ports)) && ingress_) networks_.at(ingress_).wake();
 }
 
 void ClusterNetworks::close_host_ports(model::TaskId task) {

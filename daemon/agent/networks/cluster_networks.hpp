@@ -78,6 +78,7 @@ class ClusterNetworks {
   void expect_host_ports(model::TaskId task);
   void restore_host_ports(model::TaskId task, const model::TaskStatus& status,
                           const model::TaskSpec& spec);
+  void keep_host_ports(model::TaskId task, ports::WantedPorts ports);
   void close_host_ports(model::TaskId task);
   void remove_host_ports(model::TaskId task);
 
@@ -86,6 +87,7 @@ class ClusterNetworks {
 
  private:
   boost::asio::awaitable<void> run(model::NetworkId id);
+  boost::asio::awaitable<void> reserve_after_reboot();
   boost::asio::awaitable<void> keep_tunnels_guarded();
   boost::asio::awaitable<void> watch_local_address();
   drivers::RestorePlan overlay_plan();

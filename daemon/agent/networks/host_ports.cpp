@@ -67,6 +67,17 @@ bool HostPorts::close(model::TaskId task) {
   return knows(task) && !std::exchange(tasks_.at(task).closed, true);
 }
 
+bool HostPorts::keep(model::TaskId task, ports::WantedPorts ports) {
+  if (ports.empty()) return kept_.erase(task) > 0;
+  return std::exchange(kept_[task], ports) != ports;
+}
+
+ports::WantedPorts HostPorts::kept() const {
+  ports::WantedPorts all;
+  for (const auto& [task, ports] : kept_) all.insert(ports.begin(), ports.end());
+  return all;
+}
+
 model::TaskId HostPorts::holder_of(model::Port port) const {
   for (const auto& [task, holder] : tasks_) {
     for (const model::PortConfig& held : holder.ports) {

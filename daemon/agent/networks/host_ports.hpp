@@ -5,6 +5,9 @@
 // before its process starts until that has exited, healthy or not. It then stays a draining backend
 // until its sockets have sent what it wrote, while a successor may have the port already.
 //
+// Apart from that, a task keeps its ports' sockets for as long as it is meant to run. That gives it
+// no claim to the ports: it only shuts out the node's processes while no task has them.
+//
 // Does no I/O. The numbers are stored in the task's status.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -46,8 +49,10 @@ class HostPorts {
   bool close(model::TaskId task);
   // Forgets the task. Returns whether it was known.
   bool remove(model::TaskId task) { return tasks_.erase(task) > 0; }
+  // Replaces the ports that the task keeps. Returns whether that changed anything.
+  bool keep(model::TaskId task, ports::WantedPorts ports);
 
-  bool empty() const { return tasks_.empty(); }
+  bool empty() const { return tasks_.empty() && kept_.empty(); }
   bool knows(model::TaskId task) const { return tasks_.contains(task); }
   // None if no open task has it.
   model::TaskId holder_of(model::Port port) const;
@@ -55,6 +60,8 @@ class HostPorts {
   std::set<model::Port> ports() const;
   // The same, with what their sockets need. An open task's settings come first.
   ports::WantedPorts to_reserve() const;
+  // The ports that any task keeps.
+  ports::WantedPorts kept() const;
   // One service for each port that isn't `in_use` by a process. `node` is this node's address.
   std::vector<drivers::BalancedService> services(model::Ipv4 node,
                                                  const std::set<model::Port>& in_use) const;
@@ -68,6 +75,7 @@ class HostPorts {
   };
 
   std::map<model::TaskId, Holder> tasks_;
+  std::map<model::TaskId, ports::WantedPorts> kept_;  // none is empty
 };
 
 }  // namespace skep::agent

@@ -79,6 +79,7 @@ void TaskNetworks::take_nothing() {
 }
 
 bool TaskNetworks::has_plain_ports() const {
+  if (!plain_keepers_.empty()) return true;
   return std::ranges::any_of(tasks_, [](const auto& one) {
     return one.second.plain && !one.second.spec->host_ports.empty();
   });

@@ -3,6 +3,7 @@
 #include "daemon/agent/networks/reserved_ports.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "daemon/base/log.hpp"
@@ -30,6 +31,28 @@ boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
   }
   const ports::Reserved before = std::exchange(reserved_, std::move(*now));
   co_return before.yielded != reserved_.yielded;
+}
+
+// A server that was first must be able to start after a reboot too.
+model::Labels ReservedPorts::to_store() const {
+  model::Labels stored;
+  if (!wanted_) return stored;
+  for (const auto& [port, one] : *wanted_) {
+    if (one.binds && !yielded().contains(port)) stored[model::port_text(port)] = one.address.str();
+  }
+  return stored;
+}
+
+boost::asio::awaitable<void> ReservedPorts::restore(model::Labels stored) {
+  ports::WantedPorts wanted;
+  for (const auto& [text, address] : stored) {
+    model::Port port;
+    std::from_chars(text.data(), text.data() + text.size(), port.number);
+    if (text.ends_with("udp")) port.protocol = model::PortProtocol::udp;
+    wanted[port].address = model::Ipv4::parse(address).value_or(model::Ipv4());
+    wanted[port].ipv6_clients.clear();
+  }
+  if (!wanted.empty()) co_await reserve(std::move(wanted));
 }
 
 std::set<model::Port> ReservedPorts::closed(model::Ipv4 address) const {

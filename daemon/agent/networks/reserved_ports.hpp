@@ -29,6 +29,10 @@ class ReservedPorts {
   // Reserves these ports and no others. Returns at once if nothing is to do. True if what they yield
   // has changed. A failure is logged, and leaves the ports unsettled.
   boost::asio::awaitable<bool> reserve(ports::WantedPorts wanted);
+  // The ports of the last reserve() that have sockets and yield nothing, each with its address, as text.
+  model::Labels to_store() const;
+  // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
+  boost::asio::awaitable<void> restore(model::Labels stored);
   // The next reserve() assumes nothing.
   void forget() { wanted_.reset(); }
   // If false, call reserve() again after kLookPeriod.

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <fstream>
 
+#include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
@@ -225,6 +226,23 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   co_return co_await cluster_.open_host_ports(id, local_address(task.endpoints), wanted,
                                               std::move(listening), task.spec->allowed_clients);
+}
+
+void TaskNetworks::keep_ports(const AssignedTask& task) {
+  if (model::joins(*task.spec, model::kHostNetwork)) return;  // the process opens them itself
+  ports::WantedPorts kept;
+  for (const model::PortConfig& port : task.spec->host_ports) {
+    if (port.published != 0)
+      kept[port.on_node()] = {port.address, model::allowed_ipv6(task.spec->allowed_clients)};
+  }
+  if (kept.empty()) return;
+  cluster_.keep_host_ports(task.task.id, std::move(kept));
+  if (task.plain && plain_keepers_.insert(task.task.id).second) send_lone_news();
+}
+
+void TaskNetworks::free_ports(model::TaskId task) {
+  cluster_.keep_host_ports(task, {});
+  if (plain_keepers_.erase(task) > 0) send_lone_news();
 }
 
 // The next skepd can't decide this again, because the node's name servers may have changed.

@@ -79,6 +79,10 @@ class TaskNetworks final : public Networks {
   // attach(). Errors: those of ClusterNetworks::open_host_ports(); conflict if a range is full.
   boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(model::TaskId task,
                                                                   PortRanges ranges = PortRanges());
+  // Has sockets reserve the host-mode ports whose numbers the spec gives, until free_ports().
+  // Neither waits, and both are independent of reserve() and release().
+  void keep_ports(const AssignedTask& task);
+  void free_ports(model::TaskId task);
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   boost::asio::awaitable<Status> release(model::TaskId task);
 
@@ -193,8 +197,9 @@ class TaskNetworks final : public Networks {
   ClusterNetworks cluster_;
   OverlayGuests guests_;
   std::map<model::TaskId, Reservation> tasks_;
-  async::NameLocks locks_;  // by task: one change at a time
-  bool all_known_ = false;  // tasks_ has every task with local resources
+  std::set<model::TaskId> plain_keepers_;  // the plain containers that keep ports
+  async::NameLocks locks_;                 // by task: one change at a time
+  bool all_known_ = false;                 // tasks_ has every task with local resources
   std::function<void(const std::string&)> plain_changed_;
   bool alone_ = false;  // the node is known to be in no cluster
   bool attach_again_ = true;

@@ -42,6 +42,16 @@ std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
   return ports;
 }
 
+// A container keeps its ports from its start until it stays stopped.
+void keep_or_free_ports(TaskNetworks& networks, const StoredPlain& stored) {
+  const PlainStage stage = stored.record.stage;
+  if (stage == PlainStage::running || stage == PlainStage::restarting) {
+    networks.keep_ports(as_network_user(stored).assigned);
+  } else if (stage != PlainStage::starting) {
+    networks.free_ports(sandbox_of(stored.record.id));
+  }
+}
+
 bool wants_restart(const PlainRecord& record) {
   const PlainSpec& spec = record.spec;
   if (record.stopped_by_user || spec.restart == RestartRule::no) return false;
@@ -103,6 +113,7 @@ void PlainContainer::adopt() {
   }
   // A run, a stop or a restart was interrupted, and its client won't come back.
   if (own.stage == PlainStage::idle && own.spec.auto_remove) own.stage = PlainStage::removing;
+  keep_or_free_ports(node_.networks, stored_);
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
   if (has_process()) node_.background.start(node_.attachments.end_abandoned_input(own.id));
@@ -179,7 +190,10 @@ asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
 asio::awaitable<Status> PlainContainer::restart(Stop how) {
   SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
   SKEP_CO_TRY(co_await halt(std::move(how)));
-  SKEP_CO_TRY(co_await settle());
+  node_.networks.keep_ports(as_network_user(stored_).assigned);  // it is idle only for a moment
+  const Status settled = co_await settle();
+  if (!settled) keep_or_free_ports(node_.networks, stored_);
+  SKEP_CO_TRY(settled);
   SKEP_CO_TRY(co_await start_for_user());
   container_.publish("restart");
   co_return Status();
@@ -412,6 +426,7 @@ void PlainContainer::plan_next() {
 
 Status PlainContainer::enter(PlainStage stage) {
   stored_.record.stage = stage;
+  keep_or_free_ports(node_.networks, stored_);
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
   SKEP_TRY(save_container());
   if (!record().spec.auto_remove) context_.flush_db();

@@ -119,6 +119,9 @@ struct FakeBalancer final : drivers::BalancerDriver {
 
 struct FakeReservations final : ports::Reservations {
   boost::asio::awaitable<Result<ports::Reserved>> apply(ports::WantedPorts wanted) override {
+    for (const auto& [port, one] : held) {
+      if (!wanted.contains(port)) freed.insert(port);
+    }
     held = std::move(wanted);
     ++applies;
     co_return ports::Reserved{strangers, strangers.empty()};
@@ -131,6 +134,7 @@ struct FakeReservations final : ports::Reservations {
   }
 
   ports::WantedPorts held;
+  std::set<model::Port> freed;  // ever
   ports::Taken strangers;
   int applies = 0;
 };
