@@ -127,6 +127,15 @@ def in_fragments(split):
     return send
 
 
+def raw_from_node(source_port):
+    """From root on node 2 to node 1, also from a port that is in use."""
+    def send(port, text):
+        with inside(NODE), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_UDP) as sender, \
+                contextlib.suppress(PermissionError):
+            sender.sendto(udp(port, text, source_port), (address_of(1), 0))
+    return send
+
+
 def changed_late(link, destination, port=9, at=2, split=1000, options=b""):
     """Through node 2's bridge to `port`. Then a checksum replaces the port at byte `at` of the UDP header.
 
@@ -307,9 +316,13 @@ def nothing_enters_a_tunnel():
 
 @attack
 def no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback():
-    """CVE-2020-8558. The request never arrives, so there is nothing to reply to."""
+    """CVE-2020-8558. The request gets another source port, or never arrives."""
+    with listener_in(far.namespace) as listener:
+        listener.settimeout(10)
+        plainly(thief.namespace, address_of(1), TUNNEL_PORT)(8053, b"")
+        expect("a request from the tunnel's port keeps it", listener.recvfrom(1)[1][1] == TUNNEL_PORT, False)
     expect_arrivals(far.namespace, {"honest", "a user"}, {
-        "from the tunnel's port": to_port(8053, plainly(thief.namespace, address_of(1), TUNNEL_PORT)),
+        "from the tunnel's port": to_port(8053, raw_from_node(TUNNEL_PORT)),
         "honest": to_port(8053, plainly(thief.namespace, address_of(1))),
         "a user": to_port(8053, plainly(NODE, "127.0.0.1", user=NOBODY))})
     expect_arrivals(NODE, {"the gateway"}, {"loopback": frame(loose, bridge, "127.0.0.1"),
