@@ -82,6 +82,7 @@ root=$1
 boot
 follow Install
 expect enabled inside 'systemctl is-enabled skepd'
+expect_match 'gc_thresh3 = 262144' inside '/lib/systemd/systemd-sysctl --cat-config'
 expect_match skep-guard.service inside 'systemctl show -p After network-pre.target'
 expect 'skep 660' inside 'stat -c "%G %a" /run/skep/skep.sock'
 expect_match '^generic' inside 'skep plugin test --list /usr/lib/skep/plugins/volume-local.so'
