@@ -46,9 +46,11 @@ constexpr const char* kSourcePortChains = R"(
     meta l4proto udp ip saddr $subnets goto look_up_source
   }
   # A range without the old number forces a new one. Unlike a random one, it is the same for all
-  # destinations, as STUN needs.
+  # destinations, as STUN needs. A TCP flow that begins without a SYN hasn't been looked up.
   chain to_node_address {
     meta l4proto != { tcp, udp } masquerade
+    tcp flags & (syn | ack) != syn drop
+    tcp sport { 0-664, 1024-32767 } masquerade to :32768-60999
     meta l4proto . th sport != @in_use masquerade
     meta l4proto { tcp, udp } th sport < 61000 masquerade to :61000-65535
     meta l4proto { tcp, udp } masquerade to :32768-60999
@@ -63,6 +65,7 @@ constexpr const char* kSourcePortChains = R"(
     drop
   }
   chain check_masquerade {
+    ct mark $disputed_mark goto dispute
     tcp flags & (syn | ack) == syn ct direction reply goto dispute
     meta l4proto udp meta l4proto . ct reply proto-dst @claimed goto dispute
   }

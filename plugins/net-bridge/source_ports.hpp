@@ -8,8 +8,9 @@
 //   claimed   an older UDP flow is disputed too. That takes a published port, one below 1024, or
 //             WireGuard's: if any server could claim a number, a user could take a container's flow.
 //
-// A TCP flow is disputed when a SYN comes as its reply. Such packets are dropped, and
-// end_disputed_flows() makes way for the client's next one.
+// No lookup finds a published TCP port. So a TCP flow keeps only an ephemeral number, or one that NFS
+// uses (665 to 1023). It is disputed when a SYN comes as its reply. All packets of a disputed flow are
+// dropped, and end_disputed_flows() makes way for the client's next one.
 //
 // The functions that return rules only build text for Firewall's table. [any thread]
 // SPDX-License-Identifier: Apache-2.0

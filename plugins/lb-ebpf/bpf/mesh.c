@@ -307,6 +307,8 @@ static __noinline int find_target(struct __sk_buff* skb, const struct settings* 
   /* Only the node itself may connect to its loopback addresses. */
   if (device != loopback_index && is_loopback(packet->tuple.destination)) return pass;
   struct flow_state* known = find_choice(packet);
+  /* A container that sends a SYN from this number would get the client by a simultaneous open. */
+  if (known && known->phase == phase_half_open && is_syn_ack(packet)) return drop;
   if (!known || packet->flags & tcp_syn) {
     if (device != loopback_index && !is_own(packet->tuple.destination)) return pass;
     if (has_socket(skb, packet) || is_tracked_reply(skb, packet)) {

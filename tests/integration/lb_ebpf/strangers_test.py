@@ -352,12 +352,25 @@ class Strangers(unittest.TestCase):
             self.assertIn(received_before(client, b"end"), ([], [b"secret"]))  # the backend echoes
         self.assertIn(f"sport={bystander.getsockname()[1]} ", self.node.run("cat /proc/net/nf_conntrack"))
 
+    def send_from_near(self, port, clients_port, flags):
+        source = (self.near.place("bridge")["address"], port)
+        link(self.near, "eth0", mac_of(self.node, "skep0"))(segment(source, (CLIENT, clients_port), flags))
+
+    def test_a_containers_tcp_flow_begins_with_a_syn_and_keeps_only_a_clients_number(self):
+        listener = self.enterContext(self.client.new_socket(port=4011))
+        listener.listen()
+        self.send_from_near(45_091, 4011, ACK)
+        for port, is_kept in ((443, False), (900, True), (8443, False), (45_092, True)):
+            with self.near.connect(CLIENT, 4011, own_port=port):
+                self.assertEqual(listener.accept()[1][1] == port, is_kept, port)
+        self.assertNotIn("sport=45091 ", self.node.run("cat /proc/net/nf_conntrack"))
+
     def test_a_container_takes_no_connection_by_a_simultaneous_open(self):
-        """The second port gets a server of the node."""
+        """The second port gets a server of the node. The thief keeps that number, and repeats its SYN."""
         self.client.run("nft 'table ip mute { chain input { type filter hook input priority 0; "
                         "tcp flags == syn drop; }; }'")
         self.addCleanup(self.client.run, "nft delete table ip mute")
-        for port, own_port, server in ((8080, 4009, self.far), (5090, 4010, self.node)):
+        for port, own_port, server in ((8080, 4009, self.far), (45_090, 4010, self.node)):
             thief, client = self.near.new_socket(port=port), self.client.new_socket(port=own_port)
             self.enterContext(thief).setblocking(False)
             thief.connect_ex((CLIENT, own_port))
@@ -366,13 +379,30 @@ class Strangers(unittest.TestCase):
                 serve(self.node, port)
             client.setblocking(False)
             client.connect_ex((self.node.address, port))
+            if server is self.node:
+                self.client.run("nft flush table ip mute")
+                self.send_from_near(port, own_port, SYN)
             eventually(lambda: self.node.bridge("check", network="bridge") and select.select([], [client], [], 0.2)[1])
             client.settimeout(10)
             self.assertEqual(who(client)[0], server.name)
 
 
 class EbpfStrangers(Strangers):
-    """lb-ipvs leaves these to the node's routes (docs/limits.md)."""
+    """lb-ipvs leaves these to the node's routes and to conntrack (docs/limits.md)."""
+
+    def test_a_containers_syn_that_overtakes_the_backends_answer_takes_no_client(self):
+        for node in self.nodes:
+            node.publish([self.far], port=45_093)
+        self.client.run("nft 'table ip late { chain input { type filter hook input priority 0; "
+                        "tcp flags == syn | ack drop; }; }'")
+        self.addCleanup(self.client.run, "nft delete table ip late")
+        thief = self.enterContext(self.near.new_socket(port=45_093))
+        client = self.enterContext(self.client.new_socket(port=4012))
+        for one, peer in ((client, (self.node.address, 45_093)), (thief, (CLIENT, 4012))):
+            one.setblocking(False)
+            one.connect_ex(peer)
+        eventually(lambda: "SYN-SENT" not in self.client.run("ss -Htan sport 4012"))
+        self.assertEqual(select.select([], [thief], [], 1)[1], [])
 
     def connect_with(self, sequence, port=0):
         client = self.enterContext(self.client.new_socket(port=port))
