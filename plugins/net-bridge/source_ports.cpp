@@ -23,15 +23,9 @@ constexpr const char* kSourcePortChains = R"(
   chain claim {
     update @in_use { meta l4proto . th dport } add @claimed { meta l4proto . th dport }
   }
-  # Other sockets from 32768 on are mostly clients'.
-  chain note_server {
-    socket mark $reserved_mark goto claim
-    th dport { 0-1023, 7946 } goto claim
-    th dport < 32768 update @in_use { meta l4proto . th dport }
-  }
   # After conntrack, the lookup for a reply would use the container's address.
   chain note_servers {
-    iif != lo meta l4proto . th dport != @claimed socket wildcard <= 1 goto note_server
+    udp dport >= 32768 iif != lo meta l4proto . th dport != @claimed socket mark $reserved_mark goto claim
   }
   # Only a destination can be looked up, so the source port stands in for it. This finds the servers
   # that listen on all addresses. A write to `udp dport` would spoil a checksum of 0.
@@ -42,16 +36,16 @@ constexpr const char* kSourcePortChains = R"(
   }
   chain new_flows {
     type nat hook prerouting priority dstnat - 50
-    tcp flags & (syn | ack) == syn ip saddr $subnets goto look_up_source
-    meta l4proto udp ip saddr $subnets goto look_up_source
+    tcp sport >= 32768 tcp flags & (syn | ack) == syn ip saddr $subnets goto look_up_source
+    udp sport >= 32768 ip saddr $subnets goto look_up_source
   }
-  # A range without the old number forces a new one. Unlike a random one, it is the same for all
-  # destinations, as STUN needs. A TCP flow that begins without a SYN hasn't been looked up.
+  # A number in the range stays, and a new one is the same for all destinations, as STUN needs. Each
+  # rule has a range, because two flows that clash draw any number in it. 916 to 952 are unassigned.
   chain to_node_address {
     meta l4proto != { tcp, udp } masquerade
     tcp flags & (syn | ack) != syn drop
-    tcp sport { 0-664, 1024-32767 } masquerade to :32768-60999
-    meta l4proto . th sport != @in_use masquerade
+    tcp sport < 1024 masquerade to :916-952
+    meta l4proto { tcp, udp } meta l4proto . th sport != @in_use masquerade to :32768-65535
     meta l4proto { tcp, udp } th sport < 61000 masquerade to :61000-65535
     meta l4proto { tcp, udp } masquerade to :32768-60999
   }

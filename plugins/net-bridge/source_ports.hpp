@@ -1,16 +1,14 @@
 // Keeps containers from taking the node's ports by sending from their numbers.
 //
-// Masquerading keeps a source port where it can, and NFS or SIP rely on that. But conntrack would then take
-// a client's request to that port of the node for a reply, and hand it to the container. So the rules
-// learn which numbers the node needs. They ask the kernel's sockets, and so need no balancer's help:
+// Conntrack would take a client's request to such a port for a reply, and hand it to the container. So
+// containers get only numbers from 32768 on, and a few low ones for NFS. Ports are published there too,
+// so the rules learn which of those numbers the node needs. They ask the kernel's sockets:
 //
 //   in_use    a new flow from such a number gets another one. A server of the node has it.
-//   claimed   an older UDP flow is disputed too. That takes a published port, one below 1024, or
-//             WireGuard's: if any server could claim a number, a user could take a container's flow.
+//   claimed   a published UDP port. A flow that has its number is disputed.
 //
-// No lookup finds a published TCP port. So a TCP flow keeps only an ephemeral number, or one that NFS
-// uses (665 to 1023). It is disputed when a SYN comes as its reply. All packets of a disputed flow are
-// dropped, and end_disputed_flows() makes way for the client's next one.
+// No lookup finds a published TCP port. A TCP flow is disputed when a SYN comes as its reply. All packets
+// of a disputed flow are dropped, and end_disputed_flows() makes way for the client's next one.
 //
 // The functions that return rules only build text for Firewall's table. [any thread]
 // SPDX-License-Identifier: Apache-2.0

@@ -13,7 +13,7 @@ import socket
 import unittest
 
 from balancing import TCP, UDP, echoes, eventually, serve, verify_checksums, who
-from cluster import CLIENT, LIBC, VIP, Cluster, Namespace, backends, isolate
+from cluster import CLIENT, LIBC, VIP, Cluster, Namespace, Task, backends, isolate
 from packets import ACK, FIN, REPLY, RST, SYN, datagram, link, mac_of, segment, tunnel
 
 KINDS = (TCP, UDP)
@@ -299,7 +299,7 @@ class Strangers(unittest.TestCase):
         for node in self.nodes:
             node.publish([self.far], port=port)
 
-    def test_a_container_keeps_its_source_port_unless_the_node_needs_that_number(self):
+    def test_a_container_keeps_only_a_high_source_port_that_the_node_does_not_need(self):
         self.addCleanup(self.bridge_netfilter, 0)
         peers = [self.receiver(self.client, port) for port in (4006, 4007)]
         send = link(self.near, "eth0", mac_of(self.node, "skep0"))
@@ -317,9 +317,10 @@ class Strangers(unittest.TestCase):
 
         for on in (0, 1):
             self.bridge_netfilter(on)
-            for port in (700 + on, 5060 + on, 41_000 + on):
-                self.assertEqual(seen_from(port), port)
-            for port in (710 + on, 5070 + on, 42_000 + on, 62_000 + on):
+            for port in (700 + on, 5060 + on):
+                self.assertGreaterEqual(seen_from(port), 32768)
+            self.assertEqual(seen_from(41_000 + on), 41_000 + on)
+            for port in (42_000 + on, 62_000 + on):
                 self.reserve_and_publish(port)
                 self.assertNotEqual(seen_from(port), port)
                 self.receiver(self.node, port + 2)
@@ -334,8 +335,8 @@ class Strangers(unittest.TestCase):
         self.receiver(self.client, 4008)
         bystander = self.near.connect(CLIENT, 4008, UDP)
         bystander.send(b"")
-        for on, namespace, port, address in ((0, self.near, 5080, ""), (1, container, 43_000, ""),
-                                             (0, container, 5081, self.node.address)):
+        for on, namespace, port, address in ((0, self.near, 45_080, ""), (1, container, 43_000, ""),
+                                             (0, container, 45_081, self.node.address)):
             self.bridge_netfilter(on)
             client = self.client.connect(self.node.address, port, UDP)
             thief = namespace.connect(*client.getsockname(), UDP, own_port=port)
@@ -360,10 +361,17 @@ class Strangers(unittest.TestCase):
         listener = self.enterContext(self.client.new_socket(port=4011))
         listener.listen()
         self.send_from_near(45_091, 4011, ACK)
-        for port, is_kept in ((443, False), (900, True), (8443, False), (45_092, True)):
+        for port, numbers in ((993, range(916, 953)), (8443, range(32768, 65536)), (45_092, [45_092])):
             with self.near.connect(CLIENT, 4011, own_port=port):
-                self.assertEqual(listener.accept()[1][1] == port, is_kept, port)
+                self.assertIn(listener.accept()[1][1], numbers)
         self.assertNotIn("sport=45091 ", self.node.run("cat /proc/net/nf_conntrack"))
+
+    def test_flows_that_clash_draw_no_low_number(self):
+        peer, second = self.receiver(self.client, 4013), Task(self.node)
+        for port, container in itertools.product(range(46_000, 46_040), (self.near, second)):
+            with container.connect(CLIENT, 4013, UDP, own_port=port) as flow:
+                flow.send(b"")
+                self.assertGreaterEqual(peer.recvfrom(1)[1][1], 32768)
 
     def test_a_container_takes_no_connection_by_a_simultaneous_open(self):
         """The second port gets a server of the node. The thief keeps that number, and repeats its SYN."""
