@@ -83,6 +83,7 @@ def containers_stay_out_of_the_tunnels():
     with socket_in(victim.namespace, UDP) as server, socket_in(namespace_of(2), UDP) as on_node:
         server.bind(("", 7))
         on_node.bind(("", 7))
+        on_node.settimeout(10)
 
         def sender(namespace, port, own_port=0):
             def send(message):
@@ -102,8 +103,8 @@ def containers_stay_out_of_the_tunnels():
                 # Root on a node may send into a tunnel. That shows that the packet is well-formed.
                 expect("through the tunnel", arrivals(server, sender(plain.namespace, TUNNEL_PORT),
                                                       sender(namespace_of(1), TUNNEL_PORT)), [b"allowed"])
-                expect("from the tunnel's port", arrivals(on_node, sender(plain.namespace, 7, TUNNEL_PORT),
-                                                          sender(plain.namespace, 7)), [b"allowed"])
+                sender(plain.namespace, 7, TUNNEL_PORT)(b"")
+                expect("a datagram from the tunnel's port keeps it", on_node.recvfrom(1)[1][1] == TUNNEL_PORT, False)
     docker("service rm victim plain")
 
 
