@@ -4,10 +4,10 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <fstream>
 
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -64,7 +64,8 @@ asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
   for (const auto& [id, network] : networks_) {
     if (network.is_ingress()) co_await reserved_.restore(network.stored().options);
   }
-  if (!std::ofstream(mark)) base::log_warning("agent", "can't write " + mark);
+  if (!base::make_folder(mark, base::FolderMode::closed))
+    base::log_warning("agent", "can't create " + mark);
 }
 
 drivers::RestorePlan ClusterNetworks::overlay_plan() {
