@@ -44,12 +44,20 @@ std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   return lines;
 }
 
+// A stranger who begins a flow in a container's name could send its replies to any port of it.
+std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
+  std::string chain = "chain forgers {\n iif lo return\n";
+  for (const Firewall::Rule& rule : rules)
+    chain += "ip saddr " + rule.subnet + " iifname != \"" + rule.bridge + "\" drop\n";
+  return chain + "}\n";
+}
+
 // Not in prerouting: with bridge-nf-call-iptables, that hook also sees the replies of lb-ebpf, whose
 // requests connection tracking never saw.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n" +
-         confined_senders(rules) +
+         confined_senders(rules) + "ct state new fib daddr type != local jump forgers\n" +
          // The socket that reserves a published port would swallow what the balancer didn't take.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
          " reject\n}\n";
@@ -67,6 +75,7 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
   chain += "ct status & (snat | dnat) == snat jump check_masquerade\n";
   // Nearly all packets end at this rule, and masquerading has had them tracked anyway.
   chain += "ct state established,related accept\n";
+  chain += "jump forgers\n";
   // A port that lb-ipvs or the administrator has published.
   chain += "ct status dnat accept\n";
   // Containers on another bridge count as external too.
@@ -106,7 +115,7 @@ void Firewall::apply(const std::vector<Rule>& rules) {
   } else {
     const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
     nftables_.run(removal + table_ + " {\n" + masquerade_chains(rules) + routers_chain() +
-                  input_chains(rules) + forward + "}\n");
+                  forgers_chain(rules) + input_chains(rules) + forward + "}\n");
     forwarding_.enable();
   }
   applied_ = dump();
