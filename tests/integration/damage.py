@@ -130,5 +130,5 @@ class Victim:
 
     def state(self):
         """Describes the kernel's state, omitting details that differ or lag on a recreated link."""
-        incidental = r"^\d+: |@\w+|<.*>|qdisc \w+|state \w+|link-netns.*|link/ether.*|linkdown"
+        incidental = r"^\d+: |@\w+|<.*>|qdisc \w+|state \w+|link-netns.*|link/ether.*|linkdown|elements = {[^}]*expires[^}]*}"
         return {line.strip() for line in re.sub(incidental, "", self.run(STATE), flags=re.M).splitlines()}
