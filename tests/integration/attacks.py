@@ -142,7 +142,7 @@ def changed_late(link, destination, port=9, at=2, split=1000, options=b""):
     A veth writes no checksum. So this sends fragments, and the node writes it before it fragments them again.
     """
     def send(late_port, text):
-        data = udp(port, text + bytes(1600 + len(text) % 2))
+        data = udp(port, text + bytes(1600 + len(text) % 2), 40_000)  # masquerading keeps a high port
         data = data[:-2] + checksum(data[at:] + struct.pack("!H", late_port))
         number = next(DATAGRAM_NUMBERS)
         for start, end, more in ((0, split, MORE_FRAGMENTS), (split, 1200, MORE_FRAGMENTS), (1200, None, 0)):

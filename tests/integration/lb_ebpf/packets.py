@@ -2,9 +2,11 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import errno
 import json
 import socket
 import struct
+import time
 
 FIN, SYN, RST, ACK = 1, 2, 4, 16
 REPLY = 0xffffff  # as a tunnel id
@@ -40,7 +42,17 @@ def link(namespace, device, to_mac):
     """A function that sends a packet in a frame to that MAC."""
     with namespace.entered():
         raw = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM)
-    return lambda data: raw.sendto(data, (device, 0x0800, 0, 0, to_mac))
+
+    def send(data):
+        deadline = time.monotonic() + 10
+        while True:
+            try:
+                return raw.sendto(data, (device, 0x0800, 0, 0, to_mac))
+            except OSError as error:  # a flood can outrun the receiver's backlog
+                if error.errno != errno.ENOBUFS or time.monotonic() > deadline:
+                    raise
+                time.sleep(0.01)
+    return send
 
 
 def tunnel(sender, node, tunnel_id, data, backend="0.0.0.0", to_mac=None):
