@@ -11,6 +11,11 @@
 namespace skep::net_bridge {
 namespace {
 
+std::string from_drivers() {
+  return "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
+         " == " + std::to_string(net::kGroupFamily);
+}
+
 std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
   std::string subnets;
   std::string chain = "chain postrouting {\n type nat hook postrouting priority 100\n";
@@ -26,11 +31,13 @@ std::string masquerade_chains(const std::vector<Firewall::Rule>& rules) {
 // address would open the node's rules for its replies, and masquerading would lead them to that
 // address, even to a tunnel's port. The second rule keeps the other direction from counting as invalid.
 // The chain comes after the tunnels' guard, so that their packets are untracked and cost no lookup.
+// It stops forgers before conntrack, which keeps the flow of a broadcast frame without any later hook.
 std::string routers_chain() {
   const std::string from = std::string("iifname \"") + kInternalBridgePrefix + "*\" ";
   return "chain routers {\n type filter hook prerouting priority raw + 10\n" + from +
          "fib saddr . iif oif missing notrack\n" + from +
          "fib daddr type unicast fib daddr . iif oif missing notrack\n"
+         "ip saddr $subnets fib daddr type != local jump forgers\n"
          "meta l4proto udp ct state != untracked goto note_servers\n}\n";
 }
 
@@ -44,9 +51,12 @@ std::string confined_senders(const std::vector<Firewall::Rule>& rules) {
   return lines;
 }
 
-// A stranger who begins a flow in a container's name could send its replies to any port of it.
+// A stranger who begins a flow in a container's name could send its replies to any port of it. The
+// balancers' links carry clients from any range, and a router may forge on its own bridge.
 std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
-  std::string chain = "chain forgers {\n iif lo return\n";
+  std::string chain = "chain forgers {\n iif lo return\n" + from_drivers() +
+                      " meta iifkind != \"bridge\" return\n" + from_drivers() +
+                      " fib daddr . iif oif exists return\n";
   for (const Firewall::Rule& rule : rules)
     chain += "ip saddr " + rule.subnet + " iifname != \"" + rule.bridge + "\" drop\n";
   return chain + "}\n";
@@ -57,7 +67,7 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
          "chain input {\n type filter hook input priority 0\n" +
-         confined_senders(rules) + "ct state new fib daddr type != local jump forgers\n" +
+         confined_senders(rules) +
          // The socket that reserves a published port would swallow what the balancer didn't take.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
          " reject\n}\n";
@@ -84,8 +94,7 @@ std::string forward_chain(const std::vector<Firewall::Rule>& rules, const std::s
              "\" meta iifkind \"bridge\" drop\n";
   }
   // The links of skep's drivers: bridges, the tunnel of published ports, the veth of lb-ipvs.
-  chain += "iifgroup & " + std::to_string(net::kGroupFamilyMask) +
-           " == " + std::to_string(net::kGroupFamily) + " accept\n";
+  chain += from_drivers() + " accept\n";
   // lb-ebpf bypasses this hook, except for oversized replies, which it passes through loopback.
   chain += "iif lo accept\n";
   for (const Firewall::Rule& rule : rules) {
@@ -114,8 +123,8 @@ void Firewall::apply(const std::vector<Rule>& rules) {
     nftables_.run(removal);
   } else {
     const std::string forward = forward_chain(rules, forwarding_.claim() ? "drop" : "accept");
-    nftables_.run(removal + table_ + " {\n" + masquerade_chains(rules) + routers_chain() +
-                  forgers_chain(rules) + input_chains(rules) + forward + "}\n");
+    nftables_.run(removal + table_ + " {\n" + masquerade_chains(rules) + forgers_chain(rules) +
+                  routers_chain() + input_chains(rules) + forward + "}\n");
     forwarding_.enable();
   }
   applied_ = dump();

@@ -279,15 +279,20 @@ class Strangers(unittest.TestCase):
 
     def test_nobody_opens_a_containers_port_by_a_flow_in_its_name(self):
         """A neighbour begins it towards the broadcast address, and a container of Docker towards a neighbour."""
+        self.addCleanup(self.bridge_netfilter, 0)
+        self.bridge_netfilter(1)
         victim, dockers = (self.near.place("bridge")["address"], 96), Namespace()
         receiver, witness = self.receiver(self.near, 96), self.receiver(self.client, 4014)
-        self.node.run(f"""ip link add docker0 up type veth peer name eth0 netns {dockers.name}
+        self.node.run(f"""ip link add docker0 up type bridge; ip address add 172.17.0.1/16 dev docker0
+            ip link add dockers up master docker0 type veth peer name eth0 netns {dockers.name}
             cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter eth0/rp_filter docker0/rp_filter""")
-        self.addCleanup(self.node.run, "ip link del docker0; echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
+        self.addCleanup(self.node.run, "ip link del docker0; ip link del dockers; echo 1 > /proc/sys/net/ipv4/conf/all/rp_filter")
         dockers.run("ip link set eth0 up")
+        eventually(lambda: "forwarding" in self.node.run("bridge link show dev dockers"))
         self.to_uplink(datagram(victim, ("192.168.50.255", 4014), b"forged"))
         self.to_uplink(datagram(("192.168.50.255", 4014), victim, b"by broadcast"))
-        link(dockers, "eth0", mac_of(self.node, "docker0"))(datagram(victim, (CLIENT, 4015), b"forged"))
+        for mac in (mac_of(self.node, "docker0"), b"\xff" * 6):
+            link(dockers, "eth0", mac)(datagram(victim, (CLIENT, 4015), b"forged"))
         receiver.sendto(b"", (CLIENT, 4014))
         witness.sendto(b"end", witness.recvfrom(100)[1])
         self.assertEqual(received_before(receiver, b"end"), [])
