@@ -101,10 +101,10 @@ fs::path bundle_of(const std::string& id, const Config& config) {
 // Lazily, because a process that runc left may still use the root. It may be several mounts.
 void unmount_root(const fs::path& bundle) {
   const fs::path root = bundle / "rootfs";
-  do {
-    // Or the mounts below it would be unmounted in a shared bind's source too.
-    mount(nullptr, root.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr);
-  } while (umount2(root.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0);
+  // Private first, or the mounts below it would be unmounted in a shared bind's source too.
+  while (mount(nullptr, root.c_str(), nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+         umount2(root.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
+  }
   if (errno == EINVAL || errno == ENOENT) return;  // nothing is mounted there
   const std::string reason = std::generic_category().message(errno);
   throw sdk::Failure(SKEP_E_INTERNAL, "can't unmount " + root.string() + ": " + reason);
