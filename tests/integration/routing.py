@@ -303,6 +303,12 @@ def a_label_limits_the_clients_of_every_kind_of_port():
     docker("rm -f limited-plain")
 
 
+def remove_services():
+    for service in skep("service ls -q").split():
+        docker(f"service rm {service}")
+    wait_until(30, "no overlay and no published port", lambda: kernel_objects(2))
+
+
 @step
 def no_user_reaches_a_tunnel_after_a_reboot():
     def user_socket():
@@ -328,9 +334,7 @@ def no_user_reaches_a_tunnel_after_a_reboot():
     def bound_ports():
         return [port for port in (TUNNEL_PORT, TUNNEL_PORT + 1) if f":{port} " in run_in(namespace_of(2), "ss -Hlun4")]
 
-    for service in skep("service ls -q").split():
-        docker(f"service rm {service}")
-    wait_until(30, "no overlay and no published port", lambda: kernel_objects(2))
+    remove_services()
     playground("kill", 1)
     playground("crash", 2)
     playground("start", 2)
@@ -354,9 +358,7 @@ def the_guard_outlives_skepd_and_ends_with_the_membership():
     def guard():
         return "skep_vxlan" in run_in(namespace_of(2), "nft list tables")
 
-    for service in skep("service ls -q").split():
-        docker(f"service rm {service}")
-    wait_until(30, "no overlay and no published port", lambda: kernel_objects(2))
+    remove_services()
     playground("kill", 1)
     playground("kill", 2)
     playground("start", 2)
