@@ -42,7 +42,7 @@ parent_cgroups() {
 
 # In version 1 a frozen process outlives SIGKILL until it is thawed, and its PID namespace waits for it. runc freezes
 # each container briefly. So this kills the processes of the test's freezer cgroup, and then thaws them. Fails if there
-# are none. The caller is spared if it is a namespace's first process.
+# are none. The kernel doesn't let it kill the first process of its own PID namespace.
 kill_and_thaw() {
   local pids
   [[ -e $1/freezer.state ]] || return 1

@@ -47,7 +47,7 @@ bool remove_tree(const fs::path& path) {
 }  // namespace
 
 Status remove_node_cgroups(const std::string& node_name) {
-  thaw_node_cgroups(node_name);  // somebody else may have killed the node
+  thaw_node_cgroups(node_name);  // a killed process ends only once it is thawed
   for (const fs::path& hierarchy : hierarchies()) {
     const fs::path path = hierarchy / "skep" / node_name;
     if (!wait_until(kEmptyLimit, [&] { return remove_tree(path); })) {

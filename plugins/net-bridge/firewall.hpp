@@ -40,7 +40,7 @@ class Firewall {
   // Makes the table hold exactly these, or removes it if there are none.
   // Also switches forwarding: on after the rules are in place, off before they are removed.
   void apply(const std::vector<Rule>& rules);
-  // The table as the kernel has it, without what its sets have learned; empty when there is none.
+  // The kernel's listing of the table, without the elements of its sets. Empty if there is no table.
   std::string dump();
   // Whether the kernel's table is as apply() left it.
   bool intact() { return dump() == applied_; }

@@ -12,7 +12,7 @@
 namespace skep::net_bridge {
 namespace {
 
-// lb-ipvs marks flows with a node's address. This is none, in either byte order.
+// lb-ipvs uses node addresses as marks. This value is not a valid address in either byte order.
 constexpr uint32_t kDisputedMark = 0xff736bff;
 
 constexpr const char* kSourcePortChains = R"(
