@@ -91,6 +91,13 @@ class HelperDriver : public host::HelperEvents {
     helper->call(operation, ++last, key, deadline_ms, request);
     return last;
   }
+  // Returns once the driver has the call: a later one with the same key starts only then.
+  uint64_t hand_over(const host::Operation& operation, const std::string& request,
+                     const host::Operation& echo) {
+    const uint64_t number = begin(operation, request, "handed over");
+    REQUIRE(end_of(begin(echo, "1", "handed over")).reply == "1");
+    return number;
+  }
   // Waits for operation `number` to complete.
   End end_of(uint64_t number, std::chrono::milliseconds at_most = kPatience) {
     if (!turn_until([&] { return is_lost || ends.contains(number); }, at_most)) return {};

@@ -211,8 +211,8 @@ TEST_CASE("a stream is paused after 256 unread items and resumes when they are r
 TEST_CASE("cancellation reaches the driver, and skips a call that hasn't started") {
   HelperDriver driver("fake-behaviour");
   driver.until_ready();
-  const uint64_t waiting = driver.begin(BEHAVIOUR(until_cancelled), "{}");
-  CHECK_FALSE(driver.turn_until([&] { return driver.ends.contains(waiting); }, milliseconds(50)));
+  const uint64_t waiting = driver.hand_over(BEHAVIOUR(until_cancelled), "{}", BEHAVIOUR(echo));
+  CHECK_FALSE(driver.ends.contains(waiting));
   driver.helper->cancel(waiting);
   CHECK(driver.end_of(waiting).error == "as was asked");
   driver.begin(BEHAVIOUR(sleeps), "", "k");
@@ -294,8 +294,7 @@ TEST_CASE("a stopped helper destroys its instance and exits cleanly") {
 TEST_CASE("an instance is not destroyed while its driver's cancel hook is still running") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
-  const uint64_t number = driver.begin(CRASHES(misbehave), "\"slow_cancel\"");
-  CHECK(driver.lives());
+  const uint64_t number = driver.hand_over(CRASHES(misbehave), "\"slow_cancel\"", CRASHES(echo));
   driver.helper->cancel(number);
   CHECK(driver.end_of(number).error == "slowly");
   driver.helper->end();
@@ -306,8 +305,7 @@ TEST_CASE("an instance is not destroyed while its driver's cancel hook is still 
 TEST_CASE("a helper stopped twice destroys its instance once, completely") {
   HelperDriver driver("fake-crashes");
   driver.until_ready();
-  const uint64_t number = driver.begin(CRASHES(misbehave), "\"slow_cancel\"");
-  CHECK(driver.lives());
+  const uint64_t number = driver.hand_over(CRASHES(misbehave), "\"slow_cancel\"", CRASHES(echo));
   driver.helper->end();
   driver.helper->end();
   CHECK(driver.how_lost() == "exited with code 0");
