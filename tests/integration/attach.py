@@ -20,7 +20,7 @@ def send(method, path, body=None):
     connection.sock = socket.socket(socket.AF_UNIX)
     connection.sock.settimeout(20)
     connection.sock.connect(sys.argv[1])
-    connection.request(method, "/containers/" + path, body)
+    connection.request(method, path if path.startswith("/") else "/containers/" + path, body)
     return connection.getresponse()
 
 
@@ -91,6 +91,23 @@ def stalled_reader():
     assert total == 20000000, total
 
 
+def hasty_readers():
+    """A copy from a stopped container borrows its volume. Some clients leave just while it is given back."""
+    name = docker("create", "-v", "borrowed:/data", sys.argv[2])
+    for turn in range(150):
+        with send("GET", name + "/archive?path=/data") as answer:
+            answer.read(1536)  # all of the archive, but not the end of the response
+            leave_at = time.monotonic() + turn * 20e-6
+            while time.monotonic() < leave_at:
+                pass
+    docker("rm", name)
+    deadline = time.monotonic() + 20  # less than the period of the sweep, which would mend a leak
+    while send("DELETE", "/volumes/borrowed").status != 204:
+        assert time.monotonic() < deadline, "the volume is still in use"
+        time.sleep(0.05)
+
+
+hasty_readers()
 hostile_archives()
 refused_settings()
 stalled_reader()

@@ -20,12 +20,15 @@ asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
   }
   SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
   holders_->insert(holder);
-  const auto on_cancel = [this, holder, all = std::weak_ptr(holders_)](void*) {
-    if (!all.expired() && holders_->erase(holder) > 0) node_.background.start(give_back(holder));
+  // In the background, so that a client that leaves doesn't cancel it.
+  const auto at_the_end = [this, holder, all = std::weak_ptr(holders_)](void*) {
+    if (!all.expired()) node_.background.start(give_back(holder));
   };
-  const std::shared_ptr<void> guard(nullptr, on_cancel);
+  std::shared_ptr<void> guard(nullptr, at_the_end);
   const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
-  co_await give_back(holder);  // before the answer, because the client may remove the volumes next
+  guard.reset();
+  // The client may remove the volumes as soon as it has the answer.
+  while (holders_->contains(holder)) co_await given_back_.changed();
   co_return done;
 }
 
@@ -73,6 +76,7 @@ asio::awaitable<void> NodeAccess::give_back(std::string holder) {
   const Status released = co_await node_.volumes.release(holder);
   if (!released) base::log_warning("agent", "after a copy: " + released.error().message);
   holders_->erase(holder);
+  given_back_.notify();
 }
 
 }  // namespace skep::agent

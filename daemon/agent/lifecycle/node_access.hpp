@@ -41,6 +41,7 @@ class NodeAccess final : public ContainerAccess {
 
   const NodeContext node_;
   drivers::FilesDriver files_;
+  async::Signal given_back_{node_.loop};
   // Shared, because a cancelled copy may end after this object.
   const std::shared_ptr<std::set<std::string>> holders_ = std::make_shared<std::set<std::string>>();
 };
