@@ -5,7 +5,7 @@
 // the frame by then: a receiver would ignore a tag of 0, and a balancer would skip the frame.
 //
 // A sender can leave a checksum to the device and choose its place. So two adjacent bytes of a frame
-// may change after all filters have seen it, and become a tunnel's port (decision 0059).
+// may change after all filters have seen it: into a tunnel's port, or a peer's address (decision 0059).
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/net/port_filter.hpp"
 
@@ -95,9 +95,7 @@ FrameTest in_subnet_of(uint32_t at, const std::string& address) {
 class FilterRules {
  public:
   FilterRules() {
-    emit(BPF_LD | BPF_W | BPF_LEN, 0);
-    emit(BPF_JMP | BPF_JGE | BPF_K, kFrameBytesMin).jt = 1;
-    emit(BPF_RET | BPF_K, kDropFrame);
+    require_bytes(kFrameBytesMin);
     add(kDropFrame, {!FrameTest{kHasVlanTagAt, 0}});
   }
 
@@ -117,9 +115,7 @@ class FilterRules {
       jump.jf = static_cast<uint8_t>(end - program_.size());
     }
     for (const FrameTest& test : tests) {
-      emit(BPF_LD | test.width | BPF_ABS, test.at);
-      if (test.mask != kAllBits) emit(BPF_ALU | BPF_AND | BPF_K, test.mask);
-      sock_filter& jump = emit(BPF_JMP | BPF_JEQ | BPF_K, test.value);
+      sock_filter& jump = program_[jump_if(test)];
       (test.equal ? jump.jf : jump.jt) = static_cast<uint8_t>(end - program_.size());
     }
     emit(BPF_RET | BPF_K, verdict);
@@ -128,6 +124,30 @@ class FilterRules {
   void require_mac(uint32_t at, const std::string& mac) {
     add(kDropFrame, {!mac_begins(at, mac)});
     add(kDropFrame, {!mac_ends(at, mac)});
+  }
+
+  // Drops IPv4 whose header is malformed or has a wrong checksum. So a header that is changed after
+  // this filter is wrong at the receiver. Classic BPF has no loops: X sums the header word by word.
+  void require_ip_checksum() {
+    std::vector<size_t> to_sum;  // the jumps that are taken at the header's end
+    const size_t other_type = jump_if(kIsIp);
+    emit(BPF_LDX | BPF_IMM, 0);
+    for (uint32_t words = 1, at = kIpVersionAt; words <= 15; ++words) {
+      if (words > 5) require_bytes(at + 4);
+      for (int half = 0; half < 2; ++half, at += 2) {
+        emit(BPF_LD | BPF_H | BPF_ABS, at);
+        emit(BPF_ALU | BPF_ADD | BPF_X, 0);
+        emit(BPF_MISC | BPF_TAX, 0);
+      }
+      if (words >= 5) to_sum.push_back(jump_if({kIpVersionAt, 0x40 + words, kAllBits, BPF_B}));
+    }
+    emit(BPF_RET | BPF_K, kDropFrame);
+    for (const size_t jump : to_sum) program_[jump].jt = distance_from(jump);
+    emit(BPF_MISC | BPF_TXA, 0);
+    emit(BPF_ALU | BPF_MOD | BPF_K, 0xffff);
+    emit(BPF_JMP | BPF_JEQ | BPF_K, 0).jt = 1;
+    emit(BPF_RET | BPF_K, kDropFrame);
+    program_[other_type].jf = distance_from(other_type);
   }
 
   FrameFilter finish() {
@@ -139,6 +159,25 @@ class FilterRules {
   sock_filter& emit(int code, uint32_t operand) {
     program_.push_back({static_cast<uint16_t>(code), 0, 0, operand});
     return program_.back();
+  }
+
+  // Returns the place of the jump, whose targets the caller sets.
+  size_t jump_if(const FrameTest& test) {
+    emit(BPF_LD | test.width | BPF_ABS, test.at);
+    if (test.mask != kAllBits) emit(BPF_ALU | BPF_AND | BPF_K, test.mask);
+    emit(BPF_JMP | BPF_JEQ | BPF_K, test.value);
+    return program_.size() - 1;
+  }
+
+  // To the next instruction that is emitted.
+  uint8_t distance_from(size_t jump) const {
+    return static_cast<uint8_t>(program_.size() - jump - 1);
+  }
+
+  void require_bytes(uint32_t count) {
+    emit(BPF_LD | BPF_W | BPF_LEN, 0);
+    emit(BPF_JMP | BPF_JGE | BPF_K, count).jt = 1;
+    emit(BPF_RET | BPF_K, kDropFrame);
   }
 
   FrameFilter program_;
@@ -171,6 +210,7 @@ void restrict_forwarded(FilterRules& filter, const std::string& address) {
 FrameFilter filter_from_task(const PortRules& rules) {
   FilterRules filter;
   filter.require_mac(kSourceMacAt, rules.mac);
+  filter.require_ip_checksum();
   if (rules.apart) filter.require_mac(kDestinationMacAt, rules.gateway_mac);
   if (rules.peers_only) {  // the node also takes frames for the MAC of any port
     filter.add(kDropFrame, {kIsIp, !mac_begins(kDestinationMacAt, rules.gateway_mac)});

@@ -355,6 +355,31 @@ def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
 
 
 @attack
+def a_checksum_that_is_left_to_the_device_changes_no_source():
+    """The header would have to be wrong at the port, to be right afterwards. Linux 6.1 allows a checksum in it, 7.3 doesn't."""
+    def posing(options, late):
+        def send(port, text):
+            forged = packet("10.0.255.99", far.overlay.address, socket.IPPROTO_UDP, udp(port, text.ljust(40, b"\0")), options)
+            sent = forged[:12] + socket.inet_aton(web.overlay.address) + forged[16:-2]
+            with contextlib.suppress(OSError):
+                web.overlay.send(far.overlay.mac, "0800", sent + checksum(sent[14:] + forged[14:16]), checksum_at=28 * late)
+        return send
+
+    def honest(options):
+        return lambda port, text: web.overlay.send(far.overlay.mac, "0800", packet(
+            web.overlay.address, far.overlay.address, socket.IPPROTO_UDP, udp(port, text), options))
+
+    set_checksum_offload(False)
+    with inside(far.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0800)) as tap:
+        ways = {f"{name} {words}": way for words in (0, 1, 10) for options in [b"\1" * 4 * words] for name, way in (
+            ("forged", posing(options, True)), ("forged, unchanged", posing(options, False)), ("honest", honest(options)))}
+        expect_arrivals(far.namespace, {name for name in ways if "honest" in name}, ways)
+        while select.select([tap], [], [], 0)[0]:
+            expect("a wrong header has passed the port", b"forged" in tap.recv(2000), False)
+    set_checksum_offload(True)
+
+
+@attack
 def a_container_answers_no_client_of_another_port():
     """Node 1 asks 8053. `router` and `web` act as two replicas behind 8054, and have that port changed to 8053 in the tunnel."""
     set_checksum_offload(False)
