@@ -64,8 +64,9 @@ std::optional<std::string> missing_kernel_feature() {
   if (libbpf_probe_bpf_prog_type(BPF_PROG_TYPE_SCHED_CLS, nullptr) != 1) {
     return "can't load eBPF programs for tc: that needs root and CONFIG_BPF_SYSCALL";
   }
-  if (libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_redirect_neigh, nullptr) != 1) {
-    return "the kernel lacks bpf_redirect_neigh (Linux 5.10)";
+  // This helper came together with pointers as arguments of global functions, which have no probe.
+  if (libbpf_probe_bpf_helper(BPF_PROG_TYPE_SCHED_CLS, BPF_FUNC_check_mtu, nullptr) != 1) {
+    return "the eBPF programs need Linux 5.12";
   }
   return std::nullopt;
 }

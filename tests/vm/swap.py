@@ -16,6 +16,7 @@ from traffic import Load, converged, create, differs, expect, remove_everything,
 
 RATE = 15  # of each load; an emulated processor manages little more
 OPEN_MAX = 2  # connections that a load has open at one moment, which is what a swap may break
+VERIFIER_STEPS_MAX = 100_000  # for one program; Linux gives up at a million
 # Prints the name of each balancer that has something in any namespace of a node. A port filter has no id.
 TRACES = r"""
 for namespace in /proc/self/ns/net $(findmnt -rn -t nsfs -o TARGET | grep -F "$1/"); do
@@ -66,6 +67,9 @@ def main():
     web = converged("web")
     expect("the replicas' nodes", {one.node for one in web}, set(NODES))
     wait_until(20, "the port", lambda: wrong_port(8080, web))
+
+    steps = playground("exec", 1, "--", "sh", "-c", "cat /proc/[0-9]*/fdinfo/* 2>&1 | sed -n 's/^verified_insns://p'")
+    expect("whether the verifier is quick with lb-ebpf", max(map(int, steps.split())) <= VERIFIER_STEPS_MAX, True)
 
     port = Load.connections(8080, 2 * RATE)
     target = (virtual_ip("web", "front"), 80)

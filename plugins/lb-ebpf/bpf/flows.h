@@ -220,8 +220,9 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
 
 /* Rewrites a request to `to`, with another source port if that one is taken, and records the
  * return path through `node`. On failure the packet is unchanged. */
-static __noinline bool translate_request(struct __sk_buff* skb, struct packet* packet,
-                                         struct tuple* to, enum flow_kind kind, __be32 node) {
+SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* packet,
+                                          struct tuple* to, enum flow_kind kind, __be32 node) {
+  if (!packet || !to) return false;
   struct flow_key key = key_of(packet, reversed(to), kind);
   struct flow_state* known = find_translation(packet, &key, node);
   if (known && (!is_syn(packet) || known->phase == phase_open)) {
@@ -239,8 +240,9 @@ static __noinline bool translate_request(struct __sk_buff* skb, struct packet* p
 }
 
 /* If the packet replies to a translated request, undoes the translation and sets `node`. */
-static __noinline bool translate_reply(struct __sk_buff* skb, struct packet* packet,
-                                       enum flow_kind kind, __be32* node) {
+SKEP_VERIFIED_ONCE bool translate_reply(struct __sk_buff* skb, struct packet* packet,
+                                        enum flow_kind kind, __be32* node) {
+  if (!packet || !node) return false;
   const struct flow_key key = key_of(packet, packet->tuple, kind);
   struct flow_state* state = find_flow(&key);
   if (!state) return false;

@@ -184,8 +184,9 @@ static __always_inline __be16 published_port(const struct packet* packet,
   return target->tunnel_id == reply_tunnel_id ? tuple.source_port : tuple.destination_port;
 }
 
-static __noinline int to_node(struct __sk_buff* skb, const struct settings* node,
-                              const struct packet* packet, const struct target* target) {
+SKEP_VERIFIED_ONCE int to_node(struct __sk_buff* skb, const struct settings* node,
+                               const struct packet* packet, const struct target* target) {
+  if (!node || !packet || !target) return drop;
   clamp_segments(skb, packet, node->segment_bytes_max);
   const struct envelope envelope = {bpf_htons(private_mac), target->backend,
                                     published_port(packet, target) ^ bpf_htons(private_mac),
@@ -206,9 +207,9 @@ static __noinline int to_node(struct __sk_buff* skb, const struct settings* node
 
 /* Delivers a request to a local container. Here `target->node` is the node that the client
  * contacted. A client that the container would take for its neighbour gets an alias. */
-static __always_inline int to_backend(struct __sk_buff* skb, const struct settings* node,
-                                      struct packet* packet, const struct target* target) {
-  if (!is_container(node, target->backend)) return drop;
+SKEP_VERIFIED_ONCE int to_backend(struct __sk_buff* skb, const struct settings* node,
+                                  struct packet* packet, const struct target* target) {
+  if (!node || !packet || !target || !is_container(node, target->backend)) return drop;
   struct tuple to = {packet->tuple.source, target->backend, packet->tuple.source_port,
                      bpf_htons(target->tunnel_id)};
   struct target_key key = {to.destination, to.destination_port, packet->protocol};
@@ -255,9 +256,10 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
 
 /* The last step of a reply, on the node that the client contacted. `sender` is the backend's
  * node. */
-static __always_inline int to_client(struct __sk_buff* skb, const struct settings* node,
-                                     struct packet* packet, __be32 sender) {
-  __be32 no_node;
+SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* node,
+                                 struct packet* packet, __be32 sender) {
+  if (!node || !packet) return drop;
+  __be32 no_node = 0;
   bool local = packet->tuple.destination == node->local_source;
   if (local) {
     inherit(node, packet, packet->tuple, flow_local);
@@ -296,8 +298,9 @@ static __always_inline bool is_allowed(const struct settings* node, const struct
  * the verdict on the packet. */
 enum { found = TC_ACT_REDIRECT };
 
-static __noinline int find_target(struct __sk_buff* skb, const struct settings* node,
-                                  struct packet* packet, struct target* target) {
+SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings* node,
+                                   struct packet* packet, struct target* target) {
+  if (!node || !packet || !target) return drop;
   const struct frontend_key key = {packet->scope, 0, packet->tuple.destination_port,
                                    packet->protocol};
   const struct frontend* frontend = bpf_map_lookup_elem(&frontends, &key);
@@ -348,7 +351,7 @@ static __always_inline bool send_as_node(struct __sk_buff* skb, const struct set
 
 static __always_inline int from_local_client(struct __sk_buff* skb, const struct settings* node,
                                              struct packet* packet) {
-  struct target target;
+  struct target target = {};
   const int verdict = find_target(skb, node, packet, &target);
   if (verdict != found) return verdict;
   return send_as_node(skb, node, packet) ? forward(skb, node, packet, &target) : drop;
@@ -364,7 +367,7 @@ SEC("tc") int skep_uplink(struct __sk_buff* skb) {
   packet.ip_at = kind && *kind == link_bare ? 0 : ETH_HLEN;
   packet.from_container = kind && *kind == link_bridge;
   if (!parse(skb, &packet)) return pass;
-  struct target target;
+  struct target target = {};
   const int verdict = find_target(skb, node, &packet, &target);
   if (verdict != found) return verdict;
   if (packet.from_container) {

@@ -70,7 +70,7 @@ SEC("tc") int skep_task_out(struct __sk_buff* skb) {
   }
   struct flow_state* known = frontend ? find_choice(&packet) : NULL;
   const __be32 own = packet.tuple.source;
-  __be32 no_node;
+  __be32 no_node = 0;
   if (!known && !is_syn(&packet) && translate_reply(skb, &packet, flow_local, &no_node)) {
     return is_welcome(&packet, own) ? turn_around(skb) : drop;
   }
@@ -96,7 +96,7 @@ SEC("tc") int skep_task_in(struct __sk_buff* skb) {
   const __u8* is_target = target_flag(packet.tuple.source_port);
   if (!is_target || !*is_target) return pass;
   const __be32 sender = packet.tuple.source;
-  __be32 no_node;
+  __be32 no_node = 0;
   if (!translate_reply(skb, &packet, flow_reply, &no_node)) return pass;
   return is_welcome(&packet, sender) ? pass : drop;
 }

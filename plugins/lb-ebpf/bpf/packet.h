@@ -35,6 +35,10 @@
     __uint(value_size, sizeof(value_type));        \
   } name SEC(".maps")
 
+/* For a large function. The verifier checks a static one again for each path that leads to it, which
+ * takes Linux 6.1 seconds. It checks a global one once, and takes its pointers for possibly null. */
+#define SKEP_VERIFIED_ONCE __noinline
+
 /* Addresses and IP id of a fragmented datagram -> its tuple. */
 SKEP_MAP(fragments, LRU_HASH, struct flow_key, struct tuple);
 
