@@ -34,6 +34,7 @@ constexpr const char* kProfileBody = R"( flags=(attach_disconnected, mediate_del
   # Seccomp denies these too, but can't see the arguments of the 32-bit socketcall.
   deny network alg,
   deny network vsock,
+  deny network xdp,
 
   # In /proc only the folders of processes are writable, and in /sys only fs/cgroup.
   deny /proc/[^0-9]** w,

@@ -130,9 +130,10 @@ constexpr const char* kArchitectureMap = R"([
   {"architecture": "SCMP_ARCH_AARCH64", "subArchitectures": ["SCMP_ARCH_ARM"]},
   {"architecture": "SCMP_ARCH_S390X", "subArchitectures": ["SCMP_ARCH_S390"]}])";
 
-// All families but AF_ALG and AF_VSOCK, which no namespace isolates. A "not equal" rule could be
+// All families but AF_ALG and AF_VSOCK, which no namespace isolates, and AF_XDP, which can have a
+// checksum written anywhere (decision 0059). A "not equal" rule could be
 // bypassed with the argument's upper 32 bits, which the filter compares and the kernel ignores.
-constexpr uint32_t kFamiliesAboveAlg[] = {AF_NFC, AF_KCM, AF_QIPCRTR, AF_SMC, AF_XDP, AF_MCTP};
+constexpr uint32_t kFamiliesAboveAlg[] = {AF_NFC, AF_KCM, AF_QIPCRTR, AF_SMC, AF_MCTP};
 
 constexpr uint32_t kQueryPersonality = 0xffffffff;
 constexpr uint32_t kPersonalities[] = {PER_LINUX, PER_LINUX32, UNAME26,

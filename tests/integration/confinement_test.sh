@@ -51,6 +51,8 @@ if [[ $(uname -m) == x86_64 ]]; then
   x32='b827000040 0f05 31ff b83c000000 0f05'  # getpid of the x32 ABI, then exit(0)
   expect 0 ends_with open "$x32"
   expect 159 ends_with plain "$x32"  # SIGSYS
+  xdp='b829000000 bf2c000000 be03000000 31d2 0f05 f7d8 89c7 b83c000000 0f05'  # exit(-socket(AF_XDP, SOCK_RAW, 0))
+  expect 1 ends_with plain "$xdp"  # EPERM
   i386='b801000000 bb07000000 cd80'  # exit(7), unless the kernel has no 32-bit calls
   expect "$(ends_with open "$i386")" ends_with plain "$i386"
 fi

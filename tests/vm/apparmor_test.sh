@@ -14,10 +14,10 @@ expect 'skep-default (enforce)' inside 'sort -u /proc/1/attr/current /proc/self/
 expect '' inside 'wget -qO /page 127.0.0.1 && kill -0 1 && ls /proc/1/root/ >/dev/null && echo 1 >/proc/self/oom_score_adj'
 expect_match 'ermission denied' inside 'mount -t tmpfs none /etc'
 expect_match 'core_pattern: Permission denied' inside 'umount /proc/sys && echo x >/proc/sys/kernel/core_pattern'
-# Seccomp can be passed by socketcall, so the profile alone must deny the families that no namespace isolates.
-for family in AF_ALG AF_VSOCK; do
+# Seccomp can be passed by socketcall, so the profile alone must deny these families.
+for family in 38 40 44; do  # AF_ALG, AF_VSOCK, AF_XDP
   expect_match 'Permission denied' on 1 aa-exec -p skep-default -- python3 -c \
-    "import socket; socket.socket(socket.$family, socket.SOCK_SEQPACKET)"
+    "import socket; socket.socket($family, socket.SOCK_SEQPACKET)"
 done
 
 # A profile that was unloaded is loaded again for the next container.
