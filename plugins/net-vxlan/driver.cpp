@@ -135,6 +135,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const net::PortRules rules = {joining.mac, joining.address, request.router};
     pair.port.ingress = net::filter_from_task(rules);
     pair.interface.ingress = net::filter_to_task(rules);
+    pair.interface.egress = net::filter_in_task(rules);
     network.sandbox->join(pair);
     joined_.remember(pair);
     return request.interface;

@@ -235,6 +235,14 @@ FrameFilter filter_from_task(const PortRules& rules) {
   return filter.finish();
 }
 
+FrameFilter filter_in_task(const PortRules& rules) {
+  FilterRules filter;
+  if (rules.router) filter.add(kPassFrame, {kIsIp});
+  filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
+  filter.add(kPassFrame, {kIsArp});
+  return filter.finish();
+}
+
 // Every port checks sources, so the source tells a neighbour's packet from the gateway's, even one
 // that the gateway has routed.
 FrameFilter filter_to_task(const PortRules& rules) {

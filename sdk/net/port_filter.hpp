@@ -35,6 +35,9 @@ struct PortRules {
 
 // Passes IPv4 and ARP from the endpoint's MAC and address.
 FrameFilter filter_from_task(const PortRules& rules);
+// Passes ARP, and IPv4 from the endpoint's address. It is for the task's own interface, where a
+// balancer would otherwise record a forged packet's flow before the port drops it.
+FrameFilter filter_in_task(const PortRules& rules);
 // Passes ARP, and IPv4 for the endpoint's address or a group. Without it, a task would accept packets
 // for its addresses on other networks.
 FrameFilter filter_to_task(const PortRules& rules);

@@ -30,7 +30,7 @@ NOBODY = 65534
 OTHER_PROTOCOL = 0x88b5
 BROADCAST = b"\xff" * 6
 LINK_LOCAL = bytes.fromhex("0180c200000e")
-SOL_PACKET, PACKET_VNET_HDR, MORE_FRAGMENTS = 263, 15, 0x2000
+SOL_PACKET, PACKET_VNET_HDR, PACKET_QDISC_BYPASS, MORE_FRAGMENTS = 263, 15, 20, 0x2000
 IP_NODEFRAG = 22
 SIOCETHTOOL, ETHTOOL_STXCSUM = 0x8946, 0x17
 DATAGRAM_NUMBERS = itertools.count(1)
@@ -59,6 +59,7 @@ class Link:
         offload = struct.pack("=2B4H", checksum_at > 0, 0, 0, 0, checksum_at, 0)
         with inside(self.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
             raw.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
+            raw.setsockopt(SOL_PACKET, PACKET_QDISC_BYPASS, 1)  # past the filter in the task, to the port's
             with contextlib.suppress(BlockingIOError):
                 raw.sendto(offload + to_mac + (mac or self.mac) + bytes.fromhex(kind) + payload, (self.name, 0))
 
