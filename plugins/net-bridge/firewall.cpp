@@ -66,7 +66,7 @@ std::string forgers_chain(const std::vector<Firewall::Rule>& rules) {
 // requests connection tracking never saw.
 std::string input_chains(const std::vector<Firewall::Rule>& rules) {
   return "chain replies_only {\n ct direction reply return\n drop\n}\n"
-         "chain input {\n type filter hook input priority 0\n" +
+         "chain input {\n type filter hook input priority 0\n ip saddr $subnets jump forgers\n" +
          confined_senders(rules) +
          // The socket that reserves a published port would swallow what the balancer didn't take.
          "meta l4proto udp ct state new socket mark " + std::to_string(SKEP_LB_RESERVED_MARK) +
