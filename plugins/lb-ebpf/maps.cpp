@@ -15,7 +15,7 @@ namespace skep::lb_ebpf {
 namespace {
 
 static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32 && sizeof(half_open) == 48 &&
-                  sizeof(flow_counts) == 48,
+                  sizeof(flow_counts) == 64,
               "the flow tables are frozen");
 
 // An unused entry of these four costs 16 bytes.
@@ -25,10 +25,13 @@ constexpr uint32_t kBackendsMax = 131'072;
 constexpr uint32_t kTargetsMax = 65'536;
 // Fragmented datagrams in transit at one time.
 constexpr uint32_t kFragmentsMax = 4'096;
+// Clients whose growth is counted. One that is forgotten gets a new share.
+constexpr uint32_t kClientsMax = 4'096;
 
 // The overlays have the names that all flows had before 0.8.
 constexpr const char* kPortsPrefix = "ports-";
 constexpr const char* kOpenFlowsFile = "open-flows.id";
+constexpr const char* kExcessFlowsFile = "excess-flows.id";
 constexpr const char* kBriefFlowsFile = "brief-flows.id";
 constexpr const char* kHalfOpenFlowsFile = "half-open-flows.id";
 constexpr const char* kFlowCountsFile = "flow-counts.id";
@@ -96,12 +99,19 @@ bool RangeTrie::holds(uint64_t owner, const Ranges& ranges) const {
 
 FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
     : open(flow_table(prefix + kOpenFlowsFile, sizeof(flow_state), flows_max)),
+      excess(flow_table(prefix + kExcessFlowsFile, sizeof(flow_state), flows_max)),
       brief(flow_table(prefix + kBriefFlowsFile, sizeof(flow_state), flows_max / 2)),
       unproven(flow_table(prefix + kHalfOpenFlowsFile, sizeof(half_open), flows_max / 4)),
       fragments("skep_fragments", BPF_MAP_TYPE_LRU_HASH, kFragmentsMax),
+      total_growth("skep_growth", BPF_MAP_TYPE_ARRAY, 1),
+      client_growth("skep_clients", BPF_MAP_TYPE_LRU_HASH, kClientsMax),
       counts(lasting_map(prefix + kFlowCountsFile, {BPF_MAP_TYPE_PERCPU_ARRAY, sizeof(uint32_t),
                                                     sizeof(flow_counts), counters})),
-      own_counts_(counts_by_cpu(counted_by_driver)) {}
+      own_counts_(counts_by_cpu(counted_by_driver)) {
+  // So an entry outlasts several periods of any flood, and TCP's keepalive comes in time.
+  const uint32_t capacity = describe_map(open.descriptor()).max_entries;
+  total_growth.put(0, {.entries_max = static_cast<int32_t>(capacity / 4)});
+}
 
 std::vector<flow_counts> FlowTables::counts_by_cpu(uint32_t counter) const {
   const int cpus = checked(libbpf_num_possible_cpus(), "count the processors");
@@ -149,6 +159,7 @@ std::vector<sdk::LbTableStats> FlowTables::stats(const std::string& owner) const
   std::array<int64_t, flow_phases> entries = {};
   int64_t expired = 0;
   open.for_each([&](const flow_key&, const flow_state&) { ++entries[phase_open]; });
+  excess.for_each([&](const flow_key&, const flow_state&) { ++entries[phase_excess]; });
   brief.for_each([&](const flow_key&, const flow_state&) { ++entries[phase_brief]; });
   unproven.for_each([&](const flow_key&, const half_open& flow) {
     ++entries[phase_half_open];
@@ -163,6 +174,7 @@ std::vector<sdk::LbTableStats> FlowTables::stats(const std::string& owner) const
                              std::max<int64_t>(0, kept - entries[phase])};
   };
   return {of(phase_open, open.descriptor(), "connections"),
+          of(phase_excess, excess.descriptor(), "excess"),
           of(phase_half_open, unproven.descriptor(), "half-open"),
           of(phase_brief, brief.descriptor(), "UDP and closed")};
 }
@@ -183,7 +195,7 @@ SharedMaps::SharedMaps(std::filesystem::path run_dir, uint32_t flows_max)
 
 void SharedMaps::forget(const std::filesystem::path& run_dir) {
   for (const char* const file :
-       {kOpenFlowsFile, kBriefFlowsFile, kHalfOpenFlowsFile, kFlowCountsFile}) {
+       {kOpenFlowsFile, kExcessFlowsFile, kBriefFlowsFile, kHalfOpenFlowsFile, kFlowCountsFile}) {
     std::filesystem::remove(run_dir / file);
     std::filesystem::remove(run_dir / (std::string(kPortsPrefix) + file));
   }

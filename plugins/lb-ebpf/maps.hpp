@@ -118,17 +118,22 @@ class FlowTables {
   // files with their ids begin with `prefix`.
   FlowTables(const std::string& prefix, uint32_t flows_max);
 
-  // These change `open` or `brief`, and count the change. add() is false if the key exists.
+  // These change any table but `unproven`, and count the change. add() is false if the key exists.
   bool add(flow_phase phase, const flow_key& key, const flow_state& state);
   void erase(flow_phase phase, const flow_key& key);
-  Map<flow_key, flow_state>& table(flow_phase phase) { return phase == phase_open ? open : brief; }
+  Map<flow_key, flow_state>& table(flow_phase phase) {
+    return phase == phase_open ? open : phase == phase_excess ? excess : brief;
+  }
   // Reads all entries. Evictions may be too low while flows come and go, but not too high.
   std::vector<sdk::LbTableStats> stats(const std::string& owner) const;
 
   Map<flow_key, flow_state> open;
+  Map<flow_key, flow_state> excess;
   Map<flow_key, flow_state> brief;
   Map<flow_key, half_open> unproven;
   Map<flow_key, tuple> fragments;
+  Map<uint32_t, growth> total_growth;
+  Map<uint64_t, growth> client_growth;
   Descriptor counts;
 
  private:

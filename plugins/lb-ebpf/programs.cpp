@@ -34,6 +34,9 @@ Programs::Programs(Object object, SharedMaps& shared, std::map<std::string, int>
       object == Object::overlay ? shared.overlay_flows() : shared.port_flows();
   const FlowTables& former = shared.has_former_flows() ? shared.overlay_flows() : flows;
   maps.insert({{"open_flows", flows.open.descriptor()},
+               {"excess_flows", flows.excess.descriptor()},
+               {"total_growth", flows.total_growth.descriptor()},
+               {"client_growth", flows.client_growth.descriptor()},
                {"brief_flows", flows.brief.descriptor()},
                {"half_open_flows", flows.unproven.descriptor()},
                {"flow_counts", flows.counts.get()},

@@ -57,16 +57,18 @@ EndedFlows end_flows(FlowTables& flows, const std::vector<backend_key>& backends
     flows.erase(phase_brief, key);
     ++ended.count;
   });
-  flows.open.for_each([&](const flow_key& key, const flow_state& state) {
-    if (!affected(key, state)) return;
-    const flow_state closed = {};  // and without a backend
-    if (!flows.add(phase_brief, key, closed)) flows.brief.put(key, closed);
-    flows.erase(phase_open, key);
-    ++ended.count;
-    // A client that is connecting again gets no reset: its next SYN finds another backend.
-    if (state.choice.acknowledged != 0)
-      ended.established.push_back({key.tuple, state.choice.acknowledged});
-  });
+  for (const flow_phase table : {phase_open, phase_excess}) {
+    flows.table(table).for_each([&](const flow_key& key, const flow_state& state) {
+      if (!affected(key, state)) return;
+      const flow_state closed = {};  // and without a backend
+      if (!flows.add(phase_brief, key, closed)) flows.brief.put(key, closed);
+      flows.erase(table, key);
+      ++ended.count;
+      // A client that is connecting again gets no reset: its next SYN finds another backend.
+      if (state.choice.acknowledged != 0)
+        ended.established.push_back({key.tuple, state.choice.acknowledged});
+    });
+  }
   return ended;
 }
 

@@ -1,10 +1,12 @@
 /* Flow state, and the address translation that is built on it.
  *
- * There are three tables, and each evicts its least recently used entry when full.
+ * There are four tables, and each evicts its least recently used entry when full.
  * - A TCP flow begins in `half_open_flows`, whatever its first packet is, and expires there.
  * - It moves to `open_flows`, and never times out, once the client has acknowledged a reply's sequence
  *   number. A sender of forged packets doesn't see that number, so no flood evicts a connection.
  *   Nor does it know the client's own number, without which no packet changes an open flow.
+ * - Complete handshakes are cheap too. So `open_flows` may grow only slowly, and for one client more
+ *   slowly still. Further connections are in `excess_flows`, where they can only evict each other.
  * - Closed connections and UDP flows are in `brief_flows`, so short ones don't evict an idle one either.
  *
  * Two flows may look the same after translation: one client port can be connected to two nodes that
@@ -18,11 +20,16 @@
 #include "packet.h"
 
 SKEP_MAP(open_flows, LRU_HASH, struct flow_key, struct flow_state);
+SKEP_MAP(excess_flows, LRU_HASH, struct flow_key, struct flow_state);
 SKEP_MAP(brief_flows, LRU_HASH, struct flow_key, struct flow_state);
 SKEP_MAP(half_open_flows, LRU_HASH, struct flow_key, struct half_open);
 SKEP_MAP(flow_counts, PERCPU_ARRAY, __u32, struct flow_counts);
+SKEP_MAP(total_growth, ARRAY, __u32, struct growth);
+SKEP_MAP(client_growth, LRU_HASH, __u64, struct growth); /* by scope and address */
 
 enum {
+  growth_period_shift = 12, /* 73 minutes */
+  clients_to_use_up_growth = 8,
   port_candidates = 8,
   spare_port_min = 1024,
   ephemeral_port_min = 32768, /* Linux's default */
@@ -50,6 +57,7 @@ static __always_inline struct flow_key key_of(const struct packet* packet, struc
 
 static __always_inline void* table_of(enum flow_phase phase) {
   if (phase == phase_half_open) return &half_open_flows;
+  if (phase == phase_excess) return &excess_flows;
   return phase == phase_open ? (void*)&open_flows : &brief_flows;
 }
 
@@ -80,12 +88,56 @@ static __always_inline bool delete_entry(enum flow_phase phase, const struct flo
   return true;
 }
 
+/* Returns whether the count is at most `limit` afterwards. If not, it is left as it was. */
+static __always_inline bool add_growth(struct growth* growth, __s32 change, __s32 limit) {
+  const __u32 period = now_s() >> growth_period_shift;
+  if (growth->period != period) {
+    growth->period = period;
+    growth->entries = 0;
+  }
+  if (change > 0 && growth->entries >= limit) return false;
+  __sync_fetch_and_add(&growth->entries, change);
+  return true;
+}
+
+/* Counts an entry that comes to `open_flows` (1) or leaves it (-1). False: it may not come. */
+SKEP_VERIFIED_ONCE bool count_growth(const struct flow_key* key, __s32 change) {
+  const __u32 only = 0;
+  struct growth* total = bpf_map_lookup_elem(&total_growth, &only);
+  if (!key || !total) return false;
+  const __u64 client = (__u64)key->scope << 32 |
+                       (key->kind == flow_choice ? key->tuple.source : key->tuple.destination);
+  struct growth* own = bpf_map_lookup_elem(&client_growth, &client);
+  if (!own) {
+    bpf_map_update_elem(&client_growth, &client, &(struct growth){}, BPF_NOEXIST);
+    own = bpf_map_lookup_elem(&client_growth, &client);
+  }
+  const __s32 limit = total->entries_max;
+  if (!own || !add_growth(own, change, (__u32)limit / clients_to_use_up_growth)) return false;
+  if (add_growth(total, change, limit)) return true;
+  __sync_fetch_and_add(&own->entries, -1);
+  return false;
+}
+
+static __always_inline bool add_open(const struct flow_key* key, const struct flow_state* state) {
+  if (!count_growth(key, 1)) return add_entry(phase_excess, key, state);
+  if (add_entry(phase_open, key, state)) return true;
+  count_growth(key, -1);
+  return false;
+}
+
+static __always_inline bool delete_open(const struct flow_key* key) {
+  if (!delete_entry(phase_open, key)) return delete_entry(phase_excess, key);
+  count_growth(key, -1);
+  return true;
+}
+
 /* A TCP flow that isn't closed. */
 static __noinline struct flow_state* find_live_flow(const struct flow_key* key) {
   struct flow_state* state = bpf_map_lookup_elem(&open_flows, key);
   if (state) return state;
   struct half_open* half = bpf_map_lookup_elem(&half_open_flows, key);
-  if (!half) return NULL;
+  if (!half) return bpf_map_lookup_elem(&excess_flows, key);
   if ((__s32)(now_s() - half->seen_s) <= half_open_s_max) return &half->state;
   delete_entry(phase_half_open, key);
   return NULL;
@@ -136,11 +188,11 @@ static __always_inline bool close_flow(const struct flow_key* key, struct flow_s
   state->phase = phase_brief;
   /* In this order find_flow() on another CPU sees at least one of the two. */
   put_entry(phase_brief, key, state);
-  return delete_entry(phase_open, key);
+  return delete_open(key);
 }
 
 static __always_inline void forget_flow(const struct flow_key* key) {
-  delete_entry(phase_open, key);
+  delete_open(key);
   delete_entry(phase_half_open, key);
   delete_entry(phase_brief, key);
 }
@@ -160,7 +212,7 @@ static __always_inline int follow_request(const struct packet* packet, const str
   if (bpf_ntohl(packet->acknowledged) - half->proof >= half->proof_span) return 0;
   half->state.phase = phase_open;
   half->state.stamp = packet->sequence;
-  const bool opened = add_entry(phase_open, key, &half->state);
+  const bool opened = add_open(key, &half->state);
   delete_entry(phase_half_open, key);
   return opened;
 }

@@ -57,8 +57,8 @@ struct translation {
   __be32 node; /* the node that the client contacted */
 };
 
-/* Each phase has its own table (flows.h). */
-enum flow_phase { phase_brief, phase_open, phase_half_open, flow_phases };
+/* Each phase has its own table (flows.h). `phase_excess` is only a table: its flows are open. */
+enum flow_phase { phase_brief, phase_open, phase_half_open, phase_excess, flow_phases };
 
 struct flow_state {
   union {
@@ -89,6 +89,13 @@ enum { counted_by_programs, counted_by_driver, counters };
 struct flow_counts {
   __u64 added[flow_phases];
   __u64 deleted[flow_phases];
+};
+
+/* How far the table of open flows has grown in one period, for all clients or for one. */
+struct growth {
+  __s32 entries;
+  __u32 period;
+  __s32 entries_max; /* for all clients; set by the driver */
 };
 
 /* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the

@@ -202,6 +202,37 @@ class Strangers(unittest.TestCase):
             self.assertGreater(self.table(scope, "connections")["used"], 0)
             self.assertGreater(self.table(scope, "half-open")["evicted"], FLOWS)
 
+    def test_5_no_flood_of_complete_handshakes_evicts_an_earlier_connection_or_another_clients(self):
+        listener = self.enterContext(self.far.new_socket(port=82))
+        listener.listen(8)
+        self.publish(self.far, target=82)
+
+        def flood(sender, *to):
+            for _ in range(FLOWS * 3 // 2):
+                with sender.connect(*to) as client, listener.accept()[0] as server:
+                    client.send(b"!")  # the table prefers to keep an entry that was used
+                    server.recv(1)
+                    for end in (client, server):
+                        end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
+
+        idle = [(self.near.connect(VIP, 82), listener.accept()[0])]
+        flood(self.near, VIP, 82)
+        flood(self.client, self.node.address, 8080)
+        idle.append((self.connect_from("198.18.2.1", TCP), listener.accept()[0]))
+        flood(self.client, self.node.address, 8080)
+        for client, server in idle:
+            server.send(b"!")
+            self.assertEqual(client.recv(1), b"!")
+
+    def test_4_a_task_begins_no_flow_in_anothers_name(self):
+        """The flow would claim the packets of that other task's clients."""
+        self.near.connect(VIP, 80).close()
+        vip_mac = bytes.fromhex(self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2].replace(":", ""))
+        before = self.table("overlay", "half-open")["used"]
+        with self.near.new_socket(socket.SOCK_DGRAM, family=socket.AF_PACKET) as raw, contextlib.suppress(OSError):
+            raw.sendto(segment(("10.0.1.98", 81), (VIP, 80), SYN), ("eth1", 0x0800, 0, 0, vip_mac))
+        self.assertLessEqual(self.table("overlay", "half-open")["used"], before)
+
     def test_5_datagrams_to_a_published_port_evict_no_flow_of_an_overlay(self):
         server, client = self.receiver(self.far, 84), self.near.connect(VIP, 84, UDP)
         client.send(b"hello")
@@ -278,7 +309,7 @@ class Strangers(unittest.TestCase):
             self.assertEqual(received_before(client, b"end"), [])
 
     def test_nobody_opens_a_containers_port_by_a_flow_in_its_name(self):
-        """A neighbour begins it towards the broadcast address, and a container of Docker towards a neighbour."""
+        """A neighbour begins it towards the broadcast address or the node, and a container of Docker towards a neighbour."""
         self.addCleanup(self.bridge_netfilter, 0)
         self.bridge_netfilter(1)
         victim, dockers = (self.near.place("bridge")["address"], 96), Namespace()
@@ -291,6 +322,10 @@ class Strangers(unittest.TestCase):
         eventually(lambda: "forwarding" in self.node.run("bridge link show dev dockers"))
         self.to_uplink(datagram(victim, ("192.168.50.255", 4014), b"forged"))
         self.to_uplink(datagram(("192.168.50.255", 4014), victim, b"by broadcast"))
+        own = self.receiver(self.node, 4016)
+        self.to_uplink(datagram(victim, (self.node.address, 4016), b"forged"))
+        self.to_uplink(datagram((CLIENT, 96), (self.node.address, 4016), b"end"))
+        self.assertEqual(received_before(own, b"end"), [])
         for mac in (mac_of(self.node, "docker0"), b"\xff" * 6):
             link(dockers, "eth0", mac)(datagram(victim, (CLIENT, 4015), b"forged"))
         receiver.sendto(b"", (CLIENT, 4014))
@@ -444,7 +479,12 @@ class EbpfStrangers(Strangers):
         listener = self.enterContext(self.far.new_socket(port=93))
         listener.listen()
         self.publish(self.far, target=93)
-        before = self.table("ingress", "connections")["used"]
+
+        def used():
+            tables = self.node.balancer("stats", scope="ingress")["tables"]
+            return sum(table["used"] for table in tables if table["name"].endswith(("connections", "excess")))
+
+        before = used()
         for end in (self.connect_with(1 << 29, port=5093), listener.accept()[0]):
             end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
             end.close()
@@ -452,7 +492,7 @@ class EbpfStrangers(Strangers):
             for _ in range(200):
                 client.sendall(bytes(30_000))
                 self.assertEqual(len(server.recv(30_000, socket.MSG_WAITALL)), 30_000)
-        eventually(lambda: self.table("ingress", "connections")["used"] <= before)
+        eventually(lambda: used() <= before)
 
     def test_no_forged_segment_takes_a_connection_from_its_backend(self):
         """The forger knows the client's address and port, but not its sequence number."""
