@@ -40,6 +40,7 @@ constexpr uint32_t kQuotedDestinationAt = 58;
 constexpr uint32_t kVxlanFlagsAt = 42;
 constexpr uint32_t kTunnelledTypeAt = 62;
 constexpr auto kHasVlanTagAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_VLAN_TAG_PRESENT);
+constexpr auto kClaimedTypeAt = static_cast<uint32_t>(SKF_AD_OFF + SKF_AD_PROTOCOL);
 
 constexpr uint32_t kAllBits = 0xffffffff;
 constexpr uint32_t kGroupBits = 0xe0000000;  // multicast, and 255.255.255.255
@@ -106,7 +107,7 @@ class FilterRules {
     for (const FrameTest& test : tests) {
       end += test.mask == kAllBits ? 2 : 3;
       const uint32_t width = test.width == BPF_W ? 4 : test.width == BPF_H ? 2 : 1;
-      if (test.at != kHasVlanTagAt) bytes = std::max(bytes, test.at + width);
+      if (test.at < static_cast<uint32_t>(SKF_AD_OFF)) bytes = std::max(bytes, test.at + width);
     }
     if (bytes > kFrameBytesMin) {
       end += 2;
@@ -239,7 +240,8 @@ FrameFilter filter_in_task(const PortRules& rules) {
   FilterRules filter;
   if (rules.router) filter.add(kPassFrame, {kIsIp});
   filter.add(kPassFrame, {kIsIp, is_address(kIpSourceAt, rules.address)});
-  filter.add(kPassFrame, {kIsArp});
+  // A packet socket names the type apart from the frame, and a balancer goes by that name.
+  filter.add(kPassFrame, {kIsArp, FrameTest{kClaimedTypeAt, ETH_P_ARP}});
   return filter.finish();
 }
 
