@@ -108,9 +108,14 @@ FlowTables::FlowTables(const std::string& prefix, uint32_t flows_max)
       counts(lasting_map(prefix + kFlowCountsFile, {BPF_MAP_TYPE_PERCPU_ARRAY, sizeof(uint32_t),
                                                     sizeof(flow_counts), counters})),
       own_counts_(counts_by_cpu(counted_by_driver)) {
-  // So an entry outlasts several periods of any flood, and TCP's keepalive comes in time.
-  const uint32_t capacity = describe_map(open.descriptor()).max_entries;
-  total_growth.put(0, {.entries_max = static_cast<int32_t>(capacity / 4)});
+  const auto capacity = static_cast<int32_t>(describe_map(open.descriptor()).max_entries);
+  const flow_counts so_far = total();
+  const auto held = static_cast<int64_t>(so_far.added[phase_open] - so_far.deleted[phase_open] +
+                                         so_far.added[phase_excess] - so_far.deleted[phase_excess]);
+  // With a quarter an entry outlasts several periods of any flood, and TCP's keepalive comes in time.
+  // A table evicts before it is full, because each processor keeps some free entries for itself.
+  const auto room = static_cast<int32_t>(std::max<int64_t>(capacity / 2 - held, -1));
+  total_growth.put(0, {.entries_max = capacity / 4, .room = room, .crowded = room < 0});
 }
 
 std::vector<flow_counts> FlowTables::counts_by_cpu(uint32_t counter) const {

@@ -100,10 +100,22 @@ static __always_inline bool add_growth(struct growth* growth, __s32 change, __s3
   return true;
 }
 
+static __always_inline struct growth* all_clients(void) {
+  const __u32 only = 0;
+  return bpf_map_lookup_elem(&total_growth, &only);
+}
+
+/* Counts an entry that comes to either table of open flows (1), or leaves it (-1). */
+static __always_inline void count_open(__s32 change) {
+  struct growth* total = all_clients();
+  if (!total) return;
+  __sync_fetch_and_add(&total->room, -change);
+  if (total->room < 0) total->crowded = true;
+}
+
 /* Counts an entry that comes to `open_flows` (1) or leaves it (-1). False: it may not come. */
 SKEP_VERIFIED_ONCE bool count_growth(const struct flow_key* key, __s32 change) {
-  const __u32 only = 0;
-  struct growth* total = bpf_map_lookup_elem(&total_growth, &only);
+  struct growth* total = all_clients();
   if (!key || !total) return false;
   const __u64 client = (__u64)key->scope << 32 |
                        (key->kind == flow_choice ? key->tuple.source : key->tuple.destination);
@@ -120,15 +132,21 @@ SKEP_VERIFIED_ONCE bool count_growth(const struct flow_key* key, __s32 change) {
 }
 
 static __always_inline bool add_open(const struct flow_key* key, const struct flow_state* state) {
-  if (!count_growth(key, 1)) return add_entry(phase_excess, key, state);
-  if (add_entry(phase_open, key, state)) return true;
-  count_growth(key, -1);
-  return false;
+  const bool within = count_growth(key, 1);
+  const bool added =
+      within ? add_entry(phase_open, key, state) : add_entry(phase_excess, key, state);
+  if (added) count_open(1);
+  if (within && !added) count_growth(key, -1);
+  return added;
 }
 
 static __always_inline bool delete_open(const struct flow_key* key) {
-  if (!delete_entry(phase_open, key)) return delete_entry(phase_excess, key);
-  count_growth(key, -1);
+  if (delete_entry(phase_open, key)) {
+    count_growth(key, -1);
+  } else if (!delete_entry(phase_excess, key)) {
+    return false;
+  }
+  count_open(-1);
   return true;
 }
 

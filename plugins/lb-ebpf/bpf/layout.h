@@ -95,7 +95,10 @@ struct flow_counts {
 struct growth {
   __s32 entries;
   __u32 period;
-  __s32 entries_max; /* for all clients; set by the driver */
+  /* The rest is for all clients, and the driver gives it its first values. */
+  __s32 entries_max;
+  __s32 room;    /* entries that may still come, in any period, before one might be evicted */
+  __u32 crowded; /* there was no such room once */
 };
 
 /* Whether a virtual IP has ever led to this backend port. Handed to the next driver with the

@@ -254,6 +254,20 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
   return needs_stack && !on_any_bridge(node, packet->tuple.destination) ? to_own_stack(skb) : drop;
 }
 
+/* Whether a reply is for a connection whose translation was evicted. Clients that share an address,
+ * such as a node's, could take that connection over by a new flow with its port. So the new flow
+ * gives the port up, and its next packet gets another. */
+SKEP_VERIFIED_ONCE bool is_for_predecessor(const struct packet* packet, enum flow_kind kind) {
+  const struct growth* total = all_clients();
+  if (!packet || !total || !total->crowded) return false;
+  if (packet->form == form_error || packet->flags & (tcp_syn | tcp_rst)) return false;
+  const struct flow_key key = key_of(packet, packet->tuple, kind);
+  struct half_open* flow = bpf_map_lookup_elem(&half_open_flows, &key);
+  if (!flow || flow->proof_span) return false;
+  flow->state.translation.request = (struct tuple){};
+  return true;
+}
+
 /* The last step of a reply, on the node that the client contacted. `sender` is the backend's
  * node. */
 SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* node,
@@ -263,6 +277,7 @@ SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* n
   bool local = packet->tuple.destination == node->local_source;
   if (local) {
     inherit(node, packet, packet->tuple, flow_local);
+    if (is_for_predecessor(packet, flow_local)) return drop;
     local = translate_reply(skb, packet, flow_local, &no_node);
   }
   inherit(node, packet, reversed(&packet->tuple), flow_choice);
@@ -419,6 +434,7 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   struct target asked = {.tunnel_id = reply_tunnel_id};
   if (!is_container(node, packet.tuple.source)) return pass;
   inherit(node, &packet, packet.tuple, flow_reply);
+  if (is_for_predecessor(&packet, flow_reply)) return drop;
   if (!translate_reply(skb, &packet, flow_reply, &asked.node))
     return is_confined(skb) ? pass : from_local_client(skb, node, &packet);
   if (asked.node == node->node) return to_client(skb, node, &packet, node->node);

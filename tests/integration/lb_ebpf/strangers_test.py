@@ -202,35 +202,56 @@ class Strangers(unittest.TestCase):
             self.assertGreater(self.table(scope, "connections")["used"], 0)
             self.assertGreater(self.table(scope, "half-open")["evicted"], FLOWS)
 
-    def test_5_no_flood_of_complete_handshakes_evicts_an_earlier_connection_or_another_clients(self):
+    def serve_floods(self):
+        """Returns a listener behind the published port and the virtual IP's port 82."""
         listener = self.enterContext(self.far.new_socket(port=82))
         listener.listen(8)
         self.publish(self.far, target=82)
+        return listener
 
-        def flood(sender, *to):
-            for _ in range(FLOWS * 3 // 2):
-                with sender.connect(*to) as client, listener.accept()[0] as server:
-                    client.send(b"!")  # the table prefers to keep an entry that was used
-                    server.recv(1)
-                    for end in (client, server):
-                        end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
+    def flood(self, listener, sender, *to):
+        for _ in range(FLOWS * 3 // 2):
+            with sender.connect(*to) as client, listener.accept()[0] as server:
+                client.send(b"!")  # the table prefers to keep an entry that was used
+                server.recv(1)
+                for end in (client, server):
+                    end.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)  # so it vanishes without a packet
 
+    def test_5_no_flood_of_complete_handshakes_evicts_an_earlier_connection_or_another_clients(self):
+        listener = self.serve_floods()
         idle = [(self.near.connect(VIP, 82), listener.accept()[0])]
-        flood(self.near, VIP, 82)
-        flood(self.client, self.node.address, 8080)
+        self.flood(listener, self.near, VIP, 82)
+        self.flood(listener, self.client, self.node.address, 8080)
         idle.append((self.connect_from("198.18.2.1", TCP), listener.accept()[0]))
-        flood(self.client, self.node.address, 8080)
+        self.flood(listener, self.client, self.node.address, 8080)
         for client, server in idle:
             server.send(b"!")
             self.assertEqual(client.recv(1), b"!")
+
+    def test_5_nobody_takes_over_a_connection_that_a_flood_has_evicted(self):
+        """A container and a process of its node have the same address. The backend's ACK would tell the sequence numbers."""
+        listener, port = self.serve_floods(), (self.node.address, 8080)
+        self.flood(listener, self.near, *port)
+        victim = self.enterContext(self.node.new_socket(port=61_001))
+        victim.connect(("127.0.0.1", 8080))
+        self.enterContext(listener.accept()[0])
+        for _ in range(2):
+            self.flood(listener, self.near, *port)
+        with self.near.entered(), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_TCP) as raw:
+            raw.settimeout(10)
+            raw.sendto(segment((self.near.place("bridge")["address"], 61_001), port, ACK)[20:], port)
+            self.enterContext(self.near.connect(*port))
+            while (flags := raw.recv(100)[33]) != SYN | ACK:
+                self.assertNotEqual(flags, ACK)
 
     def test_4_a_task_begins_no_flow_in_anothers_name(self):
         """The flow would claim the packets of that other task's clients."""
         self.near.connect(VIP, 80).close()
         vip_mac = bytes.fromhex(self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2].replace(":", ""))
         before = self.table("overlay", "half-open")["used"]
-        with self.near.new_socket(socket.SOCK_DGRAM, family=socket.AF_PACKET) as raw, contextlib.suppress(OSError):
-            raw.sendto(segment(("10.0.1.98", 81), (VIP, 80), SYN), ("eth1", 0x0800, 0, 0, vip_mac))
+        for kind in (b"\x08\x00", b"\x08\x06"):  # the second is IPv4 only by the socket's word
+            with self.near.new_socket(socket.SOCK_RAW, family=socket.AF_PACKET) as raw, contextlib.suppress(OSError):
+                raw.sendto(vip_mac + mac_of(self.near, "eth1") + kind + segment(("10.0.1.98", 81), (VIP, 80), SYN), ("eth1", 0x0800))
         self.assertLessEqual(self.table("overlay", "half-open")["used"], before)
 
     def test_5_datagrams_to_a_published_port_evict_no_flow_of_an_overlay(self):
