@@ -309,7 +309,26 @@ SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* 
   return true;
 }
 
-/* If the packet replies to a translated request, undoes the translation and sets `node`. */
+/* Whether a reply to a published port's new flow belongs to an earlier connection, whose entry was
+ * evicted. Clients that share an address, such as a node's, could so take over each other's. The new
+ * flow then gives its port up, and its next packet gets another. */
+static __always_inline bool is_for_predecessor(const struct packet* packet,
+                                               const struct flow_key* key) {
+  if (packet->form == form_error || packet->flags & (tcp_syn | tcp_rst)) return false;
+  struct half_open* flow = bpf_map_lookup_elem(&half_open_flows, key);
+  const struct growth* total = all_clients();
+  if (!flow || flow->proof_span || !total) return false;
+  struct translation* translation = &flow->state.translation;
+  if (!translation->node) return false;
+  /* Other clients may go on after a flood of SYNs has evicted their handshake. */
+  const __be32 client = translation->request.source;
+  if (client && client != translation->node && !total->crowded) return false;
+  translation->request = (struct tuple){};
+  return true;
+}
+
+/* If the packet replies to a translated request, undoes the translation and sets `node`. That is 0 for
+ * a published port's reply that must be dropped. */
 SKEP_VERIFIED_ONCE bool translate_reply(struct __sk_buff* skb, struct packet* packet,
                                         enum flow_kind kind, __be32* node) {
   if (!packet || !node) return false;
@@ -322,6 +341,8 @@ SKEP_VERIFIED_ONCE bool translate_reply(struct __sk_buff* skb, struct packet* pa
     forget_flow(&key);
     return false;
   }
+  *node = 0;
+  if (state->phase == phase_half_open && is_for_predecessor(packet, &key)) return true;
   struct tuple to = reversed(&state->translation.request);
   *node = state->translation.node;
   packet->half_open = state->phase == phase_half_open;

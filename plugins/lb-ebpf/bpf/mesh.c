@@ -254,20 +254,6 @@ static __noinline int to_outside(struct __sk_buff* skb, const struct settings* n
   return needs_stack && !on_any_bridge(node, packet->tuple.destination) ? to_own_stack(skb) : drop;
 }
 
-/* Whether a reply is for a connection whose translation was evicted. Clients that share an address,
- * such as a node's, could take that connection over by a new flow with its port. So the new flow
- * gives the port up, and its next packet gets another. */
-SKEP_VERIFIED_ONCE bool is_for_predecessor(const struct packet* packet, enum flow_kind kind) {
-  const struct growth* total = all_clients();
-  if (!packet || !total || !total->crowded) return false;
-  if (packet->form == form_error || packet->flags & (tcp_syn | tcp_rst)) return false;
-  const struct flow_key key = key_of(packet, packet->tuple, kind);
-  struct half_open* flow = bpf_map_lookup_elem(&half_open_flows, &key);
-  if (!flow || flow->proof_span) return false;
-  flow->state.translation.request = (struct tuple){};
-  return true;
-}
-
 /* The last step of a reply, on the node that the client contacted. `sender` is the backend's
  * node. */
 SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* node,
@@ -277,7 +263,6 @@ SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* n
   bool local = packet->tuple.destination == node->local_source;
   if (local) {
     inherit(node, packet, packet->tuple, flow_local);
-    if (is_for_predecessor(packet, flow_local)) return drop;
     local = translate_reply(skb, packet, flow_local, &no_node);
   }
   inherit(node, packet, reversed(&packet->tuple), flow_choice);
@@ -355,11 +340,21 @@ static __always_inline int forward(struct __sk_buff* skb, const struct settings*
   return to_node(skb, node, packet, target);
 }
 
-/* Gives a request of the node's process or container the node's address. False: drop it. */
+/* Gives a request of the node's process or container the node's address. Its own becomes the
+ * destination, which no backend sees, so that no two clients ever have the same flow. False: drop it. */
 static __always_inline bool send_as_node(struct __sk_buff* skb, const struct settings* node,
                                          struct packet* packet) {
   struct tuple to = packet->tuple;
   to.source = node->local_source;
+  struct tuple former = to; /* of a connection from before 0.8 */
+  to.destination = packet->tuple.source;
+  if (packet->protocol == IPPROTO_TCP && !is_syn(packet)) {
+    packet->known_only = true;
+    const bool known = translate_request(skb, packet, &to, flow_local, 0) ||
+                       translate_request(skb, packet, &former, flow_local, 0);
+    packet->known_only = false;
+    if (known) return true;
+  }
   /* The node's own ICMP error about an outside client's flow has no such translation. */
   return translate_request(skb, packet, &to, flow_local, 0) || packet->form == form_error;
 }
@@ -434,9 +429,9 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   struct target asked = {.tunnel_id = reply_tunnel_id};
   if (!is_container(node, packet.tuple.source)) return pass;
   inherit(node, &packet, packet.tuple, flow_reply);
-  if (is_for_predecessor(&packet, flow_reply)) return drop;
   if (!translate_reply(skb, &packet, flow_reply, &asked.node))
     return is_confined(skb) ? pass : from_local_client(skb, node, &packet);
+  if (!asked.node) return drop;
   if (asked.node == node->node) return to_client(skb, node, &packet, node->node);
   return to_node(skb, node, &packet, &asked);
 }

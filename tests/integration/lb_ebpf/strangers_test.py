@@ -228,21 +228,47 @@ class Strangers(unittest.TestCase):
             server.send(b"!")
             self.assertEqual(client.recv(1), b"!")
 
-    def test_5_nobody_takes_over_a_connection_that_a_flood_has_evicted(self):
+    def expect_no_takeover(self, number):
         """A container and a process of its node have the same address. The backend's ACK would tell the sequence numbers."""
-        listener, port = self.serve_floods(), (self.node.address, 8080)
-        self.flood(listener, self.near, *port)
-        victim = self.enterContext(self.node.new_socket(port=61_001))
-        victim.connect(("127.0.0.1", 8080))
-        self.enterContext(listener.accept()[0])
-        for _ in range(2):
-            self.flood(listener, self.near, *port)
+        port = (self.node.address, 8080)
         with self.near.entered(), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_TCP) as raw:
             raw.settimeout(10)
-            raw.sendto(segment((self.near.place("bridge")["address"], 61_001), port, ACK)[20:], port)
+            raw.sendto(segment((self.near.place("bridge")["address"], number), port, ACK)[20:], port)
             self.enterContext(self.near.connect(*port))
             while (flags := raw.recv(100)[33]) != SYN | ACK:
                 self.assertNotEqual(flags, ACK)
+
+    def test_5_nobody_takes_over_a_connection_that_a_flood_has_evicted(self):
+        listener, port = self.serve_floods(), (self.node.address, 8080)
+        self.flood(listener, self.near, *port)
+        self.enterContext(self.node.new_socket(port=61_001)).connect(port)
+        self.enterContext(listener.accept()[0])
+        for _ in range(2):
+            self.flood(listener, self.near, *port)
+        self.expect_no_takeover(61_001)
+
+    def test_5_a_half_closed_connection_is_not_taken_over_either(self):
+        listener, victim = self.serve_floods(), self.enterContext(self.node.new_socket(port=61_002))
+        victim.connect((self.node.address, 8080))
+        victim.shutdown(socket.SHUT_WR)
+        self.enterContext(listener.accept()[0]).recv(1)
+        for number in range(16 * FLOWS):
+            self.to_uplink(datagram(("198.18.1.1", 2000 + number // 2), (self.node.address, 8080), b""))
+        self.expect_no_takeover(61_002)
+
+    def test_5_a_datagram_for_one_client_of_a_node_reaches_no_other(self):
+        """Only the entry node is flooded, so the backend's node keeps the first client's flow."""
+        server, port = self.receiver(self.far, 97), (self.node.address, 8080)
+        self.publish(self.far, target=97)
+        victim, thief = self.receiver(self.node, 61_003), self.receiver(self.near, 61_003)
+        victim.sendto(b"", port)
+        session = server.recvfrom(1)[1]
+        self.publish(self.near, target=98, closed_on=[self.far.node])
+        for number in range(16 * FLOWS):
+            self.to_uplink(datagram(("198.18.1.1", 2000 + number // 2), port, b""))
+        self.publish(self.far, target=97)
+        thief.sendto(b"", port)
+        self.assertNotEqual(server.recvfrom(1)[1], session)
 
     def test_4_a_task_begins_no_flow_in_anothers_name(self):
         """The flow would claim the packets of that other task's clients."""
