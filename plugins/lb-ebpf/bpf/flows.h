@@ -303,6 +303,8 @@ SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* 
     struct half_open flow = {};
     flow.state.translation = (struct translation){packet->tuple, node};
     if (!begin_flow(packet, &key, &flow, known)) return false;
+    /* A closed flow with this key would get the replies if this one were evicted. */
+    if (node && packet->protocol == IPPROTO_TCP) delete_entry(phase_brief, &key);
   }
   to->source_port = key.tuple.destination_port;
   rewrite(skb, packet, to);
@@ -320,9 +322,10 @@ static __always_inline bool is_for_predecessor(const struct packet* packet,
   if (!flow || flow->proof_span || !total) return false;
   struct translation* translation = &flow->state.translation;
   if (!translation->node) return false;
-  /* Other clients may go on after a flood of SYNs has evicted their handshake. */
-  const __be32 client = translation->request.source;
-  if (client && client != translation->node && !total->crowded) return false;
+  /* A client whose handshake a flood of SYNs has evicted may go on. It knows its sequence number.
+   * A thief could guess that, given the time that the evicted connections of a crowded node leave. */
+  const bool fits = bpf_ntohl(packet->acknowledged) - flow->state.stamp <= syn_data_bytes_max;
+  if (fits && translation->request.source && !total->crowded) return false;
   translation->request = (struct tuple){};
   return true;
 }

@@ -10,6 +10,7 @@ import os
 import re
 import select
 import socket
+import struct
 import unittest
 
 from balancing import TCP, UDP, echoes, eventually, serve, verify_checksums, who
@@ -255,6 +256,26 @@ class Strangers(unittest.TestCase):
         for number in range(16 * FLOWS):
             self.to_uplink(datagram(("198.18.1.1", 2000 + number // 2), (self.node.address, 8080), b""))
         self.expect_no_takeover(61_002)
+
+    def test_5_a_closed_flow_does_not_wait_behind_a_new_one(self):
+        """It would get the new connection's replies, once a flood has evicted that."""
+        listener = self.serve_floods()
+
+        def connect():
+            client = self.enterContext(self.client.new_socket(port=61_004))
+            client.connect((self.node.address, 8080))
+            return client, self.enterContext(listener.accept()[0])
+
+        def closed_flows():
+            return self.far.node.balancer("stats", scope="ingress")["tables"][-1]["used"]
+
+        client, server = connect()
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("2i", 1, 0))
+        client.close()
+        self.assertRaises(ConnectionResetError, server.recv, 1)
+        before = closed_flows()
+        connect()
+        self.assertLess(closed_flows(), before)
 
     def test_5_a_datagram_for_one_client_of_a_node_reaches_no_other(self):
         """Only the entry node is flooded, so the backend's node keeps the first client's flow."""
