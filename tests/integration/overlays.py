@@ -53,6 +53,7 @@ networks:
     driver_opts: {{com.docker.network.driver.mtu: 1300}}
   bridge: {{external: true, name: bridge}}
 """
+SOL_PACKET, PACKET_QDISC_BYPASS = 263, 20
 STEPS = []
 step = STEPS.append
 
@@ -78,11 +79,12 @@ def link(namespace, name):
 
 
 def send_frame(namespace, interface, macs, source, destination, port):
-    """Sends a UDP datagram without the task's routes, as root with NET_RAW can."""
+    """Sends a UDP datagram past the task's routes and the filter in its namespace, as root with NET_RAW can."""
     header = struct.pack("!2B3H2BH", 0x45, 0, 32, 0, 0, 64, 17, 0) + socket.inet_aton(source) + socket.inet_aton(destination)
     checksum = -sum(struct.unpack("!10H", header)) % 0xffff
     packet = header[:10] + struct.pack("!H", checksum) + header[12:] + struct.pack("!4H", 4000, port, 12, 0) + b"leak"
     with inside(namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+        raw.setsockopt(SOL_PACKET, PACKET_QDISC_BYPASS, 1)
         raw.sendto(macs + b"\x08\x00" + packet, (interface, 0))
 
 
