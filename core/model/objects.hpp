@@ -25,6 +25,7 @@
 #include "core/model/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/ids.hpp"
+#include "core/model/mount_spec.hpp"
 #include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
 #include "core/model/privileges.hpp"
@@ -314,52 +315,6 @@ struct DnsConfig {
   std::vector<std::string> search;
   std::vector<std::string> options;
   bool operator==(const DnsConfig&) const = default;
-};
-
-enum class MountType : uint8_t { bind, volume, tmpfs };
-
-// How to create the volume if it doesn't exist yet.
-struct VolumeDriverConfig {
-  std::string name;  // "local", a driver's id or its configured name; empty: local
-  std::map<std::string, std::string> options;
-  bool operator==(const VolumeDriverConfig&) const = default;
-};
-
-struct VolumeOptions {
-  bool no_copy = false;  // leave a new volume empty, whatever the image has at the target
-  Labels labels;
-  std::optional<VolumeDriverConfig> driver;
-  std::string subpath{};  // the file or folder in the volume that is mounted; empty: all of it
-  bool operator==(const VolumeOptions&) const = default;
-};
-
-struct BindOptions {
-  std::string propagation;               // "[r]private", "[r]shared" or "[r]slave"; empty: rprivate
-  bool non_recursive = false;            // leave out the mounts below the source
-  bool create_mountpoint = false;        // a missing source is made, as a folder
-  bool read_only_non_recursive = false;  // read_only doesn't extend to the mounts below
-  bool read_only_force_recursive = false;  // it must; skep's default is the same
-  bool operator==(const BindOptions&) const = default;
-};
-
-struct TmpfsOptions {
-  int64_t size_bytes = 0;              // 0: no limit
-  uint32_t mode = 0;                   // of its root; 0: 1777
-  std::vector<std::string> options{};  // "exec" or "noexec"; the last counts; none: noexec
-  bool operator==(const TmpfsOptions&) const = default;
-};
-
-// A host directory, a volume or a tmpfs, mounted at `target` in the container.
-struct Mount {
-  MountType type = MountType::volume;
-  std::string source;  // bind: a path; volume: its name, or empty if anonymous; tmpfs: empty
-  std::string target;  // absolute
-  bool read_only = false;
-  std::string consistency;          // kept for round trips; means nothing on Linux
-  std::optional<BindOptions> bind;  // each only for its own type
-  std::optional<VolumeOptions> volume;
-  std::optional<TmpfsOptions> tmpfs;
-  bool operator==(const Mount&) const = default;
 };
 
 // A config or a secret that a container sees as a file. Its data is never part of a spec, because
