@@ -168,9 +168,11 @@ Status change_spec(const Daemon& daemon, const std::string& name, Change change)
   SKEP_TRY_ASSIGN(const Json node, daemon.get("/nodes/" + url_escape(name)));
   Json spec = value_at(node, "/Spec");
   SKEP_TRY(change(spec));
-  SKEP_TRY(daemon.post("/nodes/" + url_escape(text_at(node, "/ID")) +
-                           "/update?version=" + std::to_string(integer_at(node, "/Version/Index")),
-                       spec));
+  SKEP_TRY_ASSIGN(const Json answer,
+                  daemon.post("/nodes/" + url_escape(text_at(node, "/ID")) + "/update?version=" +
+                                  std::to_string(integer_at(node, "/Version/Index")),
+                              spec));
+  print_warnings_of(answer);
   return {};
 }
 

@@ -133,10 +133,7 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
     for (const Json& name : deleted) std::printf("%s\n", name.get<std::string>().c_str());
     std::printf("\n");
   }
-  for (const Json& warning : array_at(report, "/Warnings")) {
-    if (!warning.is_string()) continue;
-    std::fprintf(stderr, "WARNING: %s\n", warning.get<std::string>().c_str());
-  }
+  print_warnings_of(report);
   const auto bytes = static_cast<uint64_t>(integer_at(report, "/SpaceReclaimed"));
   std::printf("Total reclaimed space: %s\n", format_decimal_bytes(bytes).c_str());
   return 0;

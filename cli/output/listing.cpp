@@ -92,6 +92,13 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
   return {};
 }
 
+void print_warnings_of(const Json& answer) {
+  for (const Json& warning : array_at(answer, "/Warnings")) {
+    if (warning.is_string())
+      std::fprintf(stderr, "WARNING: %s\n", warning.get<std::string>().c_str());
+  }
+}
+
 std::string labels_text(const Json& labels) {
   std::string text;
   for (const auto& [key, value] : labels.items()) {

@@ -32,6 +32,9 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
 // Prints inspected objects: as one JSON array, as JSON lines ("json"), or through a template.
 Status print_objects(const std::vector<Json>& objects, const std::optional<std::string>& format);
 
+// Prints each of the answer's "Warnings" to stderr.
+void print_warnings_of(const Json& answer);
+
 // "a=1,b=2": the Labels field of a row.
 std::string labels_text(const Json& labels);
 

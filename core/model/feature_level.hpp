@@ -24,10 +24,11 @@ enum class FeatureLevel : uint32_t {
   stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
   operations = 6,       // tunnels to nodes, users, the last lines of a failed task
   networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
+  volumes = 8,          // the nodes of local volumes are remembered
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::networks;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::volumes;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -42,6 +43,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.7";
     case FeatureLevel::networks:
       return "0.8";
+    case FeatureLevel::volumes:
+      return "0.9";
   }
   return "(a newer version than this one)";
 }

@@ -628,6 +628,9 @@ struct TaskStatus {
   bool unhealthy = false;
   // The host-mode ports that lead to the task, each with its number. Void once it has ended.
   std::vector<PortConfig> host_ports = {};
+  // Its named volumes that its node found not to be local (local_volumes.hpp). A mount doesn't
+  // show that of a volume which was created beforehand.
+  std::vector<std::string> nonlocal_volumes = {};
   bool operator==(const TaskStatus&) const = default;
 };
 
@@ -685,6 +688,26 @@ struct Task {
 
 // "web.1.TASKID" or "web.NODEID.TASKID": the task's container name, as in Docker.
 std::string task_name(const Task& task);
+
+// --- volumes
+
+using VolumeClaimId = Id<struct VolumeClaimTag>;
+
+// Says on which node a slot last used a local volume. It outlives the service, as the data does.
+struct VolumeClaim {
+  VolumeClaimId id;  // claim_id() of the service, slot and volume
+  Meta meta;
+  std::string service;  // its name
+  uint64_t slot = 0;
+  std::string volume;
+  NodeId node;
+  std::string hostname;  // of `node`, which may have been removed since
+  // The slot's last move: the host name of the node that it left, and its first task on `node`.
+  // Both are unset if it never moved.
+  std::string former_hostname{};
+  TaskId moved_task{};
+  bool operator==(const VolumeClaim&) const = default;
+};
 
 // --- network
 

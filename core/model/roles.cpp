@@ -6,6 +6,7 @@
 #include <array>
 
 #include "core/model/allowed_clients.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
@@ -15,8 +16,9 @@ namespace {
 
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // skep.api only says what binds get, and binds are refused anyway.
-constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel,
-                                        kApiLabel, kAllowLabel};
+constexpr std::array kHarmlessLabels = {
+    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel, kAllowLabel,
+    kVolumesLabel};
 
 }  // namespace
 

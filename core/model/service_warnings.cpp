@@ -2,8 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/service_warnings.hpp"
 
+#include <algorithm>
+
 #include "core/model/attachments.hpp"
 #include "core/model/docker_paths.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
@@ -43,6 +46,15 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec, const Service
         "an update stops all tasks of this service before it starts new ones, so Traefik will fail "
         "its requests for about half a minute: use the update order start-first, or more replicas "
         "than are updated at once, or shorten the gap with the label skep.drain=0s");
+  }
+  const auto writes_locally = [](const Mount& mount) {
+    return may_be_local(mount) && !mount.read_only;
+  };
+  if (spec.update && spec.update->order == UpdateOrder::start_first &&
+      std::ranges::any_of(spec.task.container.mounts, writes_locally)) {
+    warnings.emplace_back(
+        "with the update order start-first, an old and a new task write to the same volume for a "
+        "while: a database needs stop-first");
   }
   if (spec.endpoint && joins(spec.task, kHostNetwork)) {
     for (const PortConfig& port : spec.endpoint->ports) {

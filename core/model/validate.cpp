@@ -16,6 +16,7 @@
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
@@ -30,8 +31,8 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {
-    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel,  kDeviceLabel,
-    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel};
+    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel,   kDeviceLabel,
+    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel, kVolumesLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -416,6 +417,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
+  SKEP_TRY(volume_policy(spec));
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
   const auto api = spec.labels.find(std::string(kApiLabel));
   if (api != spec.labels.end() && api->second != "host" && api->second != "read") {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 
@@ -49,13 +50,21 @@ struct Rank {
   size_t nth_on_node = 0;
 };
 
+bool has_claim(const store::View& view, const Task& task) {
+  return std::ranges::any_of(
+      model::slot_volumes(task, *view.spec_of(task)),
+      [&](const auto& volume) { return view.get(model::claim_id(task, volume)) != nullptr; });
+}
+
 std::vector<Slot> slots_to_drop(const store::View& view, const Slots& slots, size_t keep) {
   std::vector<Rank> ranks;
+  bool has_data = false;
   for (const auto& [slot, rows] : slots) {
     if (rows.state == SlotState::vacant) continue;
     Rank rank{slot};
     size_t live = 0;
     for (const store::Row<Task>& task : rows.tasks) {
+      has_data = has_data || has_claim(view, *task);
       if (!task->wanted()) continue;
       ++live;
       rank.node = task->node;
@@ -75,6 +84,8 @@ std::vector<Slot> slots_to_drop(const store::View& view, const Slots& slots, siz
   std::stable_sort(ranks.begin(), ranks.end(), [](const Rank& a, const Rank& b) {
     return std::pair(!a.running, a.nth_on_node) < std::pair(!b.running, b.nth_on_node);
   });
+  // Slots with local volumes aren't alike: scaling up and down again must keep the first ones.
+  if (has_data) std::ranges::sort(ranks, {}, &Rank::slot);
   std::vector<Slot> drop;
   for (size_t i = keep; i < ranks.size(); ++i) drop.push_back(ranks[i].slot);
   return drop;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/model/constraint.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 
 namespace skep::planner {
@@ -13,11 +14,6 @@ namespace {
 
 using model::Task;
 using model::TaskState;
-
-bool usable(const store::Row<model::Node>& node) {
-  return node && node->status.state == model::NodeState::ready &&
-         node->spec.availability == model::NodeAvailability::active;
-}
 
 bool waits_for_a_node(const Task& task) {
   return !task.node && task.status.state <= TaskState::pending && task.wanted();
@@ -51,7 +47,16 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
     // Without ports its tasks no longer need a node with a balancer.
     const auto& [before, after] = *service;
     if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
+    // Its labels and its number of replicas say how long a task waits for its home.
+    if (before && after && before->spec_version != after->spec_version) {
+      for (auto group = unplaced_.lower_bound({after->id, 0});
+           group != unplaced_.end() && group->first.service == after->id; ++group) {
+        untried_.insert(group->first);
+      }
+    }
   }
+  const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change);
+  if (claim && claim->before) retry_all_ = true;
   if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
     const auto& [before, after] = *cluster;
     if (before && after && before->spec.encrypt_networks != after->spec.encrypt_networks)
@@ -62,12 +67,11 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
 void Placement::follow_node(const store::Replaced<model::Node>& change) {
   const store::Row<model::Node>& before = change.before;
   const store::Row<model::Node>& after = change.after;
-  if (!after) return;
-  const bool changed = !before || before->description != after->description ||
-                       before->public_key != after->public_key ||
-                       before->status.away_until != after->status.away_until ||
+  const bool changed = !before || !after || before->description != after->description ||
+                       before->public_key != after->public_key || before->status != after->status ||
+                       before->spec.availability != after->spec.availability ||
                        model::constraint_values_differ(*before, *after);
-  if (changed || usable(before) != usable(after)) retry_all_ = true;
+  if (changed) retry_all_ = true;
 }
 
 void Placement::follow_task(const store::Replaced<Task>& change) {
@@ -97,14 +101,17 @@ void Placement::forget(const Task& task) {
 void Placement::decide(store::Draft& draft, model::WallTime now) {
   counted_.clear();
   std::set<model::SpecKey> due = std::exchange(untried_, {});
-  if (std::exchange(retry_all_, false)) {
+  if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
+    retry_at_.reset();
     for (const auto& [key, group] : unplaced_) due.insert(key);
   }
-  // Pinned tasks go first, or tasks that could run anywhere might take their room.
+  // Pinned tasks and those with local volumes go first, or others might take their room.
   std::vector<model::SpecKey> order(due.begin(), due.end());
-  std::ranges::stable_partition(order, [this](const model::SpecKey& key) {
+  std::ranges::stable_partition(order, [&](const model::SpecKey& key) {
     const auto group = unplaced_.find(key);
-    return group != unplaced_.end() && !group->second.begin()->first.node.none();
+    return group != unplaced_.end() &&
+           (!group->second.begin()->first.node.none() ||
+            std::ranges::any_of(draft.spec(key)->task.container.mounts, &model::may_be_local));
   });
   for (const model::SpecKey& key : order) place(draft, key, now);
 }
@@ -112,9 +119,9 @@ void Placement::decide(store::Draft& draft, model::WallTime now) {
 void Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now) {
   const auto group = unplaced_.find(key);
   if (group == unplaced_.end()) return;
-  for (auto& task : scheduler::place_group(draft, loads_, group->second, now)) {
-    counted_.insert(std::move(task));
-  }
+  scheduler::Placed placed = scheduler::place_group(draft, loads_, group->second, now);
+  for (auto& task : placed.changed) counted_.insert(std::move(task));
+  if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_)) retry_at_ = placed.retry_at;
 }
 
 }  // namespace skep::planner

@@ -22,6 +22,7 @@ class Placement final : public Module {
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now) override;
+  std::optional<model::WallTime> next_deadline() const override { return retry_at_; }
 
  private:
   void follow_node(const store::Replaced<model::Node>& change);
@@ -32,8 +33,9 @@ class Placement final : public Module {
   scheduler::NodeLoads loads_;
   // By service and spec, low slots first, so that a partial placement fills 1..n.
   std::map<model::SpecKey, store::TasksBySlot> unplaced_;
-  std::set<model::SpecKey> untried_;  // groups with a task that was not tried yet
-  bool retry_all_ = false;            // some node may take more than before
+  std::set<model::SpecKey> untried_;         // groups with a task that was not tried yet
+  bool retry_all_ = false;                   // some node may take more than before
+  std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its home then
   // Rows that the scheduler already counted while placing the group.
   std::set<store::Row<model::Task>> counted_;
 };

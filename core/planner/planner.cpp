@@ -16,14 +16,16 @@
 #include "core/planner/root_rotation.hpp"
 #include "core/planner/services.hpp"
 #include "core/planner/updates.hpp"
+#include "core/planner/volume_claims.hpp"
 
 namespace skep::planner {
 
-// The order is evictions, restarts, slots, addresses, keys, placement. Updates come after these,
+// The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after these,
 // because an update may stop a serving task only if there is currently no room next to it. Its new
 // tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
+  modules.push_back(std::make_unique<VolumeClaims>());  // while a task that ended is still wanted
   modules.push_back(std::make_unique<Evictions>(ids));
   modules.push_back(std::make_unique<Restarts>(ids));
   modules.push_back(std::make_unique<Services>(ids));

@@ -13,6 +13,7 @@
 #include "core/model/allowed_clients.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
@@ -422,6 +423,10 @@ void report_status(store::Draft& draft, model::NodeId node,
           std::min(status.container->container_id.size(), kReportTextMax));
     status.host_ports.resize(std::min(status.host_ports.size(), model::kHostPortsMax));
     for (model::PortConfig& port : status.host_ports) port.name.clear();
+    std::vector<std::string>& volumes = status.nonlocal_volumes;
+    volumes.resize(std::min(volumes.size(), draft.spec_of(*task)->task.container.mounts.size()));
+    for (std::string& name : volumes)
+      name.resize(std::min(name.size(), model::kVolumeNameLengthMax));
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;
     // applied_at is when the task entered this state, so other changes don't reset it.

@@ -175,7 +175,7 @@ bool Refusals::passes(const Demand& demand, const Offer& offer) {
   return true;
 }
 
-std::string Refusals::explain() const {
+std::string Refusals::reasons() const {
   std::vector<std::pair<size_t, size_t>> counted(nodes_.begin(), nodes_.end());
   std::ranges::stable_sort(counted, std::greater<>(), &std::pair<size_t, size_t>::second);
   std::string reasons;
@@ -186,7 +186,11 @@ std::string Refusals::explain() const {
     }
     reasons += (reasons.empty() ? "" : "; ") + reason;
   }
-  return reasons.empty() ? "no suitable node" : "no suitable node (" + reasons + ")";
+  return reasons;
+}
+
+std::string Refusals::explain() const {
+  return nodes_.empty() ? "no suitable node" : "no suitable node (" + reasons() + ")";
 }
 
 }  // namespace skep::scheduler

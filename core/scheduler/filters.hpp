@@ -50,7 +50,9 @@ class Refusals {
  public:
   // Whether the node passes all filters.
   bool passes(const Demand& demand, const Offer& offer);
-  // "no suitable node (...)", with the most frequent reason first.
+  // The filters' explanations, the most frequent first; empty if no node was refused.
+  std::string reasons() const;
+  // "no suitable node (REASONS)".
   std::string explain() const;
 
  private:

@@ -11,6 +11,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/scheduler/filters.hpp"
+#include "core/scheduler/homes.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
@@ -204,51 +205,122 @@ Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   return task;
 }
 
+// Whether `task` fits on the node once its predecessor and all tasks that are being stopped are gone.
+bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
+               const store::Row<model::Node>& node) {
+  NodeLoad load;
+  load.node = node;
+  std::set<model::Slot> siblings;
+  view.each_task_of_node(node->id, [&](const store::Row<Task>& other) {
+    const bool is_sibling = other->service == task.service;
+    if (!other->wanted() || other->ended() || (is_sibling && other->slot == task.slot)) return;
+    load.add(view, *other);
+    if (is_sibling) siblings.insert(other->slot);
+  });
+  return Refusals().passes(demand, {load, siblings.size()});
+}
+
+// Places the tasks of one service and spec. The references must outlive this object.
+class GroupPass {
+ public:
+  GroupPass(store::Draft& draft, NodeLoads& loads, const Demand& demand, model::WallTime now)
+      : draft_(draft), loads_(loads), demand_(demand), copies_(draft, demand), now_(now) {}
+
+  // Tasks with a home go first, so that no other takes their room.
+  Placed run(const store::TasksBySlot& tasks) {
+    std::vector<store::Row<Task>> free;
+    for (const auto& [slot, id] : by_urgency(draft_, tasks)) {
+      store::Row<Task> task = draft_.task(id);
+      if (!task || task->node || !model::has_addresses_for(*task, demand_.spec->task)) continue;
+      const std::optional<Home> home = home_of(draft_, *task);
+      if (!home || !keep_at_home(task, *home)) free.push_back(std::move(task));
+    }
+    spread(free);
+    return std::move(placed_);
+  }
+
+ private:
+  // Places the task at its home, or lets it wait. Returns false if it must go elsewhere.
+  bool keep_at_home(const store::Row<Task>& task, const Home& home) {
+    Refusals refused;
+    if (home.node && !home.is_split()) {
+      const model::NodeId node = home.node->id;
+      if (refused.passes(demand_, {loads_.all().at(node), copies_.on(node)})) {
+        settle(task, node, "");
+        copies_.add(*placed_.changed.back());
+        return true;
+      }
+      if (fits_soon(draft_, demand_, *task, home.node)) {
+        settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
+        return true;
+      }
+    }
+    if (home.policy == model::VolumePolicy::move) {
+      const model::WallTime end = end_of_wait(home, demand_, *task, now_);
+      if (end <= now_) return false;
+      if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
+    }
+    settle(task, {}, wait_reason(home, refused.reasons()));
+    return true;
+  }
+
+  void spread(const std::vector<store::Row<Task>>& tasks) {
+    std::optional<Candidates> candidates;  // all nodes, or the one that the task is pinned to
+    std::optional<std::string> reason;     // shared by the tasks that have the same candidates
+    for (const store::Row<Task>& task : tasks) {
+      if (!candidates || task->slot.node) {
+        candidates.emplace(loads_, task->slot.node, demand_, copies_, now_);
+        reason.reset();
+      }
+      if (!reason && !candidates->any()) reason = candidates->refused().explain();
+      if (reason) {
+        settle(task, {}, *reason);
+        continue;
+      }
+      settle(task, candidates->best(), "");
+      candidates->placed(*placed_.changed.back());
+    }
+  }
+
+  // Gives the task a node, or else the reason why it has none.
+  void settle(const store::Row<Task>& before, model::NodeId node, const std::string& error) {
+    if (!node && before->status.error == error) return;
+    Task task = at_node(*before, node, now_);
+    task.status.error = error;
+    if (node) task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
+    draft_.put(task);
+    placed_.changed.push_back(draft_.task(task.id));
+    loads_.follow(draft_, store::Replaced<Task>{before, placed_.changed.back()});
+  }
+
+  store::Draft& draft_;
+  NodeLoads& loads_;
+  const Demand& demand_;
+  Copies copies_;
+  model::WallTime now_;
+  Placed placed_;
+};
+
 }  // namespace
 
-std::vector<store::Row<Task>> place_group(store::Draft& draft, NodeLoads& loads,
-                                          const store::TasksBySlot& tasks, model::WallTime now) {
-  std::vector<store::Row<Task>> changed;
+Placed place_group(store::Draft& draft, NodeLoads& loads, const store::TasksBySlot& tasks,
+                   model::WallTime now) {
   const store::Row<Task> first = tasks.empty() ? nullptr : draft.task(tasks.begin()->second);
-  if (!first) return changed;
+  if (!first) return {};
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*first);
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  const auto settle = [&](const store::Row<Task>& before, model::NodeId node, std::string error) {
-    Task task = at_node(*before, node, now);
-    task.status.error = std::move(error);
-    if (node) task.generic_resources = *loads.all().at(node).generic_share(demand.reserved);
-    draft.put(task);
-    changed.push_back(draft.task(task.id));
-    loads.follow(draft, store::Replaced<Task>{before, changed.back()});
-  };
-
-  Copies copies(draft, demand);
-  std::optional<Candidates> candidates;  // all nodes, or the one that the task is pinned to
-  std::optional<std::string> reason;     // shared by the tasks that have the same candidates
-  for (const auto& [slot, id] : by_urgency(draft, tasks)) {
-    const store::Row<Task> task = draft.task(id);
-    if (!task || task->node || !model::has_addresses_for(*task, spec->task)) continue;
-    if (!candidates || slot.node) {
-      candidates.emplace(loads, slot.node, demand, copies, now);
-      reason.reset();
-    }
-    if (!reason && !candidates->any()) reason = candidates->refused().explain();
-    if (reason) {
-      if (task->status.error != *reason) settle(task, {}, *reason);
-      continue;
-    }
-    settle(task, candidates->best(), "");
-    candidates->placed(*changed.back());
-  }
-  return changed;
+  return GroupPass(draft, loads, demand, now).run(tasks);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = draft.spec_of(next);
   const store::Row<model::Node> node = draft.node(old.node);
   if (!spec || !node || !model::has_addresses_for(next, spec->task)) return false;
+  const std::optional<Home> home = home_of(draft, next);
+  if (home && home->policy == model::VolumePolicy::pin && (home->apart || home->node != node))
+    return false;
   NodeLoad load;
   load.node = node;
   draft.each_task_of_node(old.node, [&](const store::Row<Task>& task) {

@@ -4,7 +4,8 @@
 // (filters.hpp) are ranked by fewest recent failures of this service, fewest tasks of this service,
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
-// label. A pinned task has only its own node to choose from.
+// label. A pinned task has only its own node to choose from. A task whose slot has local volumes
+// goes to their node without any ranking, or waits for it (homes.hpp).
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -18,12 +19,16 @@
 
 namespace skep::scheduler {
 
+struct Placed {
+  std::vector<store::Row<model::Task>> changed;
+  model::WallTime retry_at;  // when the first task stops waiting for its home; zero: none does
+};
+
 // Places as many of `tasks` as fit, low slots first, and sets status.error on the rest. All must be
 // unplaced and share one service and spec. `loads` is updated after each placement, since the next
-// depends on it. Skips tasks that lack their addresses; core/planner/addresses.cpp gives those their reason. Returns the changed rows.
-std::vector<store::Row<model::Task>> place_group(store::Draft& draft, NodeLoads& loads,
-                                                 const store::TasksBySlot& tasks,
-                                                 model::WallTime now);
+// depends on it. Skips tasks that lack their addresses; core/planner/addresses.cpp gives those their reason.
+Placed place_group(store::Draft& draft, NodeLoads& loads, const store::TasksBySlot& tasks,
+                   model::WallTime now);
 
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec

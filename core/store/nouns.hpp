@@ -28,6 +28,7 @@ class Node;
 class Secret;
 class Service;
 class Task;
+class VolumeClaim;
 }  // namespace skep::proto
 
 namespace skep::store {
@@ -42,6 +43,7 @@ enum class Kind : uint8_t {
   spec = 6,
   config = 7,
   secret = 8,
+  volume_claim = 9,
 };
 
 // The traits of a noun T:
@@ -115,13 +117,19 @@ struct Noun<model::Task> {
   using Message = proto::Task;
 };
 
+template <>
+struct Noun<model::VolumeClaim> {
+  static constexpr Kind kKind = Kind::volume_claim;
+  using Message = proto::VolumeClaim;
+};
+
 template <class... T>
 struct NounList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                       model::Service, model::Task>;
+                       model::Service, model::VolumeClaim, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

@@ -6,6 +6,7 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <utility>
 
+#include "core/model/local_volumes.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/task_files.hpp"
@@ -67,6 +68,17 @@ Status await_removed_namesake(const model::ContainerSpec& spec, const ContainerT
   return {};
 }
 
+std::vector<std::string> nonlocal_volumes(const model::ContainerSpec& spec,
+                                          const Volumes& volumes) {
+  std::vector<std::string> names;
+  for (const model::Mount& mount : spec.mounts) {
+    if (!model::may_be_local(mount)) continue;
+    const Result<Volume> found = volumes.find(mount.source);
+    if (found && !model::is_local({found->driver, found->options})) names.push_back(mount.source);
+  }
+  return names;
+}
+
 bool has_process(const model::TaskStatus& status) {
   return status.container && status.container->pid != 0;
 }
@@ -89,6 +101,9 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       container_(node_, *this, stored_.container, std::move(container.config)) {
   // The transaction that stops a task also assigns its successor, so a port passes without a gap.
   if (!unwanted()) node_.networks.keep_ports(stored_.assigned);
+  // A task from before 0.9 has never reported them.
+  stored_.status.nonlocal_volumes =
+      nonlocal_volumes(container_.config().spec.container, node_.volumes);
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
@@ -220,6 +235,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   model::TaskStatus& status = stored_.status;
   status.local_address = TaskNetworks::local_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
+  status.nonlocal_volumes = nonlocal_volumes(container_.config().spec.container, node_.volumes);
   status.health_checked = stored_.container.health.has_value();
   if (unwanted()) co_return;
   if (prepared) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/roles.hpp"
 
@@ -43,6 +44,16 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
   return warnings;
 }
 
+// Adds a sentence for each volume that the slot left behind when it moved with this task.
+void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
+  const model::VolumeClaimId first{{model::claim_id(task, "").bits.high, 0}};
+  store.walk(first, [&](const store::Row<model::VolumeClaim>& claim) {
+    if (claim->moved_task == task.id)
+      error += (error.empty() ? "" : "; ") + model::move_warning(*claim);
+    return claim->id.bits.high == first.bits.high;
+  });
+}
+
 }  // namespace
 
 model::TaskState shown_desired_state(const store::View& store, const model::Task& task) {
@@ -73,18 +84,19 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
     view.job_iteration = std::min(task.spec_version, service->job->iteration);
   }
   if (task.ended()) view.task.status.host_ports.clear();  // also if the managers ended it
-  if (!serves || !service || !task.status.error.empty()) return view;
-  if (!service->ports.empty()) view.task.status.error = port_warning(*service);
-  for (const model::PortConfig& port : task.status.host_ports) {
-    const auto node = store_.node(task.node);
-    if (!node || std::ranges::count(node->description.ports_in_use, port.on_node()) == 0) continue;
-    view.task.status.error =
-        "a process on the node has host-mode port " + model::port_text(port.on_node());
-  }
+  std::string& error = view.task.status.error;
+  if (serves && service && error.empty()) error = port_warning(task, *service);
+  if (!view.spec.container.mounts.empty()) add_move_warnings(store_, task, error);
   return view;
 }
 
-std::string TaskViews::port_warning(const model::Service& service) {
+std::string TaskViews::port_warning(const model::Task& task, const model::Service& service) {
+  for (const model::PortConfig& port : task.status.host_ports) {
+    const auto node = store_.node(task.node);
+    if (!node || std::ranges::count(node->description.ports_in_use, port.on_node()) == 0) continue;
+    return "a process on the node has host-mode port " + model::port_text(port.on_node());
+  }
+  if (service.ports.empty()) return "";
   if (!warnings_) warnings_ = warnings_by_port(store_);
   for (const model::PortConfig& port : service.ports) {
     const auto found = warnings_->find({port.published, port.protocol});

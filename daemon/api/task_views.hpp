@@ -1,8 +1,8 @@
 // The API's view of a task: its row, spec and networks.
 //
-// One thing differs from Docker. If a process on some node holds one of the service's published
-// ports, a running task's Err reports it. Its state stays `running`, because the clients' progress
-// displays count that state. The message is not stored.
+// Unlike in Docker, a running task's Err may hold a warning: that a process on some node has one of
+// its published ports, or that it has moved without its local volumes. Its state stays `running`,
+// because the clients' progress displays count that state. The message is not stored.
 //
 // A pinned task is shown on its node even while it is pending, as in Docker.
 // SPDX-License-Identifier: Apache-2.0
@@ -31,8 +31,8 @@ class TaskViews {
   docker_json::TaskView of(const model::Task& task);
 
  private:
-  // The warning about the first of the service's ports that has one, or "".
-  std::string port_warning(const model::Service& service);
+  // The warning about the first of the task's and the service's ports that has one, or "".
+  std::string port_warning(const model::Task& task, const model::Service& service);
 
   const store::View& store_;
   model::Role role_;

@@ -3,6 +3,7 @@
 #include "daemon/manager/cluster_events.hpp"
 
 #include "core/model/files.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/update_state.hpp"
 
 namespace skep::manager {
@@ -37,6 +38,23 @@ std::string_view availability_text(model::NodeAvailability availability) {
       return "drain";
   }
   return "active";
+}
+
+// Only a move is an event.
+std::optional<Control::ClusterEvent> claim_event(const store::Replaced<model::VolumeClaim>& change,
+                                                 model::WallTime time) {
+  if (!change.before || !change.after) return std::nullopt;
+  const model::VolumeClaim& claim = *change.after;
+  return Control::ClusterEvent{.type = "volume",
+                               .action = Control::ClusterEvent::Action::update,
+                               .id = claim.volume,
+                               .name = claim.volume,
+                               .attributes = {{"service", claim.service},
+                                              {"slot", std::to_string(claim.slot)},
+                                              {"node.new", claim.hostname},
+                                              {"node.old", claim.former_hostname},
+                                              {"message", model::move_warning(claim)}},
+                               .time = time};
 }
 
 }  // namespace
@@ -97,6 +115,8 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
     return Control::ClusterEvent{"network", action(*network), row.id.str(), row.spec.name, {},
                                  time};
   }
+  if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change))
+    return claim_event(*claim, time);
   std::optional<Control::ClusterEvent> event;
   model::each_file_type([&]<class File>() {
     const auto* file = std::get_if<store::Replaced<File>>(&change);

@@ -4,6 +4,7 @@
 
 #include "core/model/modes.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/scheduler/homes.hpp"
 
 namespace skep::manager {
 namespace {
@@ -39,7 +40,11 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
   }
   if (before && before->spec.availability != node.spec.availability) {
     constexpr const char* kWords[] = {" is active", " is paused", " is being drained"};
-    return LogLine{LogLevel::info, name + kWords[static_cast<size_t>(node.spec.availability)]};
+    const std::string text = name + kWords[static_cast<size_t>(node.spec.availability)];
+    const bool drained = node.spec.availability == model::NodeAvailability::drain;
+    const std::string warning = drained ? scheduler::drain_warning(view, node) : "";
+    if (warning.empty()) return LogLine{LogLevel::info, text};
+    return LogLine{LogLevel::warning, text + "; " + warning};
   }
   return std::nullopt;
 }
@@ -103,6 +108,15 @@ std::optional<LogLine> line_of(const store::Replaced<model::Cluster>& change, co
     text += std::string(text.empty() ? "" : ", and ") + "every node gets a new network key";
   if (text.empty()) return std::nullopt;
   return LogLine{LogLevel::info, text};
+}
+
+std::optional<LogLine> line_of(const store::Replaced<model::VolumeClaim>& change,
+                               const store::View&) {
+  const auto& [before, after] = change;
+  if (!before || !after) return std::nullopt;
+  return LogLine{LogLevel::warning, after->service + "." + std::to_string(after->slot) +
+                                        " has moved to " + after->hostname + ", where " +
+                                        model::move_warning(*after)};
 }
 
 template <class Row>

@@ -1,9 +1,9 @@
 // The lines that the leader logs about the cluster, for the operator who asks "what happened?".
 //
 // There is one line when a node joins, is lost or returns, when a service is deployed, rolled back
-// or removed, when a task fails, and when the networks' encryption changes. Lines are derived from
-// committed changes, so none reports a decision that was dropped. They use names; ids follow in
-// brackets where a name may be reused.
+// or removed, when a task fails or moves without its data, and when the networks' encryption changes.
+// Lines are derived from committed changes, so none reports a decision that was dropped. They use
+// names; ids follow in brackets where a name may be reused.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-"""A stalled leader, a link that fails for seconds, a drain, and a disk that one node at a time can attach.
+"""A stalled leader, a link that fails for seconds, a drain, local volumes, and a disk that one node at a time can attach.
 
 Each scene removes its services. With arguments, only the scenes whose names contain one of them run.
 
@@ -12,8 +12,8 @@ import sys
 import time
 from pathlib import Path
 
-from playground import PREFIX, engine, folder, pid_of, playground, wait_until
-from traffic import IMAGES, Load, converged, differs, expect, wait_for_nodes, wrong_port
+from playground import PREFIX, SKEP, engine, folder, pid_of, playground, wait_until
+from traffic import IMAGES, Load, converged, differs, expect, skep, wait_for_nodes, wrong_port
 
 
 def docker(command):
@@ -86,6 +86,42 @@ def draining_a_start_first_service_loses_no_request():
     docker("service rm web")
 
 
+def wait_for_error(service, text):
+    shown = lambda: docker(f"service ps --no-trunc --format {{{{.Error}}}} {service}")
+    wait_until(15, text, lambda: text not in shown() and f"service ps shows: {shown()}")
+
+
+def a_replica_stays_with_its_local_volume():
+    """`share` was created beforehand, so only its node knows that it isn't local."""
+    home = f"{PREFIX}3"
+    skep(f"--node {home} volume create -o type=none -o o=bind -o device=/run share")
+    for node in (1, 2):
+        docker(f"node update --availability pause {PREFIX}{node}")
+    create("notes", "--mount source=notes,target=/data").shell("echo kept >/data/note")
+    create("reader", "--mount source=share,target=/data,readonly")
+    for node in (1, 2):
+        docker(f"node update --availability active {PREFIX}{node}")
+    drain = subprocess.run([SKEP, "-H", f"unix://{folder(1)}/skep.sock", "node", "update", "--availability=drain", home],
+                           check=True, text=True, capture_output=True)
+    expect(f"a warning in {drain.stderr}", f"the tasks of notes stop until {home} is active" in drain.stderr, True)
+    expect("the reader has moved", converged("reader")[0].node != 3, True)
+    wait_for_error("notes", f"waiting for {home} (it is drained), where volume notes was last used")
+
+    docker("service rm notes reader")
+    docker(f"node update --availability active {home}")
+    create("ballast", f"--replicas 2 --constraint node.hostname=={home}")
+    expect("the note after a new deploy", create("notes", "--mount source=notes,target=/data").shell("cat /data/note").strip(), "kept")
+
+    docker("service update -d --label-add skep.volumes=move notes")
+    docker(f"node update --availability drain {home}")
+    warning = f"volume notes is new or outdated: this replica's data is on {home}"
+    wait_for_error("notes", warning)
+    expect_logged(rf"notes\.1 has moved to {PREFIX}\d, where {warning}")
+    wait_until(10, "an event", lambda: warning not in docker("events --since 5m --until 0s --filter type=volume"))
+    docker("service rm notes ballast")
+    docker(f"node update --availability active {home}")
+
+
 def a_disk_for_one_node_follows_a_stop_first_update():
     disks = Path(folder(1), "disks")
     disks.mkdir()
@@ -114,7 +150,7 @@ def the_log_names_what_happened():
 wait_for_nodes()
 for scene in (a_stalled_leader_declares_no_node_down, tasks_outlast_a_short_loss_of_their_link,
               draining_a_start_first_service_loses_no_request, a_disk_for_one_node_follows_a_stop_first_update,
-              the_log_names_what_happened):
+              a_replica_stays_with_its_local_volume, the_log_names_what_happened):
     if not sys.argv[1:] or any(word in scene.__name__ for word in sys.argv[1:]):
         print(scene.__name__.replace("_", " "), flush=True)
         scene()

@@ -13,6 +13,7 @@
 //   zone N VALUE                       sets its label "zone"
 //   join | remove N                    adds a node, or removes one by force
 //   files SLOT                         its node reports that the task's binds are no folders
+//   claims                             lists where the slots have their local volumes
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
@@ -22,10 +23,12 @@
 // number of a node.
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
+#include <numeric>
 #include <set>
 #include <sstream>
 
 #include "core/model/duration.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/update_state.hpp"
 #include "tests/script/transcript.hpp"
@@ -86,6 +89,15 @@ const std::map<std::string, Setting> kSettings = {
      [](ServiceSpec& s, const std::string& v) {
        s.task.container.mounts = {{model::MountType::volume, v, "/data"}};
      }},
+    {"and-volume",
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts.push_back({model::MountType::volume, v, "/" + v});
+     }},
+    {"device",  // of the volume
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts.at(0).volume.emplace().driver.emplace().options["device"] = v;
+     }},
+    {"volumes", [](ServiceSpec& s, const std::string& v) { s.labels["skep.volumes"] = v; }},
     {"bind",  // rw or ro
      [](ServiceSpec& s, const std::string& v) {
        s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}};
@@ -151,6 +163,7 @@ class UpdateScript {
     }
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "tasks") return history();
+    if (verb == "claims") return claims();
     const std::string error = act(verb, words);
     if (!error.empty()) return "error: " + error + "\n";
     std::string now = state();
@@ -316,6 +329,16 @@ class UpdateScript {
       text += slot_name(task->slot) + ": " + task_text(shown) + "\n";
     }
     return text;
+  }
+
+  std::string claims() const {
+    std::set<std::string> lines;
+    world_->store().each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
+      lines.insert(std::to_string(claim->slot) + ": " + claim->volume + "@" +
+                   node_name(claim->node) +
+                   (claim->moved_task ? " \"" + model::move_warning(*claim) + "\"" : "") + "\n");
+    });
+    return lines.empty() ? "none\n" : std::accumulate(lines.begin(), lines.end(), std::string());
   }
 
   std::string state() const {

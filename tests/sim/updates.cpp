@@ -113,6 +113,8 @@ class Run {
     say("slot " + task.slot.str() + " v" + std::to_string(task.spec_version) + ": " +
         std::string(model::task_state_name(task.status.state)) + " -> " +
         std::string(model::task_state_name(*next)));
+    if (*next == TaskState::failed || *next == TaskState::complete)
+      ran_on_[task.slot].insert(task.node);
     world_.report(task, *next);
   }
 
@@ -214,6 +216,7 @@ class Run {
     check_hand_overs();
     check_limit_per_node();
     check_lost_nodes();
+    check_volumes();
     const model::UpdateConfig config = this->config();
     // Users may lower the parallelism mid-update, so check only when a slot begins.
     if (!begun.empty() && config.parallelism > 0 && changing.size() > config.parallelism) {
@@ -302,6 +305,24 @@ class Run {
       fail_with("the slots with a wanted task are not the replicas");
   }
 
+  // A slot leaves the node where it last ran only after a fault, and never if it is the only one.
+  void check_volumes() {
+    if (spec()->task.container.mounts.empty()) return;
+    // One decision may place a task, and then roll back to another number of replicas.
+    const bool is_alone = replicas_of(*spec()) == 1;
+    const bool stays = (std::exchange(was_alone_, is_alone) && is_alone) || calm_;
+    std::map<model::Slot, std::set<model::NodeId>> running;
+    for (const auto& task : world_.tasks(service_)) {
+      if (task->desired == TaskState::running && task->status.state == TaskState::running)
+        running[task->slot].insert(task->node);
+      if (!task->node || !placed_.insert(task->id).second) continue;
+      const std::set<model::NodeId>& last = ran_on_[task->slot];
+      if (!last.empty() && !last.contains(task->node) && stays)
+        return fail_with("slot " + task->slot.str() + " has left its volume");
+    }
+    for (const auto& [slot, nodes] : running) ran_on_[slot] = nodes;
+  }
+
   void check_limit_per_node() {
     const auto& placement = spec()->task.placement;
     if (!placement) return;
@@ -384,6 +405,9 @@ class Run {
   std::set<model::TaskId> served_;
   std::map<model::TaskId, TaskState> desired_;
   uint64_t images_ = 0;
+  bool was_alone_ = false;
+  std::set<model::TaskId> placed_;
+  std::map<model::Slot, std::set<model::NodeId>> ran_on_;
   std::optional<std::string> failure_;
 };
 

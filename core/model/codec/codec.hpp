@@ -42,7 +42,8 @@
   X(Task, "task")                   \
   X(TaskSpec, "task spec")          \
   X(TaskStatus, "status")           \
-  X(User, "user")
+  X(User, "user")                   \
+  X(VolumeClaim, "volume claim")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \
   namespace skep::proto {                                \

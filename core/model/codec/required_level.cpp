@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/allowed_clients.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
@@ -65,6 +66,8 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return model::is_global(s.mode); }},
     {"the label skep.publish.allow", FeatureLevel::networks, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAllowLabel)); }},
+    {"the label skep.volumes", FeatureLevel::volumes, ReadBy::managers,
+     [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kVolumesLabel)); }},
     {"a job", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) { return model::is_job(s.mode); }},
 };

@@ -11,6 +11,7 @@
 #include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/required_level.hpp"
+#include "core/model/codec/volume.pb.h"
 
 namespace skep::codec {
 
@@ -516,6 +517,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(local_address);
   SKEP_FIELD(holds_addresses);
   SKEP_FIELD(binds_files_only);
+  SKEP_FIELD(nonlocal_volumes);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
   SKEP_FIELD(host_ports);
@@ -574,6 +576,20 @@ void fields(auto& visit, Is<model::Network> auto& value) {
   SKEP_FIELD(gateway);
   SKEP_FIELD(vxlan_id);
   SKEP_FIELD(last_address);
+}
+
+// --- volumes
+
+void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(service);
+  SKEP_FIELD(slot);
+  SKEP_FIELD(volume);
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(former_hostname);
+  visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
 }
 
 // --- configs and secrets

@@ -1,9 +1,13 @@
 // Nodes: list, inspect, update (availability, labels, role), remove.
 // SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
 #include "core/model/validate.hpp"
+#include "core/scheduler/homes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
+#include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
 
 namespace skep::api {
@@ -60,9 +64,14 @@ asio::awaitable<Result<Response>> update_node(Context& context, const Request& r
   SKEP_CO_TRY(model::validate_node_spec(spec));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
+  const bool drains = spec.availability == model::NodeAvailability::drain;
+  const std::string warning = drains ? scheduler::drain_warning(*store, *node) : "";
   const manager::UpdateNode update{node->id, version, spec};
   SKEP_CO_TRY(co_await context.control.write(update));
-  co_return Response::empty(200);
+  if (warning.empty()) co_return Response::empty(200);
+  nlohmann::ordered_json answer;  // Docker's has no body, and its clients ignore this one
+  answer["Warnings"].push_back(warning);
+  co_return Response::json(json_line(answer));
 }
 
 asio::awaitable<Result<Response>> remove_node(Context& context, const Request& request, Exchange&) {

@@ -31,6 +31,15 @@ bool has_room(const store::View& view, const model::ServiceSpec& spec) {
   return nodes * (limit == 0 ? kReplicasMax : limit) >= slots_wanted(view, spec);
 }
 
+// Whether a task waits for the local volume of a node that was removed.
+bool has_lost_its_data(const store::View& view, const model::Service& service) {
+  bool lost = false;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    lost |= task->status.error.find("it has left the cluster") != std::string::npos;
+  });
+  return lost;
+}
+
 // Does nothing in a global mode.
 void set_replicas(model::ServiceSpec& spec, uint64_t replicas) {
   if (auto* mode = std::get_if<model::Replicated>(&spec.mode)) mode->replicas = replicas;
@@ -205,7 +214,9 @@ void Users::repair() {
     const std::optional<model::UpdateStatus>& status = service->update_status;
     const bool paused = status && (status->state == model::UpdateState::paused ||
                                    status->state == model::UpdateState::rollback_paused);
-    if (!bad && !paused) return;
+    const bool stranded =
+        has_lost_its_data(view, *service) && spec.labels.emplace("skep.volumes", "move").second;
+    if (!bad && !paused && !stranded) return;
     if (bad) spec.task.container.image = std::string(kGoodImage) + std::to_string(++images_);
     if (!has_room(view, spec)) {
       spec.task.placement.reset();

@@ -11,6 +11,7 @@
 #include "core/model/codec/node.pb.h"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "core/model/codec/volume.pb.h"
 #include "tests/unit/codec/samples.hpp"
 
 namespace skep {
@@ -126,6 +127,15 @@ TEST_CASE("the samples leave no field of a message unset") {
   sample_is_full<proto::Task>(samples::task());
   sample_is_full<proto::Network>(samples::network());
   sample_is_full<proto::Config>(samples::config());
+}
+
+TEST_CASE("a volume claim round-trips, also before its first move") {
+  model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1, "data", {{3, 4}}, "b", "a",
+                           {{5, 6}}};
+  survives<proto::VolumeClaim>(claim);
+  sample_is_full<proto::VolumeClaim>(claim);
+  claim.moved_task = {};
+  survives<proto::VolumeClaim>(claim);
 }
 
 TEST_CASE("absent optional parts stay absent") {

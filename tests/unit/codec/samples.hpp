@@ -207,6 +207,7 @@ inline model::Task task() {
   t.lost_node = true;
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
+  t.status.nonlocal_volumes = {"share"};
   t.status.health_checked = true;
   t.status.unhealthy = true;
   t.status.host_ports = {kPort};

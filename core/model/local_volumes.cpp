@@ -1,0 +1,77 @@
+// A template belongs to the slot if two made-up tasks on two made-up nodes get the same name from it.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/local_volumes.hpp"
+
+#include "core/model/modes.hpp"
+#include "core/model/mounts.hpp"
+#include "core/model/task_templates.hpp"
+#include "core/model/templates/template.hpp"
+
+namespace skep::model {
+namespace {
+
+uint64_t fnv1a(std::string_view text) {
+  uint64_t hash = 0xcbf29ce484222325;
+  for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3;
+  return hash;
+}
+
+// Empty if the slot's tasks differ in it. The host name's small budget suits the leader.
+std::string slot_volume_name(const std::string& source, const Task& task, const Labels& labels) {
+  if (!templates::is_template(source)) return source;
+  const auto expanded = [&](uint64_t bits) {
+    Task other = task;
+    other.id.bits = other.node.bits = {bits, bits};
+    const NodeDescription node{.hostname = other.node.str()};
+    return expand_hostname(source, template_context(other, labels, node)).value_or("");
+  };
+  const std::string name = expanded(1);
+  return name == expanded(UINT64_MAX) ? name : "";
+}
+
+}  // namespace
+
+Result<VolumePolicy> volume_policy(const ServiceSpec& spec) {
+  const auto label = spec.labels.find(std::string(kVolumesLabel));
+  if (label == spec.labels.end())
+    return spec.mode == Mode(Replicated{1}) ? VolumePolicy::pin : VolumePolicy::move;
+  if (label->second == "pin") return VolumePolicy::pin;
+  if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;
+  const char* const why =
+      label->second == "move" ? "a global service's tasks never move" : "expected pin or move";
+  return fail(ErrorKind::invalid,
+              "Labels: label '" + label->first + "' is '" + label->second + "'; " + why);
+}
+
+bool is_local(const VolumeDriverConfig& driver) {
+  return volume_driver_name(driver.name) == kLocalVolumeDriver &&
+         !driver.options.contains("device");
+}
+
+bool may_be_local(const Mount& mount) {
+  return mount.type == MountType::volume && !mount.source.empty() &&
+         (!mount.volume || !mount.volume->driver || is_local(*mount.volume->driver));
+}
+
+std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec) {
+  std::vector<std::string> names;
+  for (const Mount& mount : spec.task.container.mounts) {
+    if (task.slot.node || !may_be_local(mount)) continue;
+    std::string name = slot_volume_name(mount.source, task, spec.labels);
+    if (!name.empty()) names.push_back(std::move(name));
+  }
+  return names;
+}
+
+VolumeClaimId claim_id(const Task& task, std::string_view volume) {
+  return {{fnv1a(task.service_name + "." + task.slot.str()), fnv1a(volume)}};
+}
+
+std::string move_warning(const VolumeClaim& claim) {
+  const std::string volume = "volume " + claim.volume + " is new";
+  if (claim.former_hostname == claim.hostname)
+    return volume + ", unless " + claim.hostname + " kept it when it left the cluster";
+  return volume + " or outdated: this replica's data is on " + claim.former_hostname;
+}
+
+}  // namespace skep::model

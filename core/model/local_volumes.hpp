@@ -1,0 +1,48 @@
+// Which of a slot's volumes tie it to a node.
+//
+// A volume is *local* if it has a name, and its data is a folder that the local driver made. On any
+// other node the same name is another volume. One whose options name a device (NFS, CIFS, a bind, a
+// tmpfs) isn't local. Pure; any thread.
+//
+// The rules: docs/semantics.md#local-volumes
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::model {
+
+// Service label: what a slot does when it can't run on the node that has its local volumes.
+inline constexpr std::string_view kVolumesLabel = "skep.volumes";
+
+enum class VolumePolicy : uint8_t {
+  pin,   // it waits
+  move,  // it starts elsewhere, without its data
+};
+
+// The label's value. Without it, a service of one replica has `pin`, and any other `move`. Errors:
+// invalid, for another value and for `move` in a global mode.
+Result<VolumePolicy> volume_policy(const ServiceSpec& spec);
+
+// Whether a named volume that was created with these settings is local.
+bool is_local(const VolumeDriverConfig& driver);
+// Whether the mount's volume is local, as far as the mount tells. Only its node knows for sure.
+bool may_be_local(const Mount& mount);
+
+// The names of such volumes that any task of `spec` in the slot of `task` mounts, with templates
+// expanded. Leaves out a name that depends on the task or the node. Empty in a global mode.
+std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
+
+// The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot
+// share the high word, so they are neighbours in the store. Ids are stored: never change this.
+VolumeClaimId claim_id(const Task& task, std::string_view volume);
+
+// The sentence that tells the operator of the claim's last move. Requires: it has moved.
+std::string move_warning(const VolumeClaim& claim);
+
+}  // namespace skep::model

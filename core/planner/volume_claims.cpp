@@ -1,0 +1,121 @@
+// A slot's claims are derived from its tasks' rows, so it may be checked any number of times.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/volume_claims.hpp"
+
+#include <algorithm>
+#include <map>
+#include <vector>
+
+#include "core/model/local_volumes.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::Task;
+using model::TaskState;
+using model::VolumeClaim;
+
+// A node may report a short task's end without ever having reported its start.
+bool has_started(const Task& task) {
+  return task.status.state >= TaskState::starting && task.status.state <= TaskState::failed;
+}
+
+// `users` are the started tasks of one slot that mount `volume`, wanted ones first; at least one.
+void update_claim(store::Draft& draft, const std::string& volume,
+                  const std::vector<store::Row<Task>>& users) {
+  const model::VolumeClaimId id = model::claim_id(*users.front(), volume);
+  const store::Row<VolumeClaim> before = draft.get(id);
+  const auto at_home =
+      std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
+  const Task& task = at_home == users.end() ? *users.front() : **at_home;
+  if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
+  const store::Row<model::Node> node = draft.node(task.node);
+  if (at_home != users.end() || !node) return;
+  // An older node wouldn't tell if the volume were a share.
+  if (!before && node->description.feature_level < model::FeatureLevel::volumes) return;
+  VolumeClaim claim{.id = id,
+                    .service = task.service_name,
+                    .slot = task.slot.number,
+                    .volume = volume,
+                    .node = task.node,
+                    .hostname = node->description.hostname};
+  if (before) {
+    claim.former_hostname = before->hostname;
+    claim.moved_task = task.id;
+  }
+  draft.put(std::move(claim));
+}
+
+bool is_used(const store::View& view, const VolumeClaim& claim) {
+  const store::Row<model::Service> service = view.service_by_name(claim.service);
+  if (!service) return false;
+  bool used = false;
+  view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
+    used = used ||
+           std::ranges::count(model::slot_volumes(*task, *view.spec_of(*task)), claim.volume) > 0;
+  });
+  return used;
+}
+
+}  // namespace
+
+void VolumeClaims::reset(const store::View& view) {
+  due_.clear();
+  added_ = unused_kept_;  // the last leader's count is lost
+  view.each_task([&](const store::Row<Task>& task) { follow_task(view, *task); });
+}
+
+void VolumeClaims::follow(const store::View& view, const store::RowChange& change) {
+  if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
+    follow_task(view, task->after ? *task->after : *task->before);
+  } else if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
+    added_ += !claim->before;
+  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    const auto& [before, after] = *node;
+    if (before && after && before->description.feature_level != after->description.feature_level)
+      view.each_task_of_node(after->id, [&](const auto& its) { follow_task(view, *its); });
+  } else if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
+    const auto& [before, after] = *cluster;
+    if (before && after && before->feature_level != after->feature_level) reset(view);
+  }
+}
+
+void VolumeClaims::follow_task(const store::View& view, const Task& task) {
+  if (task.status.state < TaskState::starting) return;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  if (spec && std::ranges::any_of(spec->task.container.mounts, &model::may_be_local))
+    due_.emplace(task.service, task.slot);
+}
+
+void VolumeClaims::decide(store::Draft& draft, model::WallTime) {
+  for (const auto& [service, slot] : std::exchange(due_, {})) {
+    if (draft.cluster()->feature_level < model::FeatureLevel::volumes) break;
+    std::map<std::string, std::vector<store::Row<Task>>> users;
+    draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
+      const bool runs = task->desired == TaskState::running;
+      if (!has_started(*task) || (!runs && task->ended())) return;
+      for (const std::string& volume : model::slot_volumes(*task, *draft.spec_of(*task))) {
+        if (runs) {
+          users[volume].insert(users[volume].begin(), task);
+        } else if (!draft.get(model::claim_id(*task, volume))) {
+          users[volume].push_back(task);  // it was stopped before its start was reported
+        }
+      }
+    });
+    for (const auto& [volume, tasks] : users) update_claim(draft, volume, tasks);
+  }
+  if (added_ < unused_kept_) return;
+  added_ = 0;
+  drop_unused(draft);
+}
+
+void VolumeClaims::drop_unused(store::Draft& draft) const {
+  std::vector<std::pair<uint64_t, model::VolumeClaimId>> unused;  // by version
+  draft.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
+    if (!is_used(draft, *claim)) unused.emplace_back(claim->meta.version, claim->id);
+  });
+  std::ranges::sort(unused);
+  for (size_t i = 0; i + unused_kept_ < unused.size(); ++i) draft.erase(unused[i].second);
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,91 @@
+// Everything follows from the rows, so a new leader continues each wait where it stands.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/homes.hpp"
+
+#include <set>
+
+#include "core/model/validate.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+bool has_left(const store::Row<model::Node>& node) {
+  return !node || (node->status.state == model::NodeState::down && !node->status.down_since);
+}
+
+// A namesake that was a member already is another machine.
+store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
+  store::Row<model::Node> node = view.node(claim.node);
+  if (!has_left(node)) return node;
+  for (const store::Row<model::Node>& other : view.nodes_by_name(claim.hostname)) {
+    if (!has_left(other) && other->meta.created_at > claim.meta.updated_at) return other;
+  }
+  return node;
+}
+
+std::string obstacle_of(const Home& home, const std::string& refusal) {
+  if (home.is_split()) return "volume " + home.apart->volume + " is on " + home.apart->hostname;
+  if (has_left(home.node)) return "it has left the cluster";
+  if (home.node->status.state == model::NodeState::down) return "it is down";
+  if (home.node->spec.availability == model::NodeAvailability::drain) return "it is drained";
+  if (home.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
+  return refusal;
+}
+
+}  // namespace
+
+std::optional<Home> home_of(const store::View& view, const model::Task& task) {
+  Home home;
+  for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
+    const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
+    if (!home.claim) home.claim = claim;
+    if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;
+  }
+  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
+  if (!service) return std::nullopt;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  home.node = node_of(view, *home.claim);
+  home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
+  home.grace = model::node_loss_grace(spec->labels)
+                   .value_or(std::nullopt)
+                   .value_or(model::kNodeLossGraceDefault);
+  return home;
+}
+
+// What the operator chose won't pass by itself. Anything else may: a node that has just booted lacks
+// drivers and tunnels for a moment.
+model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
+                            model::WallTime now) {
+  if (has_left(home.node) || home.node->spec.availability != model::NodeAvailability::active ||
+      !model::matches_all(demand.constraints, *home.node)) {
+    return {};
+  }
+  if (home.node->status.down_since) return home.node->status.down_since + home.grace;
+  return (task.meta.created_at ? task.meta.created_at : now) + home.grace;
+}
+
+std::string wait_reason(const Home& home, const std::string& refusal) {
+  std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
+                     "), where volume " + home.claim->volume + " was last used";
+  if (home.policy == model::VolumePolicy::move) return text;
+  return text +
+         "; to start without that data: docker service update --label-add skep.volumes=move " +
+         home.claim->service;
+}
+
+std::string drain_warning(const store::View& view, const model::Node& node) {
+  std::set<std::string> services;
+  view.each_task_of_node(node.id, [&](const store::Row<model::Task>& task) {
+    if (task->ended() || task->desired == model::TaskState::remove) return;
+    const std::optional<Home> home = home_of(view, *task);
+    if (home && home->policy == model::VolumePolicy::pin && home->claim->node == node.id)
+      services.insert(task->service_name);
+  });
+  if (services.empty()) return {};
+  std::string names;
+  for (const std::string& name : services) names += (names.empty() ? "" : ", ") + name;
+  return "the tasks of " + names + " stop until " + node.description.hostname +
+         " is active again, because their local volumes are there";
+}
+
+}  // namespace skep::scheduler

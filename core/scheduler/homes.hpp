@@ -1,0 +1,46 @@
+// A slot's *home* is the node that has its local volumes, as the claims tell.
+//
+// The scheduler tries the home first. This file says where that is, how long a task waits if the
+// home refuses it, and what the operator reads meanwhile. It writes no claims:
+// core/planner/volume_claims.hpp does. Pure; any thread.
+//
+// The rules: docs/semantics.md#local-volumes
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/model/local_volumes.hpp"
+#include "core/scheduler/filters.hpp"
+
+namespace skep::scheduler {
+
+struct Home {
+  store::Row<model::VolumeClaim> claim;  // of the task's first volume that has one
+  store::Row<model::VolumeClaim> apart;  // of a volume on another node; usually null
+  store::Row<model::Node> node;          // null: it was removed
+  // From the service's current spec, so that a changed label ends a wait.
+  model::VolumePolicy policy = model::VolumePolicy::move;
+  model::Nanoseconds grace{0};
+
+  // Whether the task can run nowhere, because no node has all its volumes.
+  bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
+};
+
+// Nullopt if the slot has never used any of this task's local volumes. A node that has joined under
+// the host name of one that left takes its place.
+std::optional<Home> home_of(const store::View& view, const model::Task& task);
+
+// Until when a task with the policy `move` waits for a home that refuses it. Zero: not at all.
+model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
+                            model::WallTime now);
+
+// The status.error of a waiting task. `refusal` is the filters' reason, for a node that is active.
+std::string wait_reason(const Home& home, const std::string& refusal);
+
+// A sentence that names the services whose tasks will wait while `node` is drained; empty if there
+// are none. Walks the node's tasks. Works before and after the drain is committed.
+std::string drain_warning(const store::View& view, const model::Node& node);
+
+}  // namespace skep::scheduler

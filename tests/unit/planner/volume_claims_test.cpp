@@ -1,0 +1,108 @@
+// Claims across removed services, nodes that join again, and upgrades. tests/script/volumes has the
+// rules for one service.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/volume_claims.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::test {
+namespace {
+
+struct ClaimsWorld : World {
+  using Names = std::set<std::string>;
+
+  // Only the second node takes tasks.
+  ClaimsWorld() : World(2) { REQUIRE(set_availability(0, model::NodeAvailability::pause)); }
+
+  model::ServiceId run(const std::string& name) {
+    model::ServiceSpec wanted = spec(name, 1);
+    wanted.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+    const model::ServiceId id = create(wanted);
+    agents_obey();
+    return id;
+  }
+  void remove(model::ServiceId id) {
+    REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, id); }));
+    agents_obey();
+  }
+  void describe(size_t index, const std::string& hostname,
+                model::FeatureLevel level = model::kNewestFeatureLevel) {
+    model::NodeDescription description = store().node(node(index))->description;
+    description.hostname = hostname;
+    description.feature_level = level;
+    REQUIRE(ask([&](store::Draft& draft) {
+      return planner::node_describes(draft, node(index), description);
+    }));
+  }
+  static Names claims(const store::View& view) {
+    Names all;
+    view.each<model::VolumeClaim>(
+        [&](const auto& claim) { all.insert(claim->service + "@" + claim->hostname); });
+    return all;
+  }
+};
+
+TEST_CASE_METHOD(ClaimsWorld, "a service that is created again finds its volume") {
+  remove(run("db"));
+  REQUIRE(set_availability(0, model::NodeAvailability::active));
+  CHECK(tasks(run("db")).at(0)->node == node(1));
+}
+
+TEST_CASE_METHOD(ClaimsWorld,
+                 "a node that joins again gets its slot back, and an older namesake doesn't") {
+  const model::ServiceId db = run("db");
+  describe(0, "node2");
+  REQUIRE(set_availability(0, model::NodeAvailability::active));
+  REQUIRE(ask([&](store::Draft& draft) {
+    return planner::remove_node(draft, node(1), /*force=*/true, now());
+  }));
+  pass(std::chrono::minutes(1));
+  join();
+  agents_obey();
+  CHECK(running(db) == 0);
+  describe(2, "node2");
+  CHECK(spread(db)[2] == 1);
+}
+
+TEST_CASE_METHOD(ClaimsWorld,
+                 "a running task is claimed once the managers and its node are upgraded") {
+  describe(0, "node1", model::FeatureLevel::networks);
+  describe(1, "node2", model::FeatureLevel::networks);
+  ask([](store::Draft& draft) {
+    model::Cluster cluster = *draft.cluster();
+    cluster.feature_level = model::FeatureLevel::networks;
+    draft.put(cluster);
+    return 0;
+  });
+  const store::Row<model::Task> task = tasks(run("db")).at(0);
+  const size_t first = GENERATE(0U, 1U);
+  for (const size_t index : {first, 1 - first}) {
+    CHECK(claims(store()).empty());
+    describe(index, "node" + std::to_string(index + 1));
+  }
+  CHECK(claims(store()) == Names{"db@node2"});
+
+  INFO("unless the node then finds that the volume is a share");
+  model::TaskStatus status = task->status;
+  status.nonlocal_volumes = {"data", "more than it has mounts"};
+  ask([&](store::Draft& draft) {
+    return planner::report_status(draft, node(1), {{task->id, status}}, now()), 0;
+  });
+  CHECK(claims(store()).empty());
+  CHECK(store().task(task->id)->status.nonlocal_volumes.size() == 1);
+}
+
+TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
+  run("used");
+  for (const char* name : {"a", "b", "c"}) remove(run(name));
+  store::Draft draft(store());
+  planner::VolumeClaims module(2);
+  module.reset(draft);
+  module.decide(draft, now());
+  CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
+}
+
+}  // namespace
+}  // namespace skep::test
