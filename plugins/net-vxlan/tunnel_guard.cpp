@@ -112,6 +112,7 @@ void TunnelGuard::write() {
               not_from_bridge() + R"( notrack accept
       ip daddr @nodes drop
       fib daddr type != unicast drop
+      iif lo drop  # a socket that is bound to it reaches this node at any address
     }
     chain fragments {
       type filter hook prerouting priority -450

@@ -95,7 +95,7 @@ def frame(link, via, destination=None, source=None, mac=None, kind="0800", sourc
         source or link.address, destination or via.address, port, text, source_port), mac)
 
 
-def plainly(namespace, destination, source_port=0, user=0):
+def plainly(namespace, destination, source_port=0, user=0, device=b""):
     """From an ordinary socket."""
     def send(port, text):
         with inside(namespace):
@@ -103,6 +103,7 @@ def plainly(namespace, destination, source_port=0, user=0):
             sender = socket.socket(type=socket.SOCK_DGRAM)
             LIBC.setfsuid(0)
         with sender, contextlib.suppress(PermissionError):
+            sender.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, device)
             sender.bind(("0.0.0.0", source_port))
             sender.sendto(text, (destination, port))
     return send
@@ -311,6 +312,7 @@ def nothing_enters_a_tunnel():
     ways = {"as another node": frame(loose, bridge, address_of(2), source=address_of(1)),
             "a router as another node": frame(gate, own_bridge, address_of(2), source=address_of(1)),
             "a user": plainly(NODE, address_of(2), user=NOBODY),
+            "a user through loopback": plainly(NODE, OUTSIDE_ADDRESS, user=NOBODY, device=b"lo"),
             "root": plainly(namespace_of(1), address_of(2))}
     expect_arrivals(both.namespace, {"root"}, {name: tunnelled(way, both.overlay) for name, way in ways.items()})
 
