@@ -106,21 +106,33 @@ constexpr const char* kTranslationRules = R"(
     ip saddr $bridge_subnet goto alias_client
     meta mark $alias_mark goto alias_client
     $alias_shadowed
+    goto keep_address
+  }
+  # A UDP flow gets all that its backend sends to that address and port. So a container gets no
+  # port of the node's servers, not even by a clash with another flow.
+  chain keep_address {
+    udp sport >= 32768 snat to ip saddr : 32768-65535
     snat to ip saddr
+  }
+  chain hide_container {
+    meta l4proto udp masquerade to :32768-65535
+    masquerade
   }
   # Loopback and bridge addresses mean something else on another node. `snat to ip saddr` keeps
   # later rules from masquerading an outside client that has the address of a container.
   chain sources {
     type nat hook postrouting priority srcnat - 1
-    oifname "$veth" iifname "$bridge" masquerade
-    oifname "$veth" iifgroup & $group_mask == $group masquerade
+    oifname "$veth" iifname "$bridge" goto hide_container
+    oifname "$veth" iifgroup & $group_mask == $group goto hide_container
     oifname "$veth" fib saddr type local masquerade
+    ct original zone $director_zone ip saddr $veth_address udp sport >= 32768 \
+      snat to $local_source:32768-65535
     ct original zone $director_zone ip saddr $veth_address snat to $local_source
     ct original zone $director_zone oifname "$bridge" goto to_backend
     ct original zone $tunnel_zone ip daddr . meta l4proto . th dport @served goto to_backend
     ct original zone $tunnel_zone drop
-    oifname "$veth" snat to ip saddr
-    oifname "$tunnel" snat to ip saddr
+    oifname "$veth" goto keep_address
+    oifname "$tunnel" goto keep_address
   }
 )";
 

@@ -258,9 +258,12 @@ static __always_inline bool translates(const struct flow_state* state, const str
   return difference == 0;
 }
 
-static __always_inline __be16 spare_port(const struct tuple* request, __u32 round) {
-  return bpf_htons(spare_port_min +
-                   hash_of(request, round) % (ephemeral_port_min - spare_port_min));
+/* A UDP flow gets all that its backend sends to that address and port. The address may be a node's,
+ * so the port must not be that of a server there. */
+static __always_inline __be16 spare_port(const struct packet* packet, __u32 round) {
+  const __u16 high = (packet->published & (packet->protocol == IPPROTO_UDP)) * ephemeral_port_min;
+  return bpf_htons(high + spare_port_min +
+                   hash_of(&packet->tuple, round) % (ephemeral_port_min - spare_port_min));
 }
 
 /* Returns the request's translation, with its port in `key`. Without one, `key` gets the best port
@@ -282,7 +285,7 @@ static __always_inline struct flow_state* find_translation(const struct packet* 
     } else if (state->phase == phase_brief) {
       closed = key->tuple.destination_port;
     }
-    key->tuple.destination_port = spare_port(&packet->tuple, round);
+    key->tuple.destination_port = spare_port(packet, round);
   }
   key->tuple.destination_port = free ? free : closed;
   return NULL;

@@ -214,6 +214,7 @@ SKEP_VERIFIED_ONCE int to_backend(struct __sk_buff* skb, const struct settings* 
                      bpf_htons(target->tunnel_id)};
   struct target_key key = {to.destination, to.destination_port, packet->protocol};
   const __u64* task = bpf_map_lookup_elem(&targets, &key);
+  packet->published = true;
   packet->known_only = !task && skb->ifindex == node->tunnel_index;
   key.protocol += node_only;
   if (!task) task = bpf_map_lookup_elem(&targets, &key);
@@ -348,6 +349,9 @@ static __always_inline bool send_as_node(struct __sk_buff* skb, const struct set
   to.source = node->local_source;
   struct tuple former = to; /* of a connection from before 0.8 */
   to.destination = packet->tuple.source;
+  packet->published = true;
+  if (packet->from_container && packet->protocol == IPPROTO_UDP)
+    to.source_port |= bpf_htons(ephemeral_port_min); /* see spare_port() */
   if (packet->protocol == IPPROTO_TCP && !is_syn(packet)) {
     packet->known_only = true;
     const bool known = translate_request(skb, packet, &to, flow_local, 0) ||

@@ -62,6 +62,7 @@ struct packet {
   __u8 half_open;      /* a reply whose translation is half-open */
   __u8 known_only;     /* a request that may not begin a flow */
   __u8 from_container; /* a request from one of the node's bridges */
+  __u8 published;      /* a request to a published port */
 };
 
 static __always_inline bool is_syn(const struct packet* packet) {

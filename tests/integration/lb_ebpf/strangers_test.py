@@ -497,6 +497,20 @@ class Strangers(unittest.TestCase):
                 flow.send(b"")
                 self.assertGreaterEqual(peer.recvfrom(1)[1][1], 32768)
 
+    def test_a_container_has_no_low_number_as_a_published_ports_client_either(self):
+        """It would get what the backend sends to that port of the node."""
+        second = Task(self.node)
+        for task, first in ((self.near, 8300), (self.far, 8310)):
+            server = self.receiver(task, 99)
+            self.publish(task, target=99)
+            for port, container, node in itertools.product(range(first, first + 5), (self.near, second), self.nodes):
+                with container.connect(node.address, 8080, UDP, own_port=port) as flow:
+                    flow.send(b"")
+                    source = server.recvfrom(1)[1]
+                    self.assertGreaterEqual(source[1], 32768)
+                    server.sendto(b"!", source)
+                    self.assertEqual(flow.recv(1), b"!")
+
     def test_a_container_takes_no_connection_by_a_simultaneous_open(self):
         """The second port gets a server of the node. The thief keeps that number, and repeats its SYN."""
         self.client.run("nft 'table ip mute { chain input { type filter hook input priority 0; "
