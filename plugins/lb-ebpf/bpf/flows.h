@@ -244,6 +244,7 @@ static __always_inline void follow_reply(const struct packet* packet, const stru
     state->stamp = bpf_ntohl(packet->acknowledged);
   if (!half || (packet->flags & (tcp_ack | tcp_rst)) != tcp_ack) return;
   const bool syn = packet->flags & tcp_syn;
+  if (syn && half->reopens) delete_entry(phase_brief, key);
   half->proof = packet->sequence + syn;
   half->proof_span = syn ? 1 : reply_bytes_max + 1;
 }
@@ -303,11 +304,13 @@ SKEP_VERIFIED_ONCE bool translate_request(struct __sk_buff* skb, struct packet* 
   } else {
     if (packet->form != form_plain || packet->known_only || !key.tuple.destination_port)
       return false;
-    struct half_open flow = {};
+    /* The backend may still have the client's closed connection, and the SYN may be forged. So that
+     * flow stays until a SYN-ACK comes. */
+    struct half_open flow = {.reopens = known != NULL};
     flow.state.translation = (struct translation){packet->tuple, node};
     if (!begin_flow(packet, &key, &flow, known)) return false;
-    /* A closed flow with this key would get the replies if this one were evicted. */
-    if (node && packet->protocol == IPPROTO_TCP) delete_entry(phase_brief, &key);
+    /* Another client's closed flow would get the replies if this one were evicted. */
+    if (!known && node && packet->protocol == IPPROTO_TCP) delete_entry(phase_brief, &key);
   }
   to->source_port = key.tuple.destination_port;
   rewrite(skb, packet, to);
@@ -322,7 +325,7 @@ static __always_inline bool is_for_predecessor(const struct packet* packet,
   if (packet->form == form_error || packet->flags & (tcp_syn | tcp_rst)) return false;
   struct half_open* flow = bpf_map_lookup_elem(&half_open_flows, key);
   const struct growth* total = all_clients();
-  if (!flow || flow->proof_span || !total) return false;
+  if (!flow || flow->proof_span || flow->reopens || !total) return false;
   struct translation* translation = &flow->state.translation;
   if (!translation->node) return false;
   /* A client whose handshake a flood of SYNs has evicted may go on. It knows its sequence number.

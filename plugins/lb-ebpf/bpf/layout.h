@@ -79,7 +79,7 @@ struct half_open {
   __u32 seen_s;
   __u32 proof;      /* the lowest acknowledgement that shows that the client got the last reply */
   __u32 proof_span; /* how many numbers from there on show it; 0 before the first reply */
-  __u32 unused;
+  __u32 reopens;    /* the same client has a closed flow with this key */
 };
 
 /* Entries that were added to and deleted from each table. The kernel doesn't report evictions: they

@@ -594,6 +594,15 @@ class EbpfStrangers(Strangers):
                     sender.send(b"!")
                     self.assertEqual(receiver.recv(1), b"!")
 
+    def test_a_forged_syn_does_not_silence_a_half_closed_connection(self):
+        listener, client = self.serve_floods(), self.connect_with(1 << 30)
+        server = self.enterContext(listener.accept()[0])
+        client.shutdown(socket.SHUT_WR)
+        server.recv(1)
+        self.to_uplink(segment(client.getsockname(), client.getpeername(), SYN))
+        server.send(b"!")
+        self.assertEqual(client.recv(1), b"!")
+
     def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
         namesake = self.near.place("bridge")["address"]
         receiver, server = self.receiver(self.near, 4004), self.receiver(self.near, 91)
