@@ -135,6 +135,11 @@ static __always_inline bool is_local_device(const struct settings* node, __u32 d
   return device == loopback_index || device == node->bridge_index;
 }
 
+static __always_inline bool is_bridge(const struct settings* node, __u32 device) {
+  const __u8* kind = bpf_map_lookup_elem(&links, &device);
+  return device == node->bridge_index || (kind && *kind == link_bridge);
+}
+
 /* The driver copies the former tables, but a flow may be younger than its copy. */
 static __always_inline void inherit(const struct settings* node, const struct packet* packet,
                                     struct tuple tuple, enum flow_kind kind) {
@@ -326,7 +331,11 @@ SKEP_VERIFIED_ONCE int find_target(struct __sk_buff* skb, const struct settings*
   if (!is_allowed(node, packet, frontend)) return drop;
   if (!known || known->choice.device != device) {
     if (!is_local_device(node, device) && is_forged(node, packet)) return drop;
-    if (known && packet->form == form_plain) known->choice.device = device;
+    if (known && packet->form == form_plain) {
+      /* A stranger would draw a container's replies to the uplink. */
+      if (!packet->from_container && is_bridge(node, known->choice.device)) return drop;
+      known->choice.device = device;
+    }
   }
   const struct backend* backend = choose(packet, frontend, known, device);
   if (!backend) return pass;

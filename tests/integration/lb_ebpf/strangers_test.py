@@ -603,6 +603,17 @@ class EbpfStrangers(Strangers):
         server.send(b"!")
         self.assertEqual(client.recv(1), b"!")
 
+    def test_a_neighbour_turns_no_containers_flow_to_the_uplink(self):
+        ids, container = {"network": "victims"}, Namespace()
+        self.node.bridge("create", name="victims", subnet="172.22.0.0/20", **ids)
+        self.node.bridge("endpoint_create", endpoint="victim", **ids)
+        self.node.bridge("join", endpoint="victim", netns=container.path, interface="eth0", **ids)
+        listener = self.serve_floods()
+        client, server = self.enterContext(container.connect("172.22.0.1", 8080)), self.enterContext(listener.accept()[0])
+        self.to_uplink(segment(client.getsockname(), client.getpeername(), RST))
+        server.send(b"!")
+        self.assertEqual(client.recv(1), b"!")
+
     def test_18_no_container_gets_an_answer_that_is_too_large_for_the_uplink(self):
         namesake = self.near.place("bridge")["address"]
         receiver, server = self.receiver(self.near, 4004), self.receiver(self.near, 91)
