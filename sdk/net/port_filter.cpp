@@ -61,6 +61,7 @@ struct FrameTest {
 constexpr FrameTest kIsIp = {kFrameTypeAt, ETH_P_IP, kAllBits, BPF_H};
 constexpr FrameTest kIsArp = {kFrameTypeAt, ETH_P_ARP, kAllBits, BPF_H};
 constexpr FrameTest kIsForGroup = {kIpDestinationAt, kGroupBits, kGroupBits};
+constexpr FrameTest kIsMulticast = {kIpDestinationAt, kGroupBits, 0xf0000000};
 constexpr FrameTest kIsFirstFragment = {kIpFragmentAt, 0, IP_OFFMASK, BPF_H};  // or a whole packet
 
 // `count` bytes of an address, from the byte `first` on.
@@ -188,7 +189,7 @@ class FilterRules {
 // below 64 bytes but the last.
 void restrict_forwarded(FilterRules& filter, const std::string& address) {
   using Numbers = std::initializer_list<uint32_t>;
-  filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsForGroup});
+  filter.add(kDropFrame, {!FrameTest{kIpVersionAt, 0x45, kAllBits, BPF_B}, kIsIp, !kIsMulticast});
   filter.add(kDropFrame, {FrameTest{kIpFragmentAt, IP_MF, IP_MF, BPF_H},
                           FrameTest{kIpLengthAt, 0, 0xffc0, BPF_H}, kIsIp});
   const FrameTest is_icmp = {kIpProtocolAt, IPPROTO_ICMP, kAllBits, BPF_B};
