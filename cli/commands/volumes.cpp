@@ -3,17 +3,22 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>
+#include <future>
+#include <map>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
+#include "core/model/printable.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr const char* kClusterVolumes = "cluster volumes";
+constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and a tunnel
 
 // Converts "k=v" or "k" items to an object.
 Json object_of(const Words& pairs) {
@@ -51,20 +56,13 @@ Result<int> create(const VolumeCreateOptions& options, const Words& names, const
 struct VolumeListOptions {
   ListingOptions listing;
   Words filters;
+  bool all_nodes = false;
 };
 
-Result<int> list(const VolumeListOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(Json answer, daemon.get("/volumes?filters=" + filters));
-  Json volumes = array_at(answer, "/Volumes");
-  std::sort(volumes.begin(), volumes.end(), [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Name"), text_at(b, "/Name"));
-  });
+Result<std::vector<Json>> volume_rows(const Daemon& daemon, const std::string& filters) {
+  SKEP_TRY_ASSIGN(const Json answer, daemon.get("/volumes?filters=" + filters));
   std::vector<Json> rows;
-  for (const Json& volume : volumes) {
-    const std::string name = text_at(volume, "/Name");
-    if (options.listing.quiet && !options.listing.format) std::printf("%s\n", name.c_str());
+  for (const Json& volume : array_at(answer, "/Volumes")) {
     // docker fills in the N/A fields only for cluster volumes or for `system df`.
     rows.push_back({{"Availability", "N/A"},
                     {"Driver", text_at(volume, "/Driver")},
@@ -72,14 +70,108 @@ Result<int> list(const VolumeListOptions& options, const Session& session) {
                     {"Labels", labels_text(value_at(volume, "/Labels"))},
                     {"Links", "N/A"},
                     {"Mountpoint", text_at(volume, "/Mountpoint")},
-                    {"Name", name},
+                    {"Name", text_at(volume, "/Name")},
                     {"Scope", text_at(volume, "/Scope")},
                     {"Size", "N/A"},
                     {"Status", "N/A"}});
   }
-  if (options.listing.quiet && !options.listing.format) return 0;
-  const std::vector<Column> columns = {{"DRIVER", "Driver"}, {"VOLUME NAME", "Name"}};
-  SKEP_TRY(print_listing(columns, rows, options.listing));
+  return rows;
+}
+
+// The running containers of each volume. A task goes by its slot: "db.1".
+Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const Json containers, daemon.get("/containers/json"));
+  std::map<std::string, std::set<std::string>> users;
+  for (const Json& container : containers) {
+    const std::string task = text_at(container, "/Labels/com.docker.swarm.task.name");
+    std::string name = task.substr(0, task.rfind('.'));
+    for (const Json& own : array_at(container, "/Names")) {
+      if (name.empty()) name = text_at(own, "").erase(0, 1);  // the slash
+    }
+    for (const Json& mount : array_at(container, "/Mounts"))
+      users[text_at(mount, "/Name")].insert(name);
+  }
+  return users;
+}
+
+// One node's rows, with sizes and users. A size that can't be measured stays "N/A". Any thread.
+Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& node,
+                                           const std::string& filters) {
+  const Daemon daemon = manager.on_node(text_at(node, "/ID"));
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
+  if (rows.empty()) return rows;
+  SKEP_TRY_ASSIGN(auto users, volume_users(daemon));
+  const Result<Json> measured = daemon.get("/system/df?type=volume");
+  const std::string hostname = text_at(node, "/Description/Hostname");
+  if (!measured) {
+    std::fprintf(stderr, "WARNING: no sizes from %s: %s\n", hostname.c_str(),
+                 model::printable(measured.error().message).c_str());
+  }
+  const Json usage = measured.value_or(Json());
+  std::map<std::string, std::string> sizes;
+  for (const Json& volume : array_at(usage, "/Volumes")) {
+    const int64_t bytes = integer_at(volume, "/UsageData/Size");
+    if (bytes >= 0)
+      sizes[text_at(volume, "/Name")] = format_decimal_bytes(static_cast<uint64_t>(bytes));
+  }
+  for (Json& row : rows) {
+    const std::string name = text_at(row, "/Name");
+    std::string names;
+    for (const std::string& user : users[name]) names += (names.empty() ? "" : ",") + user;
+    row["Node"] = hostname;
+    row["Users"] = names;
+    if (sizes.contains(name)) row["Size"] = sizes.at(name);
+    for (Json& text : row) text = model::printable(text.get<std::string>());  // a worker may lie
+  }
+  return rows;
+}
+
+// Adds a line to `failures` for each node that doesn't answer.
+Result<std::vector<Json>> cluster_volume_rows(const Daemon& daemon, const std::string& filters,
+                                              std::string& failures) {
+  SKEP_TRY_ASSIGN(const Json known, daemon.get("/nodes"));
+  std::vector<Json> nodes(known.begin(), known.end());
+  std::erase_if(nodes, [](const Json& node) {
+    return text_at(node, "/Status/Message") == "node left the cluster";
+  });
+  std::vector<Json> rows;
+  for (size_t next = 0; next < nodes.size();) {
+    std::vector<std::future<Result<std::vector<Json>>>> batch;
+    while (batch.size() < kNodesListedAtOnce && next < nodes.size())
+      batch.push_back(
+          std::async(std::launch::async, &node_volume_rows, daemon, nodes[next++], filters));
+    for (auto& answer : batch) {
+      const Result<std::vector<Json>> more = answer.get();
+      if (more) rows.insert(rows.end(), more->begin(), more->end());
+      if (!more) failures += "\n" + model::printable(more.error().message);
+    }
+  }
+  return rows;
+}
+
+Result<int> list(const VolumeListOptions& options, const Session& session) {
+  if (options.all_nodes && session.node)
+    return fail(ErrorKind::invalid,
+                "conflicting options: cannot specify both --node and --all-nodes");
+  SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  std::string failures;
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, options.all_nodes
+                                              ? cluster_volume_rows(daemon, filters, failures)
+                                              : volume_rows(daemon, filters));
+  std::sort(rows.begin(), rows.end(), [](const Json& a, const Json& b) {
+    const char* const key = a["Name"] == b["Name"] ? "/Node" : "/Name";
+    return natural_less(text_at(a, key), text_at(b, key));
+  });
+  std::vector<Column> columns = {{"DRIVER", "Driver"}, {"VOLUME NAME", "Name"}};
+  if (options.all_nodes)
+    columns.insert(columns.end(), {{"NODE", "Node"}, {"SIZE", "Size"}, {"USED BY", "Users"}});
+  if (options.listing.quiet && !options.listing.format) {
+    for (const Json& row : rows) std::printf("%s\n", text_at(row, "/Name").c_str());
+  } else {
+    SKEP_TRY(print_listing(columns, rows, options.listing));
+  }
+  if (!failures.empty()) return fail(ErrorKind::unavailable, "the list is incomplete:" + failures);
   return 0;
 }
 
@@ -165,6 +257,8 @@ void add_volume_list(const Command& group, const Session& session) {
   VolumeListOptions& options = command.own<VolumeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display volume names");
   command.filters(options.filters);
+  command.flag("--all-nodes", options.all_nodes,
+               "List the volumes of every node, with their sizes and users");
   command.unbuilt("--cluster", "", kClusterVolumes);
   command.text("--format", options.listing.format, "string",
                "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");

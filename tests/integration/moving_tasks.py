@@ -4,6 +4,7 @@ Each scene removes its services. With arguments, only the scenes whose names con
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
 import os
 import re
 import signal
@@ -118,6 +119,10 @@ def a_replica_stays_with_its_local_volume():
     wait_for_error("notes", warning)
     expect_logged(rf"notes\.1 has moved to {PREFIX}\d, where {warning}")
     wait_until(10, "an event", lambda: warning not in docker("events --since 5m --until 0s --filter type=volume"))
+    users = {f"{PREFIX}{converged('notes')[0].node}": "notes.1", home: ""}
+    rows = [json.loads(line) for line in skep("volume ls --all-nodes --filter name=notes --format json").splitlines()]
+    expect("both volumes", {row["Node"]: row["Users"] for row in rows}, users)
+    expect("the old one has a size", rows[-1]["Size"] in ("N/A", "0B"), False)
     docker("service rm notes ballast")
     docker(f"node update --availability active {home}")
 
