@@ -27,6 +27,9 @@ constexpr Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFr
                                                  .back_pressure = true};
 // The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
+// Fits an MTU of 1280, in both directions. On a path that drops larger packets without an ICMP error,
+// a node still keeps its session, and can report that path.
+constexpr int kSegmentBytesMax = 1220;
 
 // The key for per-address limits. For IPv6 that is the /64, which one host may own in full.
 std::string source_of(const asio::ip::address& address) {
@@ -116,6 +119,10 @@ Status RpcServer::State::listen(const std::string& address) {
   const tcp::endpoint endpoint(ip, where.port);
   acceptor_.open(endpoint.protocol(), code);
   if (!code) acceptor_.set_option(tcp::acceptor::reuse_address(true), code);
+  if (!code && ::setsockopt(acceptor_.native_handle(), IPPROTO_TCP, TCP_MAXSEG, &kSegmentBytesMax,
+                            sizeof kSegmentBytesMax) != 0) {
+    code.assign(errno, boost::system::system_category());
+  }
   if (!code) acceptor_.bind(endpoint, code);
   if (!code) acceptor_.listen(asio::socket_base::max_listen_connections, code);
   if (!code) port_ = acceptor_.local_endpoint(code).port();

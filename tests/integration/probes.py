@@ -54,11 +54,16 @@ def start_web():
     create("web", "--network app -p 8080:80 -p 53:53/udp --replicas 3 --replicas-max-per-node 1 --stop-signal KILL")
 
 
-def a_closed_port_is_named():
+def remove_node_3():
+    """Returns the command with which it joins again."""
     skep("swarm leave", node=3)
     skep(f"node rm --force {PREFIX}3")
+    return f"swarm join --token {skep('swarm join-token -q worker').strip()} {address_of(1)}:2377"
+
+
+def a_closed_port_is_named():
+    join = remove_node_3()
     firewall(3, "udp dport 4789 drop")
-    join = f"swarm join --token {skep('swarm join-token -q worker').strip()} {address_of(1)}:2377"
     warning = f"WARNING: {PREFIX}3 can't reach {PREFIX}1 and other nodes on UDP 4789"
     expect("the join", lacks(join, warning, node=3), "")
     expect("the warnings for Docker's client", engine(3).get("/info")["Warnings"], [warning])
@@ -81,6 +86,18 @@ def a_small_mtu_is_named():
     wait_for_words("node ls", "an MTU of 1350 works")
     firewall(2, "")
     wait_for_calm()
+
+
+def a_node_joins_through_a_link_that_drops_large_packets():
+    """No ICMP error tells TCP of it."""
+    set_mtu = lambda mtu: subprocess.run(["nsenter", f"--net={OUTSIDE}", "ip", "link", "set", f"{PREFIX}3", "mtu", mtu], check=True)
+    join = remove_node_3()
+    set_mtu("1400")
+    expect("the join", lacks(join, "joined", node=3), "")
+    wait_for_words("net check", cant_reach(3, 1) + " with large packets: an MTU of 1350 works", code=1)
+    set_mtu("1500")
+    wait_for_calm()
+    converged("web")
 
 
 def a_reboot_is_no_closed_port():
