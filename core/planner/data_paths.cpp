@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/model/networks.hpp"
+#include "core/planner/feature_level.hpp"
 
 namespace skep::planner {
 namespace {
@@ -30,6 +31,19 @@ AddressRights rights_of(const store::Row<model::Node>& node) {
 }
 
 }  // namespace
+
+Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
+  store::Row<model::Node> holder;
+  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    if (node->data_path == claimed || std::ranges::count(rights_of(node).own, claimed) > 0)
+      holder = node;
+    return !holder;
+  });
+  if (!holder) return {};
+  return fail(ErrorKind::conflict, "the data path address " + claimed.str() + " belongs to " +
+                                       described(*holder) +
+                                       ": choose another one, or remove that node");
+}
 
 void DataPaths::follow(const store::View&, const store::RowChange& change) {
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {

@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/result.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -22,5 +23,9 @@ class DataPaths final : public Module {
  private:
   bool due_ = true;
 };
+
+// Whether a new worker would be granted `claimed`, which isn't its own. Walks all nodes. Errors:
+// conflict, naming the node that has it.
+Status data_path_is_free(const store::View& view, model::Ipv4 claimed);
 
 }  // namespace skep::planner

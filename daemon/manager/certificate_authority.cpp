@@ -5,6 +5,7 @@
 #include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/planner/data_paths.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/base/clock.hpp"
@@ -62,8 +63,8 @@ Result<std::string> CertificateAuthority::sign(std::string_view csr, model::Node
   return certificate + signer.chain_pem;
 }
 
-asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(transport::Caller,
-                                                                             std::string payload) {
+asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
+    transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::IssueCertificateRequest>(payload));
   SKEP_CO_TRY(take_join_permit(request.token()));
   const Alive alive = alive_;
@@ -82,6 +83,10 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(tra
   if (*role == model::NodeRole::manager) {
     const model::FeatureLevel reads{request.feature_level()};
     SKEP_CO_TRY(planner::can_manage(queue_.store(), reads, "this node"));
+  } else if (const model::Ipv4 claimed{request.data_path()};
+             claimed && claimed.str() != caller.remote_address) {
+    // The planner would refuse it too, but only once the node has a row.
+    SKEP_CO_TRY(planner::data_path_is_free(queue_.store(), claimed));
   }
   const model::NodeId node{ids_.next()};
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node, *role));

@@ -176,6 +176,7 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   state_.begin_entering();
   transport::JoinOrder order;
   order.remote_addresses = request.remote_addresses;
+  order.data_path = model::Ipv4::parse(addresses.data_path_address).value_or(model::Ipv4());
   order.token = request.token;
   order.availability = request.availability;
   auto credentials = co_await transport::obtain_certificate(loop_, std::move(order));

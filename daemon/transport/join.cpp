@@ -113,6 +113,7 @@ asio::awaitable<Attempt> attempt(asio::any_io_executor loop, std::string address
   }
   rpc::IssueCertificateRequest issue;
   issue.set_feature_level(static_cast<uint32_t>(model::kNewestFeatureLevel));
+  issue.set_data_path(order.data_path.bits);
   issue.set_token(order.token);
   issue.set_csr_pem(request->csr_pem);
   issue.set_availability(static_cast<proto::NodeAvailability>(order.availability));

@@ -24,6 +24,7 @@ struct JoinOrder {
   std::string token;
   model::NodeAvailability availability = model::NodeAvailability::active;
   std::chrono::milliseconds deadline{15'000};  // overall
+  model::Ipv4 data_path{};  // that the node will claim; a manager refuses it if it is taken
 };
 
 // Errors: invalid "invalid join token" (malformed, wrong or rotated), precondition "remote CA does

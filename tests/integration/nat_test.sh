@@ -19,8 +19,8 @@ wait_until 60 expect "$(name 1)" web 198.51.100.1:8080
 
 join 2 worker 198.51.100.1 --advertise-addr 198.51.100.2
 expect_match "'eth9' must be an IPv4 address" join 3 worker 198.51.100.1 --data-path-addr eth9
-expect_match '198.51.100.2 belongs to another node' join 3 worker 198.51.100.1 --data-path-addr 198.51.100.2
-at 1 node rm "$(name 3)" >/dev/null
+expect_match "198.51.100.2 belongs to node $(name 2)" join 3 worker 198.51.100.1 --data-path-addr 198.51.100.2
+expect '' at 1 node ls -q --filter "name=$(name 3)"
 join 3 worker 198.51.100.1 --data-path-addr data0
 wait_until 30 expect 10.77.0.113 at 1 node inspect -f '{{.Status.DataPathAddr}}' "$(name 3)"
 all_connected 198.51.100.1 198.51.100.2 10.77.0.13
