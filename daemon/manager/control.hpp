@@ -53,7 +53,7 @@ struct Membership {
     std::string address;  // host:port
   };
   std::vector<Manager> managers;  // known managers
-  std::string tunnel_trouble{};   // what its probes have found; empty: nothing
+  std::string network_trouble{};  // what its probes have found, or a lost manager; empty: nothing
 };
 
 struct InitRequest {

@@ -45,7 +45,7 @@ manager::Membership NodeControl::membership() const {
   out.cluster = state_.identity().cluster;
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
-  out.tunnel_trouble = host_.agent().tunnel_trouble();
+  out.network_trouble = host_.agent().tunnel_trouble();
   out.state = LocalState::active;
   if (!state_.error().empty()) {
     out.state = LocalState::error;
@@ -58,6 +58,10 @@ manager::Membership NodeControl::membership() const {
   } else if (!manager_.running() && !state_.was_connected()) {
     out.state = LocalState::pending;
     out.error = "no manager of the swarm has answered yet";
+  } else if (!manager_.running() && !session_.connected()) {
+    out.network_trouble += std::string(out.network_trouble.empty() ? "" : "; ") +
+                           "this node reaches no leader; if the managers have new addresses, "
+                           "repeat `swarm join` with one";
   }
   const std::string& address = addresses_.get().advertise_address;
   out.node_address = manager_.running() ? address.substr(0, address.rfind(':')) : address;

@@ -158,6 +158,7 @@ def the_manager_and_a_task_die():
     skep(f"kill {web.on[3].hostname}", node=3)
     wait_until(DEAD_S, "the dead dropped", lambda: web.wrong([2], [2]))
     wait_until(DEAD_S, "the task's own node", lambda: wrong_port(8080, [web.on[2]], [3]))
+    wait_until(DEAD_S, "a warning", lambda: lacks("info", "this node reaches no leader", node=2))
 
 
 def udp_clients_leave_the_dead():

@@ -160,9 +160,9 @@ asio::awaitable<Result<Response>> info_of_node(Context& context, const Request&,
   json["SecurityOptions"] = Json::array();
   json["Warnings"] = Json::array();
   const std::string runtime = context.containers.runtime_problem();
-  const std::string tunnels = context.control.membership().tunnel_trouble;
+  const std::string network = context.control.membership().network_trouble;
   if (!runtime.empty()) json["Warnings"].push_back("WARNING: " + runtime);
-  if (!tunnels.empty()) json["Warnings"].push_back("WARNING: " + tunnels);
+  if (!network.empty()) json["Warnings"].push_back("WARNING: " + network);
   co_return Response::json(json_text(json));
 }
 
