@@ -63,10 +63,17 @@ Result<int> net_check(const NetCheckOptions& options, const Session& session) {
   const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
   const size_t closed = print_findings(nodes, "unreachable", {"NODE", "NETWORK", "UNREACHABLE"});
   const size_t narrow = print_findings(nodes, "small_mtu", {"NODE", "NETWORK", "SMALL MTU"});
-  if (closed > 0) std::puts("If both nodes are up, open that port in both directions.");
+  if (closed > 0) {
+    std::puts(
+        "If both nodes are up, open that port in both directions. If it is open, see `skep node "
+        "ls`.\n"
+        "A node behind NAT must advertise its public address, or needs `swarm update "
+        "--encrypt-networks`.");
+  }
   if (narrow > 0) {
     std::puts(
-        "Raise the MTU between the nodes, or create all networks, ingress too, with that one.");
+        "Raise the MTU between the nodes. Or lower their interfaces' MTU to that of the path,\n"
+        "and create all networks, ingress too, with the one above.");
   }
   if (present > 0) {
     std::puts("The repair has begun. Check again to see whether it helped.");
