@@ -42,27 +42,35 @@ bool sends_logs(const model::TaskSpec& spec) {
   return settings && settings->server;
 }
 
-// After `stack rm` and a new deploy, the old database may still be saving what the new one is about
-// to load. Names are unique, so a service with this name and another id was removed.
-Status await_removed_namesake(const model::ContainerSpec& spec, const ContainerTable& table) {
+// Whether `other` is a task of a removed service with the same name, or one of the same slot that is
+// being stopped. Names are unique, so a service with this name and another id was removed.
+bool is_predecessor(const Container& other, const model::Task& task, const OwnedContainers& owned) {
+  const auto label = [&](const std::string& name) {
+    const auto found = other.labels.find("com.docker.swarm." + name);
+    return found == other.labels.end() ? "" : found->second;
+  };
+  if (label("service.name") != task.service_name) return false;
+  if (label("service.id") != task.service.str()) return true;
+  const auto owner = owned.find(other.id);
+  return label("task.name").starts_with(task.service_name + "." + task.slot.str() + ".") &&
+         (owner == owned.end() || !owner->second->is_wanted());
+}
+
+// The old database may still be saving what the new one is about to load. The managers don't wait
+// for a task that they have rejected, given up with its node, or removed with its service.
+Status await_predecessor(const model::Task& task, const model::ContainerSpec& spec,
+                         const NodeContext& node) {
   const auto is_written = [](const model::Mount& mount) {
     return !mount.source.empty() && !mount.read_only;
   };
   if (std::ranges::none_of(spec.mounts, is_written)) return {};
-  for (const std::shared_ptr<const Container>& other : table.list()) {
-    const auto has_same = [&](const std::string& label) {
-      const auto found = other->labels.find(label);
-      return found != other->labels.end() && found->second == spec.labels.at(label);
-    };
-    if (other->state != ContainerState::running || !has_same("com.docker.swarm.service.name") ||
-        has_same("com.docker.swarm.service.id")) {
+  for (const std::shared_ptr<const Container>& other : node.table.list()) {
+    if (other->state != ContainerState::running || !is_predecessor(*other, task, node.owned))
       continue;
-    }
     for (const model::Mount& mount : other->spec.mounts) {
       if (is_written(mount) && std::ranges::count(spec.mounts, mount.source, &model::Mount::source))
-        return fail(ErrorKind::busy, "waiting for " + other->name +
-                                         " of the removed service, which still uses " +
-                                         mount.source);
+        return fail(ErrorKind::busy,
+                    "waiting for " + other->name + ", which still uses " + mount.source);
     }
   }
   return {};
@@ -251,7 +259,6 @@ asio::awaitable<void> TaskController::prepare_step() {
 asio::awaitable<Status> TaskController::prepare() {
   if (!usable_) co_return usable_;
   if (must_leave_volumes_to_predecessor()) co_return co_await container_.prefetch();
-  SKEP_CO_TRY(await_removed_namesake(container_.config().spec.container, node_.table));
   reserve_endpoints();
   SKEP_CO_TRY(co_await container_.prepare());
   stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
@@ -267,6 +274,7 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
 
 // The ports are opened this late because a task may be prepared beside the one that has them.
 asio::awaitable<Result<int64_t>> TaskController::start() {
+  SKEP_CO_TRY(await_predecessor(stored_.assigned.task, container_.config().spec.container, node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
     SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.networks.open_host_ports(id()));
     show_host_ports();

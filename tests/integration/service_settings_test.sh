@@ -68,13 +68,19 @@ fi
 
 # A service that is removed and created again at once reads what the old one saved while it stopped.
 saver() {
-  docker service create "${flags[@]}" --name saver --mount src=state,dst=/state busybox:1.28.3 sh -c '
+  docker service create "${flags[@]}" --name saver --mount src=state,dst=/state --constraint node.labels.closed!=yes \
+    --restart-condition any --restart-delay 1ms busybox:1.28.3 sh -c '
     trap "sleep 2; echo saved >/state/dump; exit" TERM; cat /state/dump >/loaded; touch /state/dump; sleep 600 & wait' >/dev/null
 }
 saver
 wait_until 30 inside saver 'test -e /state/dump'
 docker service rm saver >/dev/null
 saver
+wait_until 30 inside saver 'grep saved /loaded'
+# So does the successor of a task that the managers reject, and therefore don't wait for.
+inside saver 'rm /loaded /state/dump'
+docker node update --label-add closed=yes "${SKEP_PLAYGROUND_PREFIX}1" >/dev/null
+docker node update --label-rm closed "${SKEP_PLAYGROUND_PREFIX}1" >/dev/null
 wait_until 30 inside saver 'grep saved /loaded'
 
 # The node gets generic resources, and loses its init. The container that reads its input outlives the restart.
