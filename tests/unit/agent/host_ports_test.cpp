@@ -37,6 +37,7 @@ TEST_CASE_METHOD(NetworkedNode, "a host-mode port outlasts a restart, and closes
   CHECK(balancer.scopes["ingress"].entries.contains(name));
   world.runtime.end(World::id(task), 1);
   CHECK(world.until([&] { return !balancer.scopes.contains("ingress"); }));
+  REQUIRE(world.is(task, model::TaskState::failed));
   CHECK(world.last(task).host_ports.empty());
 }
 

@@ -538,6 +538,7 @@ struct ProbingNode : NetworkedNode {
       return Result<std::vector<drivers::Reached>>(answers);
     };
   }
+  ~ProbingNode() { overlay.reached = nullptr; }  // the agent outlives the members below
 
   bool silent = false;
   uint32_t mtu = 0;

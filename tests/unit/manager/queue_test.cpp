@@ -52,12 +52,14 @@ class Bench {
   ~Bench() {
     queue->stop();
     loop.restart();
-    loop.poll();
+    // After a failed REQUIRE, the variables that waiting requests would write are gone.
+    if (std::uncaught_exceptions() == 0) loop.poll();
   }
 
   template <class Condition>
   void run_until(Condition done) {
-    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(20);
+    // The largest decision takes over 20 s under a sanitizer on a busy machine.
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(90);
     loop.restart();
     // Without work the loop would stop and miss the storage thread's posts.
     const auto work = asio::make_work_guard(loop);
