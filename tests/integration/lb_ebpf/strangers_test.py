@@ -189,7 +189,7 @@ class Strangers(unittest.TestCase):
         vip_mac = self.near.run(f"ip neighbour show {VIP} dev eth1").split()[2]
         to_vip = link(self.near, "eth1", bytes.fromhex(vip_mac.replace(":", "")))
         own = self.near.place("overlay")["address"]
-        for flags, number in itertools.product((SYN, ACK, ACK | FIN, RST), range(3 * FLOWS)):
+        for flags, number in itertools.product((SYN, ACK, ACK | FIN, RST, SYN), range(3 * FLOWS)):  # the first SYNs may expire
             self.to_uplink(segment((f"198.18.0.{number % 200}", 2000 + number), (self.node.address, 8080), flags))
             to_vip(segment((own, 20_000 + number), (VIP, 83), flags))
         for client, server in idle:
@@ -236,8 +236,8 @@ class Strangers(unittest.TestCase):
             raw.settimeout(10)
             raw.sendto(segment((self.near.place("bridge")["address"], number), port, ACK)[20:], port)
             self.enterContext(self.near.connect(*port))
-            while (flags := raw.recv(100)[33]) != SYN | ACK:
-                self.assertNotEqual(flags, ACK)
+            while (seen := struct.unpack_from("!22xH9xB", raw.recv(100)))[1] != SYN | ACK:
+                self.assertNotEqual(seen, (number, ACK))  # the socket also gets other connections' segments
 
     def test_5_nobody_takes_over_a_connection_that_a_flood_has_evicted(self):
         listener, port = self.serve_floods(), (self.node.address, 8080)
