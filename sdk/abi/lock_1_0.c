@@ -245,7 +245,7 @@ LOCK_SLOT(skep_lb_1, fabric_set, 80);
 
 LOCK_TEXT(SKEP_VOLUME_1, "skep.volume/1");
 
-LOCK_SIZE(skep_volume_1, 136);
+LOCK_SIZE(skep_volume_1, 168);
 LOCK_FIELD(skep_volume_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_volume_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_volume_1, create, 8);
@@ -264,3 +264,7 @@ LOCK_SLOT(skep_volume_1, attach, 104);
 LOCK_SLOT(skep_volume_1, detach, 112);
 LOCK_SLOT(skep_volume_1, expand, 120);
 LOCK_SLOT(skep_volume_1, capacity, 128);
+LOCK_SLOT(skep_volume_1, fence, 136);
+LOCK_SLOT(skep_volume_1, unfence, 144);
+LOCK_SLOT(skep_volume_1, snapshot, 152);
+LOCK_SLOT(skep_volume_1, remove_snapshot, 160);

@@ -159,13 +159,17 @@ constexpr std::array kVolumeOperations{
     VOLUME(unpublish, "volume", changes, kRequired, kPublishMs),
     VOLUME(usage, "volume", reads, kRequired, kUsualMs),
     VOLUME(mounts, "", reads, kRequired, kUsualMs),
-    VOLUME(stage, "volume", changes, kOptional, kUsualMs),
-    VOLUME(unstage, "volume", changes, kOptional, kUsualMs),
+    VOLUME(stage, "volume", changes, kOptional, kVolumeMs),
+    VOLUME(unstage, "volume", changes, kOptional, kVolumeMs),
     VOLUME(node_info, "", reads, kOptional, kUsualMs),
     VOLUME(attach, "volume", changes, kOptional, kVolumeMs),
     VOLUME(detach, "volume", changes, kOptional, kVolumeMs),
     VOLUME(expand, "volume", changes, kOptional, kVolumeMs),
     VOLUME(capacity, "", reads, kOptional, kUsualMs),
+    VOLUME(fence, "volume", changes, kOptional, kUsualMs),
+    VOLUME(unfence, "volume", changes, kOptional, kUsualMs),
+    VOLUME(snapshot, "volume", changes, kOptional, kVolumeMs),
+    VOLUME(remove_snapshot, "volume", changes, kOptional, kVolumeMs),
 };
 
 // Checks that every slot is listed once, in order. `Table` consists of struct_size, a reserved

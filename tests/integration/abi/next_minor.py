@@ -52,7 +52,7 @@ def main():
         shutil.copy(os.path.join(root, "sdk", "host", name), host)
     edit(os.path.join(host, "catalog.cpp"),
          (r"^(    BASE\(reconfigure, .*\n)", r'\1    BASE(added, "", reads, kOptional, kUsualMs),' "\n"),
-         (r"^(    VOLUME\(capacity, .*\n)", r'\1    VOLUME(added, "", reads, kOptional, kUsualMs),' "\n"))
+         (r"^(    VOLUME\(remove_snapshot, .*\n)", r'\1    VOLUME(added, "", reads, kOptional, kUsualMs),' "\n"))
     edit(os.path.join(host, "instance.cpp"),
          (r"^HostSide::HostSide\(", NUMBER + "HostSide::HostSide("),
          (r"&deadline_ms\};$", "&deadline_ms, &added_function};"))

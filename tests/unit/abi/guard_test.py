@@ -28,7 +28,7 @@ spec.loader.exec_module(check)
 
 NEXT_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 0", "#define SKEP_ABI_MINOR 1")
 THIS_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
-LAST_OF_VOLUME = "  skep_call capacity;\n"
+LAST_OF_VOLUME = "  skep_call remove_snapshot;\n"
 NONE, ALL = set(), {"lock", "coverage", "abidiff"}
 LAYOUT = {"lock", "abidiff"}
 

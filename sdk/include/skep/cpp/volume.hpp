@@ -31,9 +31,15 @@
 
 namespace skep::sdk {
 
+struct ClusterCapabilities {
+  std::string nodes = "single";  // or "multi"
+  std::string fence = "none";    // or "volume", "node"
+};
+
 struct VolumeCapabilities {
   std::string scope = "local";                 // or "global"
   std::vector<std::string> sharing = {"all"};  // "all" always; "readonly", "onewriter", "none"
+  std::optional<ClusterCapabilities> cluster = std::nullopt;
 };
 
 struct ValidateVolume {
@@ -48,6 +54,7 @@ struct CreateVolume {
   std::optional<int64_t> capacity_bytes = std::nullopt;
   std::string sharing = "all";
   Secrets secrets = {};
+  bool cluster = false;
 };
 
 struct CreatedVolume {
@@ -59,6 +66,7 @@ struct RemoveVolume {
   std::string volume = {};
   json handle = {};
   bool force = false;
+  bool cluster = false;
 };
 
 struct Volume {
@@ -105,6 +113,16 @@ struct RestoreVolume {
 struct StageVolume {
   std::string volume = {};
   json handle = {};
+  TextMap options = {};
+  json context = {};  // as returned by attach
+  std::optional<int64_t> capacity_bytes = std::nullopt;
+  int64_t epoch = 0;
+};
+
+struct UnstageVolume {
+  std::string volume = {};
+  json handle = {};
+  bool discard = false;
 };
 
 struct VolumeNode {
@@ -112,18 +130,23 @@ struct VolumeNode {
   TextMap topology = {};
 };
 
+// A volume on a node: the request of attach, fence and unfence.
 struct AttachVolume {
   std::string volume = {};
   json handle = {};
-  std::string node = {};
+  std::string node = {};  // as returned by node_info
+  int64_t epoch = 0;
 };
 
-struct DetachVolume {
-  std::string volume = {};
-  json handle = {};
-  std::string node = {};
+struct DetachVolume : AttachVolume {
   bool force = false;
   bool fenced = false;
+};
+
+struct SnapshotVolume {
+  std::string volume = {};
+  json handle = {};
+  std::string snapshot = {};
 };
 
 struct ExpandVolume {
@@ -192,7 +215,7 @@ class VolumeDriver : public BaseDriver {
   }
   virtual CreatedVolume create(const CreateVolume& request) = 0;
   // Called only for a volume without holders. SKEP_E_NOTFOUND counts as success, here and in
-  // unpublish.
+  // unpublish, unstage, detach and remove_snapshot.
   virtual void remove(const RemoveVolume& request) = 0;
   // Every volume of this driver, in any order.
   virtual std::vector<Volume> list() = 0;
@@ -222,13 +245,17 @@ class VolumeDriver : public BaseDriver {
 
   // Optional: without an override the driver does not have them.
   virtual void stage(const StageVolume&) { unimplemented(); }
-  virtual void unstage(const StageVolume&) { unimplemented(); }
+  virtual void unstage(const UnstageVolume&) { unimplemented(); }
   virtual VolumeNode node_info() { unimplemented(); }
   virtual json attach(const AttachVolume&) { unimplemented(); }  // the context, or null
   // force requires fenced; otherwise the operation is rejected before it gets here.
   virtual void detach(const DetachVolume&) { unimplemented(); }
   virtual int64_t expand(const ExpandVolume&) { unimplemented(); }  // returns the new capacity
   virtual VolumeSpace capacity() { unimplemented(); }
+  virtual void fence(const AttachVolume&) { unimplemented(); }
+  virtual void unfence(const AttachVolume&) { unimplemented(); }
+  virtual void snapshot(const SnapshotVolume&) { unimplemented(); }
+  virtual void remove_snapshot(const SnapshotVolume&) { unimplemented(); }
 
   template <class D>
   static const void* table_of(std::string_view id) {
@@ -267,7 +294,11 @@ class VolumeDriver : public BaseDriver {
         if_overridden<&D::attach, &Me::attach, &Me::call_attach>(),
         if_overridden<&D::detach, &Me::detach, &Me::call_detach>(),
         if_overridden<&D::expand, &Me::expand, &Me::call_expand>(),
-        if_overridden<&D::capacity, &Me::capacity, &Me::call_capacity>()};
+        if_overridden<&D::capacity, &Me::capacity, &Me::call_capacity>(),
+        if_overridden<&D::fence, &Me::fence, &Me::call_fence>(),
+        if_overridden<&D::unfence, &Me::unfence, &Me::call_unfence>(),
+        if_overridden<&D::snapshot, &Me::snapshot, &Me::call_snapshot>(),
+        if_overridden<&D::remove_snapshot, &Me::remove_snapshot, &Me::call_remove_snapshot>()};
     return &table;
   }
 
@@ -285,7 +316,11 @@ class VolumeDriver : public BaseDriver {
 
   json capabilities_document() override {
     const VolumeCapabilities has = capabilities();
-    return {{"scope", has.scope}, {"sharing", has.sharing}};
+    json document = {{"scope", has.scope}, {"sharing", has.sharing}};
+    if (has.cluster) {
+      document["cluster"] = {{"nodes", has.cluster->nodes}, {"fence", has.cluster->fence}};
+    }
+    return document;
   }
   void restore_object(const Members& object) override {
     const RestoreVolume request = {object.id("id"), object.any("handle"), object.ids("holders")};
@@ -315,7 +350,8 @@ class VolumeDriver : public BaseDriver {
     std::string name = members.id("volume");
     ValidateVolume asked = checked(members);
     const CreateVolume request = {std::move(name), std::move(asked.options), asked.capacity_bytes,
-                                  std::move(asked.sharing), members.secrets()};
+                                  std::move(asked.sharing), members.secrets(),
+                                  members.boolean("cluster", false)};
     const CreatedVolume created = create(request);
     json reply = {{"handle", created.handle}};
     if (created.capacity_bytes) reply["capacity_bytes"] = *created.capacity_bytes;
@@ -325,7 +361,7 @@ class VolumeDriver : public BaseDriver {
     check_in_service();
     const Members members(document);
     const RemoveVolume request = {members.id("volume"), members.any("handle"),
-                                  members.boolean("force", false)};
+                                  members.boolean("force", false), members.boolean("cluster", false)};
     const std::vector<std::string> holders = holders_of(request.volume);
     if (!holders.empty()) {
       throw Failure(SKEP_E_BUSY, "volume " + request.volume + " is held by " + holders.front());
@@ -415,18 +451,29 @@ class VolumeDriver : public BaseDriver {
     return {{"mounts", std::move(list)}};
   }
 
-  static StageVolume stage_request(const json& document) {
-    const Members members(document);
-    return {members.id("volume"), members.any("handle")};
+  static int64_t epoch_of(const Members& members) {
+    return members.integer_within("epoch", 0, 0, (int64_t{1} << 53) - 1);
   }
+  static AttachVolume attachment_of(const Members& members) {
+    return {members.id("volume"), members.any("handle"), members.id("node"), epoch_of(members)};
+  }
+  static SnapshotVolume snapshot_of(const Members& members) {
+    return {members.id("volume"), members.any("handle"), members.id("snapshot")};
+  }
+
   json call_stage(const json& document) {
     check_in_service();
-    stage(stage_request(document));
+    const Members members(document);
+    stage({members.id("volume"), members.any("handle"), members.text_map("options"),
+           members.any("context"), members.maybe_size("capacity_bytes"), epoch_of(members)});
     return json::object();
   }
   json call_unstage(const json& document) {
     check_in_service();
-    unstage(stage_request(document));
+    const Members members(document);
+    const UnstageVolume request = {members.id("volume"), members.any("handle"),
+                                   members.boolean("discard", false)};
+    absent_is_done([&] { unstage(request); });
     return json::object();
   }
   json call_node_info(const json&) {
@@ -438,21 +485,19 @@ class VolumeDriver : public BaseDriver {
   }
   json call_attach(const json& document) {
     check_in_service();
-    const Members members(document);
-    json context = attach({members.id("volume"), members.any("handle"), members.id("node")});
+    json context = attach(attachment_of(Members(document)));
     return context.is_null() ? json::object() : json{{"context", std::move(context)}};
   }
   json call_detach(const json& document) {
     check_in_service();
     const Members members(document);
-    const DetachVolume request = {members.id("volume"), members.any("handle"), members.id("node"),
-                                  members.boolean("force", false),
+    const DetachVolume request = {attachment_of(members), members.boolean("force", false),
                                   members.boolean("fenced", false)};
     if (request.force && !request.fenced) {
       throw Failure(SKEP_E_PRECONDITION, "\"force\" without \"fenced\": node " + request.node +
                                              " may still write to volume " + request.volume);
     }
-    detach(request);
+    absent_is_done([&] { detach(request); });
     return json::object();
   }
   json call_expand(const json& document) {
@@ -469,6 +514,26 @@ class VolumeDriver : public BaseDriver {
     json reply = {{"available_bytes", space.available_bytes}};
     if (space.total_bytes) reply["total_bytes"] = *space.total_bytes;
     return reply;
+  }
+  json call_fence(const json& document) {
+    check_in_service();
+    fence(attachment_of(Members(document)));
+    return json::object();
+  }
+  json call_unfence(const json& document) {
+    check_in_service();
+    unfence(attachment_of(Members(document)));
+    return json::object();
+  }
+  json call_snapshot(const json& document) {
+    check_in_service();
+    snapshot(snapshot_of(Members(document)));
+    return json::object();
+  }
+  json call_remove_snapshot(const json& document) {
+    check_in_service();
+    absent_is_done([&] { remove_snapshot(snapshot_of(Members(document))); });
+    return json::object();
   }
 
   mutable std::mutex holders_lock_;
