@@ -14,13 +14,18 @@ skep_library(skep_engine_client SOURCES client/engine_client.cpp
 skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
 
 skep_library(skep_playground
-  SOURCES playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp playground/forward.cpp
-    playground/image_builder.cpp playground/install.cpp playground/layout.cpp playground/network.cpp
-    playground/node.cpp playground/node_config.cpp playground/node_init.cpp playground/playground.cpp
-    playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
+  SOURCES playground/ceph.cpp playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp
+    playground/forward.cpp playground/image_builder.cpp playground/install.cpp playground/layout.cpp
+    playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
+    playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
   LINK skep_model skep_engine_client
   PRIVATE_LINK skep_cli_outcome CLI11::CLI11 nlohmann_json::nlohmann_json LibArchive::LibArchive
     OpenSSL::Crypto Threads::Threads)
+# Tests run this script from the tree. The playground has it as a string.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS playground/ceph_store.sh)
+file(READ playground/ceph_store.sh script)
+file(CONFIGURE OUTPUT embedded/ceph_store.inc CONTENT "R\"script(@script@)script\"\n" @ONLY)
+target_include_directories(skep_playground PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/embedded)
 
 # Values, tables, templates, histories, the progress display's rules: no socket, no clock.
 skep_library(skep_cli_text

@@ -72,6 +72,8 @@ void add_up(CLI::App& family, const Shared& options) {
       ->capture_default_str();
   up->add_flag("--shared-volumes", settings.shared_volumes,
                "Run rclone on each node as the volume driver \"rexray\" (needs FUSE)");
+  up->add_flag("--ceph", settings.ceph,
+               "Run a small Ceph, and give each node the volume driver \"rbd\" (needs FUSE)");
   up->add_flag("--no-cluster", options->no_cluster, "Start the nodes, but don't join them");
   up->add_flag("--no-skepd", options->no_skepd, "Start containerd only")->group("");
   up->callback([options] {

@@ -181,6 +181,7 @@ Result<Layout> load_layout(const fs::path& dir) {
     layout.settings.hostname_prefix = json.at("hostname_prefix").get<std::string>();
     layout.settings.nodes = json.at("nodes").get<int>();
     layout.settings.shared_volumes = json.value("shared_volumes", false);
+    layout.settings.ceph = json.value("ceph", false);
   } catch (const nlohmann::json::exception& error) {
     return fail(ErrorKind::internal, layout.state_file().string() + " is damaged: " + error.what());
   }
@@ -192,7 +193,8 @@ Status save_layout(const Layout& layout) {
   const nlohmann::json json = {{"net", layout.settings.net},
                                {"hostname_prefix", layout.settings.hostname_prefix},
                                {"nodes", layout.settings.nodes},
-                               {"shared_volumes", layout.settings.shared_volumes}};
+                               {"shared_volumes", layout.settings.shared_volumes},
+                               {"ceph", layout.settings.ceph}};
   return write_file(layout.state_file(), json.dump(2) + "\n");
 }
 

@@ -22,6 +22,7 @@ struct Settings {
   std::string hostname_prefix = "node";
   int nodes = 3;                // 1 to kNodesMax
   bool shared_volumes = false;  // see shared_volumes.hpp
+  bool ceph = false;            // see ceph.hpp
 };
 
 // Each node's containerd and skepd take about 100 MB.
@@ -66,6 +67,8 @@ struct Layout {
   std::filesystem::path registry_dir() const { return settings.dir / "registry"; }
   std::filesystem::path registry_config() const { return registry_dir() / "config.yml"; }
   std::filesystem::path store_dir() const { return settings.dir / "store"; }
+  std::filesystem::path ceph_dir() const { return settings.dir / "ceph"; }
+  std::filesystem::path ceph_config() const { return ceph_dir() / "store/ceph.conf"; }
   std::filesystem::path forward_log() const { return settings.dir / "forward.log"; }
   std::string gateway() const { return settings.net + ".1"; }
 };

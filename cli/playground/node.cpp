@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node.hpp"
 
+#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -27,6 +28,7 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include "cli/playground/node_config.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/shared_volumes.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -105,13 +107,18 @@ Status await_program(const Node& node, const std::string& program,
 }
 
 // Parents are stopped before their children. A parent in vfork can't stop until its child has
-// called exec, which a stopped child never does.
+// called exec, which a stopped child never does. A process that waits for a Ceph volume (state D)
+// takes the signal only when rbd-fuse answers, so it is not waited for.
 Status signal_all(const Layout& layout, const Node& node, int signal, bool wanted_stopped) {
   const bool done = wait_until(kSignalLimit, [&] {
     thaw_node_cgroups(node.name);
     std::map<pid_t, Process> remaining;
     for (const LabelledProcess& one : node_processes(layout, node)) {
-      if ((one.process.state == 'T') != wanted_stopped) remaining[one.process.pid] = one.process;
+      const bool blocked = layout.settings.ceph && one.process.state == 'D';
+      // SIGCONT also cancels a SIGSTOP that is still pending.
+      if ((blocked || !wanted_stopped) && !send_signal(one.process, signal)) return false;
+      if (blocked || (one.process.state == 'T') == wanted_stopped) continue;
+      remaining[one.process.pid] = one.process;
     }
     for (const auto& [pid, process] : remaining) {
       if (wanted_stopped && remaining.contains(process.parent)) continue;
@@ -220,6 +227,10 @@ Status start_skepd(const Node& node) {
 Status kill_node(const Layout& layout, const Node& node) {
   // There are several only if two commands raced. Kill them all.
   for (const Process& init : find_processes(node_init_arguments(layout, node))) {
+    // The last user of the namespace unmounts its volumes. If that were rbd-fuse, it would wait
+    // forever for its own answer.
+    const Descriptor mounts(
+        open(("/proc/" + std::to_string(init.pid) + "/ns/mnt").c_str(), O_RDONLY | O_CLOEXEC));
     Status ended;
     wait_until(kKillLimit, [&] {
       ended = kill_and_wait(init, kThawInterval);
@@ -269,6 +280,7 @@ Result<int> run_in_node(const Layout& layout, const Node& node,
   setenv("DOCKER_HOST", ("unix://" + node.api_socket().string()).c_str(), 1);
   setenv("CONTAINERD_ADDRESS", node.containerd_socket().c_str(), 1);
   setenv("CONTAINERD_NAMESPACE", "k8s.io", 1);
+  if (layout.settings.ceph) setenv("CEPH_CONF", layout.ceph_config().c_str(), 1);
   const pid_t child = fork();
   if (child < 0) return fail(ErrorKind::internal, std::string("fork: ") + std::strerror(errno));
   if (child == 0) {

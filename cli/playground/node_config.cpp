@@ -96,6 +96,12 @@ std::string skepd_toml(const Layout& layout, const Node& node) {
          quoted(plugin_file(layout, "volume-local")) + "\n";
 }
 
+std::string rbd_toml(const Layout& layout) {
+  return "[plugins.rbd]\npath = " + quoted(plugin_file(layout, "volume-rbd")) +
+         "\n[plugins.rbd.config]\nclient = \"fuse\"\nuser = \"skep\"\nconf = " +
+         quoted(layout.ceph_config()) + "\n";
+}
+
 }  // namespace
 
 Status write_node_config(const Layout& layout, const Node& node) {
@@ -113,8 +119,10 @@ Status write_node_config(const Layout& layout, const Node& node) {
   if (error) return fail(ErrorKind::internal, node.dir.string() + ": " + error.message());
   SKEP_TRY(write_file(node.containerd_config(), containerd_toml(node)));
   SKEP_TRY(write_file(mirror / "hosts.toml", hosts_toml(layout)));
-  const std::string volumes = layout.settings.shared_volumes ? shared_volumes_toml(layout) : "";
-  return write_file(node.skepd_config(), skepd_toml(layout, node) + volumes);
+  std::string config = skepd_toml(layout, node);
+  if (layout.settings.ceph) config += rbd_toml(layout);
+  if (layout.settings.shared_volumes) config += shared_volumes_toml(layout);
+  return write_file(node.skepd_config(), config);
 }
 
 }  // namespace skep::cli::playground

@@ -11,6 +11,7 @@
 #include <cstdio>
 #include <system_error>
 
+#include "cli/playground/ceph.hpp"
 #include "cli/playground/cgroups.hpp"
 #include "cli/playground/cluster.hpp"
 #include "cli/playground/forward.hpp"
@@ -109,10 +110,12 @@ Status claim(const Layout& layout) {
                                            std::to_string(was.nodes) + " nodes named " +
                                            was.hostname_prefix + "...); take it down first");
     }
-    if (was.shared_volumes != layout.settings.shared_volumes) {
+    for (const auto& [flag, member] : {std::pair("--shared-volumes", &Settings::shared_volumes),
+                                       std::pair("--ceph", &Settings::ceph)}) {
+      if (was.*member == layout.settings.*member) continue;
       return fail(ErrorKind::conflict, "the playground in " + dir + " was made " +
-                                           (was.shared_volumes ? "with" : "without") +
-                                           " --shared-volumes; take it down first to change that");
+                                           (was.*member ? "with " : "without ") + flag +
+                                           "; take it down first to change that");
     }
   } else if (fs::exists(dir, error) && !fs::is_empty(dir, error)) {
     return fail(ErrorKind::conflict, dir + " is not empty and not a playground");
@@ -157,6 +160,7 @@ Status remove_known_files(const Layout& layout) {
   fs::remove_all(layout.plugin_dir(), error);
   fs::remove_all(layout.registry_dir(), error);
   fs::remove_all(layout.store_dir(), error);
+  fs::remove_all(layout.ceph_dir(), error);
   fs::remove(layout.forward_log(), error);
   // Remove this last: it marks the rest as ours to delete.
   fs::remove(layout.state_file(), error);
@@ -191,6 +195,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   SKEP_TRY(lock.take());
   const Layout layout{settings};
   if (settings.shared_volumes) SKEP_TRY(check_shared_volumes());
+  if (settings.ceph) SKEP_TRY(check_ceph());
   umask(umask(0) | S_IWGRP | S_IWOTH);  // the content must not be writable by others either
   SKEP_TRY(claim(layout));
   SKEP_TRY(install_programs(layout, options.with_skepd));
@@ -201,6 +206,10 @@ Status up(const Settings& settings, const UpOptions& options) {
   for (const Node& node : nodes) {
     SKEP_TRY(boot_node(layout, node));
     SKEP_TRY(ask_node_init(node, "start containerd"));
+  }
+  if (settings.ceph) {
+    SKEP_TRY(start_ceph(layout));
+    say("ceph: " + layout.gateway() + " serves the volume driver \"rbd\"");
   }
   for (const Node& node : nodes) {
     SKEP_TRY(start_node(layout, node, {.with_skepd = options.with_skepd}));
@@ -244,6 +253,7 @@ Status down(const Settings& settings) {
     attempt(remove_node_network(node));
   }
   attempt(stop_forwards(layout));
+  attempt(stop_ceph(layout));
   attempt(stop_registry(layout));
   if (owns_network) attempt(remove_bridge());
   if (outcome) outcome = remove_known_files(layout);

@@ -243,6 +243,20 @@ Result<std::string> run(const std::vector<std::string>& arguments, milliseconds 
               "`" + command + "` failed: " + (in_time ? output : "it took too long"));
 }
 
+Status require_tools(const Tools& tools) {
+  constexpr milliseconds kSearchLimit{30'000};
+  for (const std::string& program : tools.programs) {
+    if (run({"/bin/sh", "-c", "command -v \"$0\"", program}, kSearchLimit)) continue;
+    return fail(ErrorKind::not_found, tools.option + " needs the packages " + tools.packages +
+                                          ": there is no program " + program);
+  }
+  for (const std::string& device : tools.devices) {
+    if (Descriptor(open(device.c_str(), O_RDWR | O_CLOEXEC)).get() >= 0) continue;
+    return fail(ErrorKind::unavailable, tools.option + " needs " + device + ": " + reason(errno));
+  }
+  return {};
+}
+
 Status spawn_detached(const DetachedOptions& options) {
   std::vector<std::string> words = options.arguments;
   std::vector<std::string> environment = plain_environment();

@@ -56,6 +56,17 @@ bool wait_until(milliseconds limit, const std::function<bool()>& state);
 // error that includes the output. Kills the program at the deadline.
 Result<std::string> run(const std::vector<std::string>& arguments, milliseconds limit);
 
+// What an option of `up` needs on this machine.
+struct Tools {
+  std::string option;
+  std::string packages;  // those that have the programs, as a phrase
+  std::vector<std::string> programs;
+  std::vector<std::string> devices;
+};
+
+// Fails with a sentence that names the first missing program or device.
+Status require_tools(const Tools& tools);
+
 struct DetachedOptions {
   std::vector<std::string> arguments;  // the first is the program's absolute path
   std::filesystem::path log;           // stdout and stderr are appended to it

@@ -2,27 +2,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/shared_volumes.hpp"
 
-#include <fcntl.h>
-
-#include <cerrno>
-#include <cstring>
-
 #include "cli/playground/process.hpp"
-#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
 
 Status check_shared_volumes() {
-  constexpr milliseconds kVersionLimit{30'000};
-  for (const char* program : {"rclone", "fusermount3"}) {
-    if (const Result<std::string> ran = run({program, "--version"}, kVersionLimit); !ran) {
-      return fail(ErrorKind::not_found,
-                  "--shared-volumes needs the packages rclone and fuse3: " + ran.error().message);
-    }
-  }
-  if (Descriptor(open("/dev/fuse", O_RDWR | O_CLOEXEC)).get() >= 0) return {};
-  return fail(ErrorKind::unavailable,
-              std::string("--shared-volumes needs FUSE: /dev/fuse: ") + std::strerror(errno));
+  return require_tools({.option = "--shared-volumes",
+                        .packages = "rclone and fuse3",
+                        .programs = {"rclone", "fusermount3"},
+                        .devices = {"/dev/fuse"}});
 }
 
 // rclone 1.60 hangs at startup when it restores a volume that was mounted. So we start it without

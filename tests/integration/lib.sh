@@ -121,6 +121,9 @@ playground_up() {
   playground up --hostname-prefix "$SKEP_PLAYGROUND_PREFIX" "$@"
 }
 
+has_ceph() { (hash ceph-mon ceph-osd rbd-fuse && : <>/dev/fuse && [[ -c /dev/loop-control ]]) 2>/dev/null; }
+no_ceph="Ceph's volumes need ceph-mon, ceph-osd, rbd-fuse, /dev/fuse and loop devices"
+
 # For a test that needs one node, breaks nothing and ignores other tests' services. ctest runs all of these in one
 # playground (shared.sh). Run by hand, the test makes its own.
 shared_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground_up --nodes 1 >/dev/null; }

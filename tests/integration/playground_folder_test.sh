@@ -26,6 +26,12 @@ refused link/new 'link is a symbolic link'
 echo '{"net": "10.77.0", "hostname_prefix": "node", "nodes": 1}' >"$scratch/theirs/playground.json"
 expect_match 'belongs to another user' "$SKEP" playground start 1 --dir "$scratch/theirs"
 
+# Without Ceph's packages, nothing is made.
+expect_match '--ceph needs the packages .*: there is no program ceph-mon' unshare --mount sh -c \
+  'mount -t tmpfs none "$0" && cp /bin/sh "$0" && mount --bind "$0" /usr/bin && exec "$@"' "$scratch/group" \
+  "$SKEP" playground up --ceph --dir "$scratch/ceph"
+expect_failure test -e "$scratch/ceph"
+
 # Regression: `up` was killed while it wrote its first file, and the folder was "not empty and not a playground".
 SKEP_PLAYGROUND_DIR=$scratch/begun
 killed_early() { mkdir "$SKEP_PLAYGROUND_DIR" && touch "$SKEP_PLAYGROUND_DIR/playground.json.new"; }
