@@ -24,7 +24,7 @@ enum class FeatureLevel : uint32_t {
   stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
   operations = 6,       // tunnels to nodes, users, the last lines of a failed task
   networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
-  volumes = 8,          // the nodes of local volumes are remembered
+  volumes = 8,          // claims on local volumes, cluster volumes, holds
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.

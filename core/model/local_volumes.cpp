@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/local_volumes.hpp"
 
+#include <algorithm>
+
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/task_templates.hpp"
@@ -53,12 +55,22 @@ bool may_be_local(const Mount& mount) {
          (!mount.volume || !mount.volume->driver || is_local(*mount.volume->driver));
 }
 
+std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
+                       const Node* node) {
+  if (!node || !templates::is_template(text)) return slot_volume_name(text, task, spec.labels);
+  Task placed = task;
+  placed.node = node->id;
+  return expand_hostname(text, template_context(placed, spec.labels, node->description))
+      .value_or("");
+}
+
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec) {
   std::vector<std::string> names;
   for (const Mount& mount : spec.task.container.mounts) {
     if (task.slot.node || !may_be_local(mount)) continue;
     std::string name = slot_volume_name(mount.source, task, spec.labels);
-    if (!name.empty()) names.push_back(std::move(name));
+    if (!name.empty() && std::ranges::count(task.volumes, name, &TaskVolume::name) == 0)
+      names.push_back(std::move(name));
   }
   return names;
 }
@@ -68,6 +80,8 @@ VolumeClaimId claim_id(const Task& task, std::string_view volume) {
 }
 
 std::string move_warning(const VolumeClaim& claim) {
+  if (!claim.moved_task)
+    return "volume " + claim.volume + " was copied from " + claim.former_hostname;
   const std::string volume = "volume " + claim.volume + " is new";
   if (claim.former_hostname == claim.hostname)
     return volume + ", unless " + claim.hostname + " kept it when it left the cluster";

@@ -34,6 +34,11 @@ bool is_local(const VolumeDriverConfig& driver);
 // Whether the mount's volume is local, as far as the mount tells. Only its node knows for sure.
 bool may_be_local(const Mount& mount);
 
+// A text of one of the task's mounts, with its template expanded. `node` is the task's, or null if
+// it has none yet. The result is then empty if it depends on the task or the node.
+std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
+                       const Node* node);
+
 // The names of such volumes that any task of `spec` in the slot of `task` mounts, with templates
 // expanded. Leaves out a name that depends on the task or the node. Empty in a global mode.
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);

@@ -11,9 +11,11 @@
 #include <string>
 #include <vector>
 
+#include "core/model/ids.hpp"
+
 namespace skep::model {
 
-enum class MountType : uint8_t { bind, volume, tmpfs };
+enum class MountType : uint8_t { bind, volume, tmpfs, cluster };
 
 // How to create the volume if it doesn't exist yet.
 struct VolumeDriverConfig {
@@ -49,7 +51,8 @@ struct TmpfsOptions {
 // A host directory, a volume or a tmpfs, mounted at `target` in the container.
 struct Mount {
   MountType type = MountType::volume;
-  std::string source;  // bind: a path; volume: its name, or empty if anonymous; tmpfs: empty
+  // bind: a path; volume: its name, or empty if anonymous; cluster: a name or "group:NAME"
+  std::string source;
   std::string target;  // absolute
   bool read_only = false;
   std::string consistency;          // kept for round trips; means nothing on Linux
@@ -57,6 +60,35 @@ struct Mount {
   std::optional<VolumeOptions> volume;
   std::optional<TmpfsOptions> tmpfs;
   bool operator==(const Mount&) const = default;
+
+  bool is_volume() const { return type == MountType::volume || type == MountType::cluster; }
+};
+
+using VolumeId = Id<struct VolumeTag>;
+
+// The cluster volume that the scheduler chose for one of a task's mounts.
+struct TaskVolume {
+  VolumeId id;
+  std::string name;
+  uint32_t mount = 0;  // its index in the spec
+  bool operator==(const TaskVolume&) const = default;
+};
+
+// What a driver's fence takes from a node. The numbers are stored.
+enum class VolumeFence : uint32_t {
+  none,    // it can't fence
+  volume,  // that one volume
+  node,    // all volumes of the storage
+};
+
+// One of a node's volume drivers that can have cluster volumes.
+struct ClusterDriver {
+  std::string name;            // in the node's configuration
+  std::string id{};            // the plugin's; users may give either
+  std::string storage_node{};  // the storage's name for the node; empty: its id
+  bool single_node = false;    // each of its volumes is for one node at a time
+  VolumeFence fence = VolumeFence::none;
+  bool operator==(const ClusterDriver&) const = default;
 };
 
 }  // namespace skep::model

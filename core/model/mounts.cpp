@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "core/model/cluster_volume.hpp"
+
 namespace skep::model {
 namespace {
 
@@ -64,6 +66,12 @@ Status validate_volume(const Mount& mount) {
   return {};
 }
 
+Status validate_cluster(const Mount& mount) {
+  if (mount.source.empty() || mount.source == kVolumeGroupPrefix)
+    return refuse_for(mount, "the source must be a volume's name, or group:NAME");
+  return mount.source.starts_with(kVolumeGroupPrefix) ? Status() : validate_volume(mount);
+}
+
 Status validate_tmpfs(const Mount& mount) {
   if (!mount.source.empty()) return refuse("invalid tmpfs source, source must be empty");
   if (!mount.tmpfs) return {};
@@ -101,6 +109,8 @@ Status validate_mount(const Mount& mount) {
       return validate_volume(mount);
     case MountType::tmpfs:
       return validate_tmpfs(mount);
+    case MountType::cluster:
+      return validate_cluster(mount);
   }
   return {};
 }
@@ -115,6 +125,8 @@ std::string_view mount_type_name(MountType type) {
       return "volume";
     case MountType::tmpfs:
       return "tmpfs";
+    case MountType::cluster:
+      return "cluster";
   }
   return "";
 }

@@ -251,6 +251,7 @@ struct NodeDescription {
   bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
   std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
+  std::vector<ClusterDriver> cluster_drivers{};  // also those missing in `plugins` for now
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -679,6 +680,7 @@ struct Task {
   // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
   std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
+  std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.
@@ -703,7 +705,7 @@ struct VolumeClaim {
   NodeId node;
   std::string hostname;  // of `node`, which may have been removed since
   // The slot's last move: the host name of the node that it left, and its first task on `node`.
-  // Both are unset if it never moved.
+  // Both are unset if it never moved, and the task also if the data moved along.
   std::string former_hostname{};
   TaskId moved_task{};
   bool operator==(const VolumeClaim&) const = default;

@@ -37,7 +37,7 @@ std::string_view host_access(const std::map<std::string, std::string>& volume_op
 
 std::string_view host_access(const ContainerSpec& container) {
   for (const Mount& mount : container.mounts) {
-    if (mount.type != MountType::volume && mount.type != MountType::tmpfs) return "a bind";
+    if (!mount.is_volume() && mount.type != MountType::tmpfs) return "a bind";
     if (!mount.volume || !mount.volume->driver) continue;
     const std::string_view option = host_access(mount.volume->driver->options);
     if (!option.empty()) return option;

@@ -183,7 +183,8 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   stop(draft, task, now);
   const store::Row<Task> old = draft.task(task.id);
   const store::Row<model::Service> service = draft.service(task.service);
-  if (!service || !needs_successor(draft, *service, *old) || !may_restart(draft, *old, now)) return;
+  if (!service || !needs_successor(draft, *service, *old)) return;
+  if (cause != RestartCause::volume_taken && !may_restart(draft, *old, now)) return;
 
   Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in

@@ -25,7 +25,12 @@ namespace skep::orchestrator {
 inline constexpr model::Nanoseconds kRestartDelayDefault = std::chrono::seconds(5);
 inline constexpr model::Nanoseconds kOldTaskWaitMax = std::chrono::minutes(1);
 
-enum class RestartCause : uint8_t { ended, node_gone, node_drained };
+enum class RestartCause : uint8_t {
+  ended,
+  node_gone,
+  node_drained,
+  volume_taken,  // the task gets a successor whatever its restart policy says
+};
 
 // A new task for a slot, not yet placed.
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,

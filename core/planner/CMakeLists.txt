@@ -2,6 +2,6 @@ skep_library(skep_planner
   SOURCES addresses.cpp data_paths.cpp file_requests.cpp deadlines.cpp evictions.cpp feature_level.cpp image_requests.cpp
           network_requests.cpp node_keys.cpp placement.cpp planner.cpp
           recovery.cpp requests.cpp restarts.cpp root_rotation.cpp services.cpp updates.cpp user_requests.cpp
-          volume_claims.cpp
+          attachments.cpp volume_claims.cpp volume_holds.cpp volume_requests.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
        skep_allocator skep_store skep_model)

@@ -57,9 +57,15 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
   }
   const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change);
   if (claim && claim->before) retry_all_ = true;
+  const auto* hold = std::get_if<store::Replaced<model::VolumeHold>>(&change);
+  if ((hold && !hold->after) ||
+      std::holds_alternative<store::Replaced<model::ClusterVolume>>(change))
+    retry_all_ = true;
   if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
     const auto& [before, after] = *cluster;
-    if (before && after && before->spec.encrypt_networks != after->spec.encrypt_networks)
+    if (before && after &&
+        (before->spec.encrypt_networks != after->spec.encrypt_networks ||
+         before->feature_level != after->feature_level))
       retry_all_ = true;
   }
 }

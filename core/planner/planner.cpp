@@ -7,6 +7,7 @@
 #include <string>
 
 #include "core/planner/addresses.hpp"
+#include "core/planner/attachments.hpp"
 #include "core/planner/data_paths.hpp"
 #include "core/planner/evictions.hpp"
 #include "core/planner/feature_level.hpp"
@@ -17,6 +18,7 @@
 #include "core/planner/services.hpp"
 #include "core/planner/updates.hpp"
 #include "core/planner/volume_claims.hpp"
+#include "core/planner/volume_holds.hpp"
 
 namespace skep::planner {
 
@@ -33,6 +35,8 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(std::make_unique<NodeKeys>());
   modules.push_back(std::make_unique<Placement>());
   modules.push_back(std::make_unique<Updates>(ids));
+  modules.push_back(std::make_unique<VolumeHolds>(ids));
+  modules.push_back(std::make_unique<Attachments>(ids));
   modules.push_back(std::make_unique<RootRotation>());
   modules.push_back(std::make_unique<FeatureLevels>());
   modules.push_back(std::make_unique<DataPaths>());

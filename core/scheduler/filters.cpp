@@ -13,6 +13,7 @@
 #include "core/model/host_grants.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/volume_steps.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -42,9 +43,20 @@ bool has_plugin(const Offer& offer, const model::EnginePlugin& plugin) {
 
 // "nfs" matches the plugin "nfs" or, in Docker's naming of managed plugins, "nfs:latest".
 bool has_volume_drivers(const Demand& demand, const Offer& offer) {
-  return std::ranges::all_of(demand.volume_drivers, [&](const std::string& name) {
-    return has_plugin(offer, {"Volume", name}) || has_plugin(offer, {"Volume", name + ":latest"});
-  });
+  return std::ranges::all_of(demand.volume_drivers,
+                             [&](const std::string& name) {
+                               return has_plugin(offer, {"Volume", name}) ||
+                                      has_plugin(offer, {"Volume", name + ":latest"});
+                             }) &&
+         std::ranges::all_of(demand.volumes.drivers, [&](const std::string& name) {
+           return model::can_use_driver(*offer.load.node, name);
+         });
+}
+
+bool can_have_volumes(const Demand& demand, const Offer& offer) {
+  const model::NodeId node = offer.load.node->id;
+  return (!demand.volumes.only || demand.volumes.only == node) &&
+         !demand.volumes.barred.contains(node);
 }
 
 bool has_grants(const Demand& demand, const Offer& offer) {
@@ -137,6 +149,7 @@ constexpr Filter kFilters[] = {
     {&has_grants, "not allowed by services_may_use on {}"},
     {&has_tunnels, "no working tunnel to other nodes on {}"},
     {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
+    {&can_have_volumes, "a volume can't be used on {}"},
 };
 
 }  // namespace

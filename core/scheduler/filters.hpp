@@ -15,6 +15,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/scheduler/node_load.hpp"
+#include "core/scheduler/volume_fit.hpp"
 
 namespace skep::scheduler {
 
@@ -33,6 +34,7 @@ struct Demand {
   bool encrypted = false;  // one of its networks is, or `ingress` if it publishes
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
   std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
+  VolumeFit volumes{};                // of the one task that is being placed; likewise
 };
 
 // `spec` is the row `key` of `view`, and must outlive the result.

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "core/model/validate.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -37,6 +38,7 @@ std::string obstacle_of(const Home& home, const std::string& refusal) {
 std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   Home home;
   for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
+    if (store::volume_named(view, volume)) continue;
     const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
     if (!home.claim) home.claim = claim;
     if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;

@@ -229,27 +229,46 @@ class GroupPass {
   // Tasks with a home go first, so that no other takes their room.
   Placed run(const store::TasksBySlot& tasks) {
     std::vector<store::Row<Task>> free;
+    VolumeChooser chooser(draft_, now_);
     for (const auto& [slot, id] : by_urgency(draft_, tasks)) {
       store::Row<Task> task = draft_.task(id);
       if (!task || task->node || !model::has_addresses_for(*task, demand_.spec->task)) continue;
+      Result<VolumeFit> fit = chooser.fit(*task);
+      if (!fit) {
+        settle(task, {}, fit.error().message);
+        continue;
+      }
+      demand_.volumes = std::move(*fit);
       const std::optional<Home> home = home_of(draft_, *task);
-      if (!home || !keep_at_home(task, *home)) free.push_back(std::move(task));
+      if (home && keep_at_home(task, *home)) continue;
+      Refusals ignored;
+      if (demand_.volumes.is_empty()) {
+        free.push_back(std::move(task));
+      } else if (!try_node(task, demand_.volumes.preferred, ignored)) {
+        spread({task});
+      }
     }
+    demand_.volumes = {};
     spread(free);
     return std::move(placed_);
   }
 
  private:
+  // Places the task on `node` if that passes the filters.
+  bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused) {
+    const auto load = loads_.all().find(node);
+    if (load == loads_.all().end() || !refused.passes(demand_, {load->second, copies_.on(node)}))
+      return false;
+    settle(task, node, "");
+    copies_.add(*placed_.changed.back());
+    return true;
+  }
+
   // Places the task at its home, or lets it wait. Returns false if it must go elsewhere.
   bool keep_at_home(const store::Row<Task>& task, const Home& home) {
     Refusals refused;
     if (home.node && !home.is_split()) {
-      const model::NodeId node = home.node->id;
-      if (refused.passes(demand_, {loads_.all().at(node), copies_.on(node)})) {
-        settle(task, node, "");
-        copies_.add(*placed_.changed.back());
-        return true;
-      }
+      if (try_node(task, home.node->id, refused)) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
         settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
         return true;
@@ -274,7 +293,8 @@ class GroupPass {
       }
       if (!reason && !candidates->any()) reason = candidates->refused().explain();
       if (reason) {
-        settle(task, {}, *reason);
+        const std::string& tied = demand_.volumes.why_only;
+        settle(task, {}, tied.empty() ? *reason : tied + ": " + *reason);
         continue;
       }
       settle(task, candidates->best(), "");
@@ -287,7 +307,12 @@ class GroupPass {
     if (!node && before->status.error == error) return;
     Task task = at_node(*before, node, now_);
     task.status.error = error;
-    if (node) task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
+    if (node) {
+      task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
+      task.volumes = demand_.volumes.volumes;
+      hold_back_for_volumes(draft_, task, now_);
+      enroll(draft_, task);
+    }
     draft_.put(task);
     placed_.changed.push_back(draft_.task(task.id));
     loads_.follow(draft_, store::Replaced<Task>{before, placed_.changed.back()});
@@ -295,7 +320,7 @@ class GroupPass {
 
   store::Draft& draft_;
   NodeLoads& loads_;
-  const Demand& demand_;
+  Demand demand_;
   Copies copies_;
   model::WallTime now_;
   Placed placed_;
@@ -328,12 +353,17 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   });
   Demand demand = demand_of(draft, *spec, {next.service, next.spec_version});
   demand.cut_off = cut_off_nodes(draft, next.service, spec->task);
+  Result<VolumeFit> fit = VolumeChooser(draft, now).fit(next);
+  if (!fit) return false;
+  demand.volumes = std::move(*fit);
   if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;
   placed.start_at = now;
   placed.start_after = old.id;
+  placed.volumes = demand.volumes.volumes;
+  enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;
   leaving.outgoing = true;

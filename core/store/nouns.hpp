@@ -18,10 +18,12 @@
 #include <tuple>
 #include <type_traits>
 
+#include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 
 namespace skep::proto {
 class Cluster;
+class ClusterVolume;
 class Config;
 class Network;
 class Node;
@@ -29,6 +31,7 @@ class Secret;
 class Service;
 class Task;
 class VolumeClaim;
+class VolumeHold;
 }  // namespace skep::proto
 
 namespace skep::store {
@@ -44,6 +47,8 @@ enum class Kind : uint8_t {
   config = 7,
   secret = 8,
   volume_claim = 9,
+  volume = 10,
+  volume_hold = 11,
 };
 
 // The traits of a noun T:
@@ -123,13 +128,30 @@ struct Noun<model::VolumeClaim> {
   using Message = proto::VolumeClaim;
 };
 
+template <>
+struct Noun<model::ClusterVolume> {
+  static constexpr Kind kKind = Kind::volume;
+  using Message = proto::ClusterVolume;
+  static const std::string& name(const model::ClusterVolume& row) { return row.spec.name; }
+  static bool same_spec(const model::ClusterVolume& a, const model::ClusterVolume& b) {
+    return a.spec == b.spec;
+  }
+};
+
+template <>
+struct Noun<model::VolumeHold> {
+  static constexpr Kind kKind = Kind::volume_hold;
+  using Message = proto::VolumeHold;
+};
+
 template <class... T>
 struct NounList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                       model::Service, model::VolumeClaim, model::Task>;
+                       model::Service, model::VolumeClaim, model::VolumeHold, model::ClusterVolume,
+                       model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

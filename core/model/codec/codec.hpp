@@ -15,6 +15,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/cluster_volume.hpp"
 #include "core/model/files.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
@@ -24,6 +25,7 @@
   SKEP_FILE_KINDS(X)                \
   X(Cidr, "subnet")                 \
   X(Cluster, "cluster")             \
+  X(ClusterVolume, "volume")        \
   X(FileSpec, "spec")               \
   X(Issuer, "issuer")               \
   X(Network, "network")             \
@@ -43,7 +45,10 @@
   X(TaskSpec, "task spec")          \
   X(TaskStatus, "status")           \
   X(User, "user")                   \
-  X(VolumeClaim, "volume claim")
+  X(VolumeChange, "volume change")  \
+  X(VolumeClaim, "volume claim")    \
+  X(VolumeHold, "volume hold")      \
+  X(VolumeReport, "volume report")
 
 #define SKEP_DECLARE_CODEC(Type, name)                   \
   namespace skep::proto {                                \

@@ -75,10 +75,11 @@ inline constexpr EnumTable<model::UpdateOrder, proto::UpdateOrder, 2> kValues<mo
         {model::UpdateOrder::start_first, proto::UPDATE_ORDER_START_FIRST},
     }};
 template <>
-inline constexpr EnumTable<model::MountType, proto::MountType, 3> kValues<model::MountType> = {{
+inline constexpr EnumTable<model::MountType, proto::MountType, 4> kValues<model::MountType> = {{
     {model::MountType::bind, proto::MOUNT_TYPE_BIND},
     {model::MountType::volume, proto::MOUNT_TYPE_VOLUME},
     {model::MountType::tmpfs, proto::MOUNT_TYPE_TMPFS},
+    {model::MountType::cluster, proto::MOUNT_TYPE_CLUSTER},
 }};
 template <>
 inline constexpr EnumTable<model::EndpointMode, proto::EndpointMode, 2>

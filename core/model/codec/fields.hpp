@@ -158,6 +158,12 @@ Status check(const Model&) {
   return {};
 }
 
+// For an enum that is stored as its number, and indexes `names`.
+Status is_named(auto value, const auto& names) {
+  if (static_cast<size_t>(value) < names.size()) return {};
+  return fail(ErrorKind::invalid, "unknown value " + std::to_string(static_cast<size_t>(value)));
+}
+
 template <class T>
 Status assign(Result<T> from, T& to) {
   SKEP_TRY_ASSIGN(to, std::move(from));

@@ -68,6 +68,11 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAllowLabel)); }},
     {"the label skep.volumes", FeatureLevel::volumes, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kVolumesLabel)); }},
+    {"a cluster volume", FeatureLevel::volumes, ReadBy::all_nodes,
+     [](const ServiceSpec& s) {
+       return std::ranges::count(s.task.container.mounts, model::MountType::cluster,
+                                 &model::Mount::type) > 0;
+     }},
     {"a job", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) { return model::is_job(s.mode); }},
 };

@@ -179,6 +179,14 @@ void fields(auto& visit, Is<model::EnginePlugin> auto& value) {
   SKEP_FIELD(name);
 }
 
+void fields(auto& visit, Is<model::ClusterDriver> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(id);
+  SKEP_FIELD(storage_node);
+  SKEP_FIELD(single_node);
+  SKEP_FIELD(fence);
+}
+
 void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(hostname);
   SKEP_FIELD(platform);
@@ -195,6 +203,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(shares_port);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
+  SKEP_FIELD(cluster_drivers);
   SKEP_FIELD(public_key);
 }
 
@@ -523,6 +532,12 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(host_ports);
 }
 
+void fields(auto& visit, Is<model::TaskVolume> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(name);
+  SKEP_FIELD(mount);
+}
+
 void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -542,6 +557,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(lost_node);
   SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);
+  SKEP_FIELD(volumes);
 }
 
 // --- network
@@ -590,6 +606,126 @@ void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
   SKEP_FIELD(hostname);
   SKEP_FIELD(former_hostname);
   visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
+}
+
+void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(options);
+  SKEP_FIELD(labels);
+  SKEP_FIELD(group);
+  SKEP_FIELD(scope);
+  SKEP_FIELD(sharing);
+  SKEP_FIELD(availability);
+  SKEP_FIELD(required_bytes);
+  SKEP_FIELD(limit_bytes);
+}
+
+template <>
+Status check(const model::ClusterVolumeSpec& value) {
+  SKEP_TRY(is_named(value.scope, model::kVolumeScopes));
+  return is_named(value.sharing, model::kVolumeSharings);
+}
+
+void fields(auto& visit, Is<model::VolumeTrouble> auto& value) {
+  SKEP_FIELD(error);
+  SKEP_FIELD(failures);
+  SKEP_FIELD(given_up);
+}
+
+void fields(auto& visit, Is<model::VolumeUser> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(use);
+  SKEP_FIELD(state);
+}
+
+void fields(auto& visit, Is<model::VolumeAttachment> auto& value) {
+  SKEP_FIELD(node);
+  SKEP_FIELD(hostname);
+  SKEP_FIELD(driver);
+  SKEP_FIELD(state);
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(context);
+  SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(users);
+  SKEP_FIELD(obstacle);
+  SKEP_FIELD(trouble);
+  SKEP_FIELD(refusals);
+}
+
+template <>
+Status check(const model::VolumeAttachment& value) {
+  return is_named(value.state, model::kAttachmentStates);
+}
+
+void fields(auto& visit, Is<model::VolumeSnapshot> auto& value) {
+  SKEP_FIELD(name);
+  SKEP_FIELD_AS(created_at, created_at_unix_ns);
+  SKEP_FIELD(state);
+  SKEP_FIELD(trouble);
+}
+
+template <>
+Status check(const model::VolumeSnapshot& value) {
+  return is_named(value.state, model::kStorageStates);
+}
+
+void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(state);
+  SKEP_FIELD(handle);
+  SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(trouble);
+  visit(OrNone{value.controller}, SKEP_WIRE(controller));
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(attachments);
+  SKEP_FIELD(snapshots);
+  SKEP_FIELD(owners);
+}
+
+template <>
+Status check(const model::ClusterVolume& value) {
+  return is_named(value.state, model::kStorageStates);
+}
+
+void fields(auto& visit, Is<model::VolumeChange> auto& value) {
+  SKEP_FIELD(kind);
+  visit(OrNone{value.volume}, SKEP_WIRE(volume));
+  SKEP_FIELD(version);
+  SKEP_FIELD(spec);
+  SKEP_FIELD(snapshot);
+  SKEP_FIELD(force);
+}
+
+void fields(auto& visit, Is<model::VolumeHold> auto& value) {
+  visit(OrNone{value.id}, SKEP_WIRE(id));
+  SKEP_FIELD(meta);
+  SKEP_FIELD(volumes);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(purpose);
+  SKEP_FIELD(stops_users);
+  SKEP_FIELD(writes);
+  SKEP_FIELD_AS(expires_at, expires_at_unix_ns);
+  visit(OrNone{value.cluster_volume}, SKEP_WIRE(cluster_volume));
+}
+
+void fields(auto& visit, Is<model::VolumeStep> auto& value) {
+  SKEP_FIELD(volume);
+  SKEP_FIELD(action);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
+  SKEP_FIELD(epoch);
+  SKEP_FIELD(capacity_bytes);
+  visit(OrNone{value.user}, SKEP_WIRE(user));
+  SKEP_FIELD(snapshot);
+}
+
+void fields(auto& visit, Is<model::VolumeReport> auto& value) {
+  SKEP_FIELD(step);
+  SKEP_FIELD(outcome);
+  SKEP_FIELD(text);
+  SKEP_FIELD(capacity_bytes);
 }
 
 // --- configs and secrets

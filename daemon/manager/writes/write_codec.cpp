@@ -89,6 +89,13 @@ struct Encoder {
     to->mutable_remove_image()->set_reference(from.reference);
     to->mutable_remove_image()->set_force(from.force);
   }
+  void operator()(const model::VolumeChange& from) {
+    codec::encode(from, to->mutable_change_volume());
+  }
+  void operator()(const HoldVolumes& from) { codec::encode(from.hold, to->mutable_hold_volumes()); }
+  void operator()(const EndHold& from) {
+    codec::encode(model::VolumeHold{.id = from.id, .node = from.moved_to}, to->mutable_end_hold());
+  }
   void operator()(const AdmitNode& from) {
     model::Node row;
     row.id = from.node;
@@ -229,6 +236,18 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
     }
     case rpc::ForwardRequest::kRemoveImage:
       return RemoveImage{from.remove_image().reference(), from.remove_image().force()};
+    case rpc::ForwardRequest::kChangeVolume: {
+      SKEP_TRY_ASSIGN(model::VolumeChange change, codec::decode(from.change_volume()));
+      return Write(std::move(change));
+    }
+    case rpc::ForwardRequest::kHoldVolumes: {
+      SKEP_TRY_ASSIGN(model::VolumeHold hold, codec::decode(from.hold_volumes()));
+      return HoldVolumes{std::move(hold)};
+    }
+    case rpc::ForwardRequest::kEndHold: {
+      SKEP_TRY_ASSIGN(const model::VolumeHold hold, codec::decode(from.end_hold()));
+      return EndHold{hold.id, hold.node};
+    }
     case rpc::ForwardRequest::kAdmitNode:
       return decode_admitted(from.admit_node());
     case rpc::ForwardRequest::kJoinGroup: {

@@ -9,6 +9,8 @@
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "core/planner/volume_holds.hpp"
+#include "core/planner/volume_requests.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::manager {
@@ -122,6 +124,15 @@ struct Performer {
         write.force ? planner::ImageUse::present : planner::ImageUse::present_or_rollback;
     return nothing(planner::remove_held_image(draft, write.reference, spared));
   }
+  Result<std::string> operator()(const model::VolumeChange& write) {
+    return planner::change_volume(draft, write, ids, now).map(&model::VolumeId::str);
+  }
+  Result<std::string> operator()(const HoldVolumes& write) {
+    return planner::hold_volumes(draft, write.hold, ids, now).map(&model::VolumeHoldId::str);
+  }
+  Result<std::string> operator()(const EndHold& write) {
+    return nothing(planner::end_hold(draft, write.id, write.moved_to));
+  }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,
                         write.certificate_expires_at, write.issuer);
@@ -184,6 +195,9 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 
 Status readable_by_all(const Write& write, const store::View& view) {
   if (std::holds_alternative<AddUser>(write)) return planner::users_are_readable(view);
+  if (std::holds_alternative<model::VolumeChange>(write) ||
+      std::holds_alternative<HoldVolumes>(write))
+    return planner::volumes_are_readable(view);
   if (const auto* create = std::get_if<CreateService>(&write)) {
     return planner::spec_is_readable(view, create->spec);
   }

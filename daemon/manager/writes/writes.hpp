@@ -94,6 +94,14 @@ struct RemoveImage {
   std::string reference;
   bool force = false;  // even if a rollback needs it
 };
+// Takes a hold, or renews one that has an id.
+struct HoldVolumes {
+  model::VolumeHold hold;
+};
+struct EndHold {
+  model::VolumeHoldId id;
+  model::NodeId moved_to{};  // none: the data stays
+};
 struct AdmitNode {
   model::NodeId node;
   model::NodeRole role = model::NodeRole::worker;
@@ -118,7 +126,8 @@ struct LeaveGroup {
 using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
-                 RollbackService, CreateNetwork, RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
+                 model::VolumeChange, HoldVolumes, EndHold, RollbackService, CreateNetwork,
+                 RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
 // The leader's state that isn't in the rows.

@@ -1,0 +1,239 @@
+// A *cluster volume* is storage that any node can reach, and that the managers hand out.
+//
+// It has one *attachment* for each node that uses it or is about to. An attachment's *users* are the
+// tasks on that node. A node mounts the volume for a task only while the task's user is *granted*.
+// A grant ends in three ways: the node gives it back, the storage refuses the node, or the operator
+// says that the node is off. A node's silence ends nothing, and neither does its task's state.
+//
+//   waiting -> attaching -> staging -> attached -> releasing -> detaching -> waiting
+//   any of the middle four -> fencing -> breaking -> fenced -> dropped -> unfencing -> waiting
+//
+// The planner makes the transitions that are decisions (core/planner/attachments.hpp). The others
+// take a driver's call (volume_steps.hpp). All enumerators are stored by number: append only.
+//
+// The rules: docs/cluster-volumes.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <algorithm>
+#include <array>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+// On how many nodes a volume may be at once, and by which tasks it may be used at once. The names
+// are Docker's, in the order of the enumerators.
+enum class VolumeScope : uint32_t { single, multi };
+inline constexpr std::array<std::string_view, 2> kVolumeScopes = {"single", "multi"};
+enum class VolumeSharing : uint32_t { none, readonly, onewriter, all };
+inline constexpr std::array<std::string_view, 4> kVolumeSharings = {"none", "readonly", "onewriter",
+                                                                    "all"};
+
+// A mount with this source takes any one volume of the group that follows.
+inline constexpr std::string_view kVolumeGroupPrefix = "group:";
+
+// Only `availability` and `required_bytes` can be changed.
+struct ClusterVolumeSpec {
+  std::string name;
+  std::string driver;
+  Labels options{};  // for the driver
+  Labels labels{};
+  std::string group{};
+  VolumeScope scope = VolumeScope::single;
+  VolumeSharing sharing = VolumeSharing::none;
+  NodeAvailability availability = NodeAvailability::active;  // as for a node
+  int64_t required_bytes = 0;                                // 0: the driver chooses
+  int64_t limit_bytes = 0;                                   // 0: none
+  bool operator==(const ClusterVolumeSpec&) const = default;
+
+  // Without sharing, a task on a second node would miss what the first has only cached.
+  bool is_for_one_node() const {
+    return scope == VolumeScope::single || sharing == VolumeSharing::none;
+  }
+};
+
+// How a driver's call that is due has failed so far.
+struct VolumeTrouble {
+  std::string error{};    // the last one; empty: it hasn't failed
+  uint32_t failures = 0;  // sets the pause before the next try
+  bool given_up = false;  // it is not tried again
+  bool operator==(const VolumeTrouble&) const = default;
+};
+
+enum class VolumeUse : uint32_t {
+  reads,
+  writes,
+  observes,  // a hold that reads beside any task
+  owns,      // a hold that tolerates no task
+};
+
+enum class UserState : uint32_t {
+  waiting,
+  granted,
+  leaving,  // it has ended, and its node has yet to confirm the unmount
+};
+
+struct VolumeUser {
+  TaskId id;  // of a task, or of a hold
+  VolumeUse use = VolumeUse::writes;
+  UserState state = UserState::waiting;
+  bool operator==(const VolumeUser&) const = default;
+
+  bool is_hold() const { return use >= VolumeUse::observes; }
+};
+
+enum class AttachmentState : uint32_t {
+  waiting,    // the node has nothing of the volume
+  attaching,  // the storage is told to admit the node
+  staging,    // the node maps and mounts it
+  attached,
+  releasing,  // the node flushes and unmounts it
+  detaching,  // the storage is told so
+  fencing,    // the storage is told to refuse the node
+  breaking,   // the volume is detached without the node
+  fenced,     // it is free for others; the node must drop its mapping
+  dropped,    // the node has other mappings to drop
+  unfencing,  // the node lifts its fence
+};
+inline constexpr std::array<std::string_view, 11> kAttachmentStates = {
+    "waiting", "attaching", "staging", "attached", "releasing", "detaching",
+    "fencing", "breaking",  "fenced",  "dropped",  "unfencing"};
+
+struct VolumeAttachment {
+  NodeId node;
+  std::string hostname{};  // of `node`, which may have been removed since
+  ClusterDriver driver{};  // the node's, when `attaching` began
+  AttachmentState state = AttachmentState::waiting;
+  uint64_t epoch = 0;          // the volume's, when this state began
+  std::string context{};       // JSON from the driver's attach, for its stage
+  int64_t capacity_bytes = 0;  // the volume's, when the node last staged it
+  std::vector<VolumeUser> users{};
+  std::string obstacle{};  // what its waiting users wait for; empty: only its own steps
+  VolumeTrouble trouble{};
+  uint32_t refusals = 0;  // how often `staging` met a fence that no row knew
+  bool operator==(const VolumeAttachment&) const = default;
+
+  // Whether the storage may accept this node's writes.
+  bool has_access() const {
+    return state > AttachmentState::waiting && state < AttachmentState::fenced;
+  }
+  // Whether the volume is being taken, or was taken, without the node's consent.
+  bool is_revoked() const { return state >= AttachmentState::fencing; }
+};
+
+// The life of a volume, or of a snapshot, in the storage.
+enum class StorageState : uint32_t { creating, ready, removing };
+inline constexpr std::array<std::string_view, 3> kStorageStates = {"creating", "ready", "removing"};
+
+struct VolumeSnapshot {
+  std::string name;
+  WallTime created_at{};
+  StorageState state = StorageState::creating;
+  VolumeTrouble trouble{};
+  bool operator==(const VolumeSnapshot&) const = default;
+};
+
+struct ClusterVolume {
+  VolumeId id;
+  Meta meta{};
+  ClusterVolumeSpec spec;
+  StorageState state = StorageState::creating;
+  std::string handle{};        // JSON from the driver's create
+  int64_t capacity_bytes = 0;  // 0: unknown
+  VolumeTrouble trouble{};     // of create, expand or remove
+  // The node that talks to the storage for the managers. None: it has no work, or no node can do it.
+  NodeId controller{};
+  // Grows with each transition of an attachment, so that the storage can refuse a late call. It is
+  // at least the time in microseconds, and so still grows after the cluster was restored.
+  uint64_t epoch = 0;
+  std::vector<VolumeAttachment> attachments{};
+  std::vector<VolumeSnapshot> snapshots{};
+  // The mounts that got it from its group, as "SERVICE.SLOT:TARGET". They get it again.
+  std::vector<std::string> owners{};
+  bool operator==(const ClusterVolume&) const = default;
+};
+
+// The attachment of `node` in a ClusterVolume, const or not; null if it has none.
+auto* attachment_of(auto& volume, NodeId node) {
+  const auto found = std::ranges::find(volume.attachments, node, &VolumeAttachment::node);
+  return found == volume.attachments.end() ? nullptr : &*found;
+}
+
+// What a client asks of a cluster volume (core/planner/volume_requests.hpp).
+struct VolumeChange {
+  enum class Kind : uint32_t { create, update, remove, release, snapshot, remove_snapshot };
+  Kind kind = Kind::create;
+  VolumeId volume{};         // all but create
+  uint64_t version = 0;      // update: the one that the client saw
+  ClusterVolumeSpec spec{};  // create and update
+  std::string snapshot{};    // its name
+  bool force = false;        // remove
+};
+
+using VolumeHoldId = Id<struct VolumeHoldTag>;
+
+// Reserves volumes of any kind for a backup, a restore or a move. It is a lease: if its client
+// dies, the tasks come back by themselves.
+struct VolumeHold {
+  VolumeHoldId id;
+  Meta meta{};
+  std::vector<std::string> volumes{};  // their names
+  NodeId node{};
+  std::string purpose{};  // such as "a backup"
+  bool stops_users = false;
+  bool writes = false;
+  WallTime expires_at{};
+  VolumeId cluster_volume{};  // set by the leader, if that is what `volumes` names
+  bool operator==(const VolumeHold&) const = default;
+
+  bool excludes_tasks() const { return stops_users || writes; }
+};
+
+// One call of a driver, or one confirmation by a node (volume_steps.hpp).
+enum class VolumeAction : uint32_t {
+  // By the volume's controller:
+  create,
+  expand,
+  remove,
+  snapshot,
+  remove_snapshot,
+  attach,
+  detach,
+  fence,
+  force_detach,
+  // By the attachment's node:
+  stage,
+  confirm_unmount,
+  unstage,
+  discard,
+  unfence,
+};
+
+// Equal steps are the same piece of work: once done, it is never due again.
+struct VolumeStep {
+  VolumeId volume;
+  VolumeAction action = VolumeAction::create;
+  NodeId node{};               // of the attachment, if it is about one
+  uint64_t epoch = 0;          // of that attachment, or the time of the snapshot
+  int64_t capacity_bytes = 0;  // create, expand and stage
+  TaskId user{};               // confirm_unmount
+  std::string snapshot{};
+  bool operator==(const VolumeStep&) const = default;
+};
+
+enum class StepOutcome : uint32_t {
+  done,
+  failed,   // it may work later
+  invalid,  // it never will
+  refused,  // stage: the node is fenced
+};
+
+struct VolumeReport {
+  VolumeStep step;
+  StepOutcome outcome = StepOutcome::done;
+  std::string text{};          // the error; else the JSON that create or attach returned
+  int64_t capacity_bytes = 0;  // from create and expand; 0: unknown
+};
+
+}  // namespace skep::model

@@ -1,0 +1,309 @@
+// A pass decides from the rows alone, so a volume may be checked any number of times.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/attachments.hpp"
+
+#include <utility>
+
+#include "core/model/volume_steps.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/scheduler/volume_fit.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::AttachmentState;
+using model::ClusterVolume;
+using model::UserState;
+using model::VolumeAttachment;
+using model::VolumeFence;
+using model::VolumeUser;
+
+enum class Need : uint8_t { now, later, stopping, none };
+
+Need need_of(const store::View& view, const VolumeUser& user) {
+  if (user.is_hold()) return view.get(model::VolumeHoldId{user.id.bits}) ? Need::now : Need::none;
+  const store::Row<model::Task> task = view.task(user.id);
+  if (!task || task->ended()) return Need::none;
+  if (!task->wanted()) return Need::stopping;
+  return task->desired == model::TaskState::running ? Need::now : Need::later;
+}
+
+bool may_have_mounted(const VolumeUser& user) {
+  return user.state != UserState::waiting;
+}
+
+// One pass over one volume. The references must outlive this object.
+class VolumePass {
+ public:
+  VolumePass(const store::View& view, const Attachments::ByNode& by_node, ClusterVolume volume,
+             model::WallTime now)
+      : view_(view), by_node_(by_node), volume_(std::move(volume)), now_(now) {}
+
+  ClusterVolume run() {
+    for (VolumeAttachment& one : volume_.attachments) update_users(one);
+    for (VolumeAttachment& one : volume_.attachments) {
+      one.obstacle.clear();
+      follow_fence(one);
+      admit_users(one);
+      release_if_unused(one);
+      if (volume_.state == model::StorageState::removing && one.has_access())
+        one.obstacle = take_from(one);
+    }
+    std::erase_if(volume_.attachments, [&](const VolumeAttachment& one) {
+      if (!view_.node(one.node)) return !one.has_access();
+      return one.state == AttachmentState::waiting && one.users.empty();
+    });
+    choose_controller();
+    return volume_;
+  }
+
+  std::set<model::TaskId> displaced;  // the tasks that must be stopped and placed again
+  bool needs_controller = false;
+
+ private:
+  void enter(VolumeAttachment& one, AttachmentState state) {
+    model::enter(volume_, one, state, now_);
+  }
+
+  // Whether `test` holds for any attachment that a fence of the whole node would cover.
+  bool any_under_fence(model::NodeId node, const auto& test) const {
+    const auto volumes = by_node_.find(node);
+    return volumes != by_node_.end() &&
+           std::ranges::any_of(volumes->second, [&](model::VolumeId id) {
+             const store::Row<ClusterVolume> row = view_.get(id);
+             const VolumeAttachment* one = attachment_of(id == volume_.id ? volume_ : *row, node);
+             return one && one->driver.fence == VolumeFence::node && test(*one);
+           });
+  }
+  bool is_fenced(model::NodeId node) const {
+    return any_under_fence(node, [](const VolumeAttachment& one) { return one.is_revoked(); });
+  }
+
+  void update_users(VolumeAttachment& one) {
+    const bool closed =
+        volume_.spec.availability == model::NodeAvailability::drain ||
+        volume_.state == model::StorageState::removing ||
+        (volume_.state == model::StorageState::creating && volume_.trouble.given_up);
+    std::erase_if(one.users, [&](const VolumeUser& user) {
+      return !may_have_mounted(user) && need_of(view_, user) >= Need::stopping;
+    });
+    for (VolumeUser& user : one.users) {
+      if (need_of(view_, user) == Need::none) user.state = UserState::leaving;
+      if (closed || (one.is_revoked() && may_have_mounted(user))) displaced.insert(user.id);
+    }
+  }
+
+  void follow_fence(VolumeAttachment& one) {
+    const bool shares_fence = one.driver.fence == VolumeFence::node;
+    const auto is_not_dropped = [](const VolumeAttachment& other) {
+      return other.state != AttachmentState::waiting && other.state < AttachmentState::dropped;
+    };
+    if (one.state == AttachmentState::dropped) {
+      if (!shares_fence || !any_under_fence(one.node, is_not_dropped))
+        enter(one, AttachmentState::unfencing);
+    } else if (shares_fence && one.has_access() && one.state <= AttachmentState::releasing &&
+               is_fenced(one.node)) {
+      enter(one, AttachmentState::fencing);
+    }
+  }
+
+  void admit_users(VolumeAttachment& one) {
+    if (store::is_silent(view_, one.node)) return;
+    for (VolumeUser& user : one.users) {
+      if (may_have_mounted(user) || need_of(view_, user) != Need::now) continue;
+      if (volume_.state != model::StorageState::ready) {
+        one.obstacle = volume_.trouble.error;
+      } else if (std::string obstacle = clear_the_way(one, user); !obstacle.empty()) {
+        one.obstacle = std::move(obstacle);
+      } else if (one.state == AttachmentState::waiting) {
+        attach(one);
+      } else if (one.state == AttachmentState::attached) {
+        user.state = UserState::granted;
+      }
+    }
+  }
+
+  void attach(VolumeAttachment& one) {
+    const store::Row<model::Node> node = view_.node(one.node);
+    const model::ClusterDriver* driver = model::cluster_driver_of(*node, volume_.spec.driver);
+    if (!driver) {
+      one.obstacle = one.hostname + " lacks the driver " + volume_.spec.driver;
+    } else if (driver->fence == VolumeFence::node && is_fenced(one.node)) {
+      one.obstacle = one.hostname + " is fenced until it has dropped its former volumes";
+    } else {
+      one.driver = *driver;
+      enter(one, AttachmentState::attaching);
+    }
+  }
+
+  // Returns what keeps the volume from `user`, if anything does.
+  std::string clear_the_way(const VolumeAttachment& own, const VolumeUser& user) {
+    const auto conflicts = [&](model::VolumeUse use) {
+      return model::uses_conflict(volume_.spec.sharing, user.use, use);
+    };
+    std::string obstacle;
+    for (VolumeAttachment& other : volume_.attachments) {
+      if (!other.has_access()) continue;
+      const bool excludes = &other != &own && volume_.spec.is_for_one_node();
+      // A node may cache its last writer's data until it has unmounted.
+      bool blocks = excludes || (&other != &own && other.state > AttachmentState::attached &&
+                                 conflicts(model::VolumeUse::writes));
+      for (const VolumeUser& rival : other.users) {
+        if (!may_have_mounted(rival) || (!excludes && !conflicts(rival.use))) continue;
+        blocks = true;
+        // The rival has returned with its node, or was slower to be placed.
+        if (store::live_task(view_, rival) && !other.is_revoked()) displaced.insert(user.id);
+      }
+      if (blocks) obstacle = take_from(other);
+    }
+    return obstacle;
+  }
+
+  // Fences the holder if that is due. Returns what there is to wait for.
+  std::string take_from(VolumeAttachment& holder) {
+    const auto is_wanted = [&](const VolumeAttachment& one) {
+      return std::ranges::any_of(one.users, [&](const VolumeUser& user) {
+        return may_have_mounted(user) && store::live_task(view_, user);
+      });
+    };
+    const std::string& host = holder.hostname;
+    const std::string advice = "; " + model::release_advice(volume_, holder);
+    if (holder.state >= AttachmentState::staging && holder.state <= AttachmentState::releasing &&
+        store::is_silent(view_, holder.node)) {
+      if (holder.driver.fence == VolumeFence::none)
+        return host + " is down, and the driver can't fence it" + advice;
+      if (is_wanted(holder) ||
+          (holder.driver.fence == VolumeFence::node && any_under_fence(holder.node, is_wanted))) {
+        return host + " is down, and a fence would hit a task that is still in its grace" + advice;
+      }
+      enter(holder, AttachmentState::fencing);
+    }
+    const std::string& error = holder.trouble.error;
+    if (holder.state == AttachmentState::fencing)
+      return error.empty() ? "fencing " + host : "can't fence " + host + ": " + error + advice;
+    if (error.empty()) return "it is still in use on " + host;
+    return "can't take it from " + host + ": " + error;
+  }
+
+  // Also during a restart delay: the next task then gets a fresh mount, which may be the cure.
+  void release_if_unused(VolumeAttachment& one) {
+    const bool is_used = std::ranges::any_of(one.users, [&](const VolumeUser& user) {
+      return may_have_mounted(user) || need_of(view_, user) == Need::now;
+    });
+    if (is_used || !one.has_access() || one.state > AttachmentState::attached) return;
+    const bool node_knows = one.state != AttachmentState::attaching;
+    enter(one, node_knows ? AttachmentState::releasing : AttachmentState::detaching);
+  }
+
+  // Lower is better. Managers go first, since the fence is only as good as the controller's word.
+  std::optional<int> rank_as_controller(const store::Row<model::Node>& node) const {
+    if (!node || node->status.state != model::NodeState::ready || node->status.away_until ||
+        !model::can_use_driver(*node, volume_.spec.driver)) {
+      return std::nullopt;
+    }
+    return is_fenced(node->id) ? 2 : node->manager ? 0 : 1;
+  }
+
+  // Each failure passes the work on to the next node of the best rank.
+  void choose_controller() {
+    size_t failures = 0;
+    for (const model::DueStep& due : model::due_steps(volume_)) {
+      if (!due.is_for_controller()) continue;
+      needs_controller = true;
+      failures += due.failures;
+    }
+    const model::NodeId before = std::exchange(volume_.controller, {});
+    if (!needs_controller) return;
+    std::map<int, std::vector<model::NodeId>> ranked;
+    view_.each_node([&](const store::Row<model::Node>& node) {
+      if (const auto rank = rank_as_controller(node)) ranked[*rank].push_back(node->id);
+    });
+    if (ranked.empty()) return;
+    const std::vector<model::NodeId>& best = ranked.begin()->second;
+    volume_.controller =
+        std::ranges::count(best, before) > 0 ? before : best[failures % best.size()];
+  }
+
+  const store::View& view_;
+  const Attachments::ByNode& by_node_;
+  ClusterVolume volume_;
+  model::WallTime now_;
+};
+
+}  // namespace
+
+void Attachments::reset(const store::View& view) {
+  by_node_.clear();
+  due_.clear();
+  controlled_.clear();
+  returned_.clear();
+  view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
+  view.each_task([&](const store::Row<model::Task>& task) { follow_task(view, {nullptr, task}); });
+}
+
+void Attachments::follow(const store::View& view, const store::RowChange& change) {
+  if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
+    follow_task(view, *task);
+  } else if (const auto* volume = std::get_if<store::Replaced<ClusterVolume>>(&change)) {
+    follow_volume(*volume);
+  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
+    wake((node->after ? node->after : node->before)->id);
+  } else if (const auto* hold = std::get_if<store::Replaced<model::VolumeHold>>(&change)) {
+    if (!hold->after) due_.insert(hold->before->cluster_volume);
+  }
+}
+
+void Attachments::wake(model::NodeId node) {
+  due_.insert(controlled_.begin(), controlled_.end());
+  const auto volumes = by_node_.find(node);
+  if (volumes != by_node_.end()) due_.insert(volumes->second.begin(), volumes->second.end());
+}
+
+void Attachments::follow_task(const store::View& view, const store::Replaced<model::Task>& change) {
+  const model::Task& task = change.after ? *change.after : *change.before;
+  if (task.volumes.empty()) return;
+  for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
+  if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
+  if (store::is_silent(view, task.node)) wake(task.node);  // a fence may wait for its grace
+}
+
+void Attachments::follow_volume(const store::Replaced<ClusterVolume>& change) {
+  const auto& [before, after] = change;
+  due_.insert((after ? after : before)->id);
+  const std::vector<VolumeAttachment> none;
+  for (const VolumeAttachment& one : before ? before->attachments : none) {
+    by_node_[one.node].erase(before->id);
+    if (by_node_[one.node].empty()) by_node_.erase(one.node);
+    if (one.state >= AttachmentState::detaching) wake(one.node);
+    if (after) continue;
+    for (const VolumeUser& user : one.users) returned_.insert(user.id);
+  }
+  if (!after) return;
+  for (const VolumeAttachment& one : after->attachments) {
+    by_node_[one.node].insert(after->id);
+    if (one.is_revoked()) wake(one.node);
+  }
+}
+
+void Attachments::decide(store::Draft& draft, model::WallTime now) {
+  const auto displace = [&](model::TaskId id) {
+    if (const store::Row<model::Task> task = store::live_task(draft, {id}))
+      orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+  };
+  for (const model::TaskId id : std::exchange(returned_, {})) {
+    const store::Row<model::Task> task = store::live_task(draft, {id});
+    if (task && (!draft.node(task->node) || !scheduler::enroll(draft, *task))) displace(id);
+  }
+  for (const model::VolumeId id : std::exchange(due_, {})) {
+    controlled_.erase(id);
+    const store::Row<ClusterVolume> volume = draft.get(id);
+    if (!volume) continue;
+    VolumePass pass(draft, by_node_, *volume, now);
+    draft.put(pass.run());
+    if (pass.needs_controller) controlled_.insert(id);
+    for (const model::TaskId task : pass.displaced) displace(task);
+  }
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,47 @@
+// Hands cluster volumes to nodes and tasks, and takes them back.
+//
+// The invariant: a volume for one node has at most one attachment with access, and no two granted
+// users conflict. It holds whatever the scheduler has placed, and whatever the tasks' states say.
+//
+// A silent node is fenced only when something else waits for the volume, and no task that the fence
+// would hit is still wanted. So the grace of core/planner/evictions.hpp applies. A fence that covers
+// a whole node revokes all its attachments of that kind. It is lifted when all are dropped, and
+// until then the node gets no new one.
+//
+// The states: core/model/cluster_volume.hpp. The rules: docs/cluster-volumes.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "core/model/id_source.hpp"
+#include "core/planner/module.hpp"
+
+namespace skep::planner {
+
+class Attachments final : public Module {
+ public:
+  // The volumes that have an attachment on each node.
+  using ByNode = std::map<model::NodeId, std::set<model::VolumeId>>;
+
+  explicit Attachments(model::IdSource& ids) : ids_(ids) {}
+
+  std::string_view name() const override { return "attachments"; }
+  void reset(const store::View& view) override;
+  void follow(const store::View& view, const store::RowChange& change) override;
+  void decide(store::Draft& draft, model::WallTime now) override;
+
+ private:
+  void follow_volume(const store::Replaced<model::ClusterVolume>& change);
+  void follow_task(const store::View& view, const store::Replaced<model::Task>& change);
+  void wake(model::NodeId node);
+
+  model::IdSource& ids_;
+  ByNode by_node_;
+  std::set<model::VolumeId> due_;
+  std::set<model::VolumeId> controlled_;  // those that have work for a controller
+  std::set<model::TaskId> returned_;      // wanted again, so they may be users no more
+};
+
+}  // namespace skep::planner

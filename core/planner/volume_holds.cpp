@@ -1,0 +1,250 @@
+// Holds are few and short, so every question walks all of them.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/volume_holds.hpp"
+
+#include <utility>
+
+#include "core/model/local_volumes.hpp"
+#include "core/model/mounts.hpp"
+#include "core/model/printable.hpp"
+#include "core/model/volume_steps.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/planner/volume_requests.hpp"
+#include "core/scheduler/filters.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::Task;
+using model::VolumeClaim;
+using model::VolumeHold;
+
+constexpr size_t kPurposeBytesMax = 200;
+
+// The tasks that have the hold's volumes, wanted or not.
+std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHold& hold) {
+  std::vector<store::Row<Task>> tasks;
+  const auto add = [&](const store::Row<Task>& task) {
+    const auto is_mounted = [&](const std::string& name) {
+      return store::mounts_volume(view, *task, name);
+    };
+    if (task && !task->ended() && std::ranges::any_of(hold.volumes, is_mounted))
+      tasks.push_back(task);
+  };
+  if (!hold.cluster_volume) view.each_task_of_node(hold.node, add);
+  if (const store::Row<model::ClusterVolume> volume = view.get(hold.cluster_volume)) {
+    for (const model::VolumeAttachment& one : volume->attachments) {
+      for (const model::VolumeUser& user : one.users) add(view.task(user.id));
+    }
+  }
+  return tasks;
+}
+
+// Prefers the node where the volume is, and then a manager, which saves a hop.
+Status place_hold(const store::View& view, VolumeHold& hold) {
+  const auto volume =
+      hold.volumes.size() == 1 ? store::volume_named(view, hold.volumes[0]) : nullptr;
+  if (!volume || volume->state == model::StorageState::removing)
+    return fail(ErrorKind::not_found, "no such cluster volume: " + hold.volumes[0]);
+  hold.cluster_volume = volume->id;
+  int best = 0;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const model::VolumeAttachment* one = attachment_of(*volume, node->id);
+    const int rank = one ? (one->is_revoked() ? 0 : 3 + one->has_access()) : node->manager ? 2 : 1;
+    if (rank <= best || node->status.state != model::NodeState::ready ||
+        !model::can_use_driver(*node, volume->spec.driver)) {
+      return;
+    }
+    best = rank;
+    hold.node = node->id;
+  });
+  if (hold.node) return {};
+  return fail(ErrorKind::unavailable,
+              "no node with the driver " + volume->spec.driver + " is ready");
+}
+
+Status check_new_hold(const store::View& view, const VolumeHold& hold) {
+  Status free;
+  view.each<VolumeHold>([&](const store::Row<VolumeHold>& other) {
+    const auto both = std::ranges::find_first_of(hold.volumes, other->volumes);
+    if (both != hold.volumes.end() && (other->node == hold.node || hold.cluster_volume))
+      free = fail(ErrorKind::conflict, "volume " + *both + " is held for " + other->purpose);
+  });
+  if (!hold.writes || hold.stops_users) return free;
+  for (const store::Row<Task>& task : held_tasks(view, hold)) {
+    if (task->wanted()) {
+      return fail(ErrorKind::conflict,
+                  "volume " + hold.volumes[0] + " is in use by service " + task->service_name);
+    }
+  }
+  return free;
+}
+
+tl::unexpected<Error> hold_has_expired() {
+  return fail(ErrorKind::not_found, "the hold on the volume has expired");
+}
+
+// Includes those from before the machine left the cluster and joined again.
+std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::NodeId id) {
+  const store::Row<model::Node> node = view.node(id);
+  std::vector<store::Row<VolumeClaim>> claims;
+  view.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
+    const bool is_namesake = node && claim->hostname == node->description.hostname &&
+                             store::is_silent(view, claim->node);
+    if (claim->node == id || is_namesake) claims.push_back(claim);
+  });
+  return claims;
+}
+
+// The local volumes that the claim's slot mounts now. Those of a removed service are all it has had.
+std::vector<std::string> companions_of(const store::View& view, const VolumeClaim& claim,
+                                       const std::vector<store::Row<VolumeClaim>>& claims) {
+  const store::Row<model::Service> service = view.service_by_name(claim.service);
+  std::vector<std::string> mounted;
+  if (service) {
+    mounted = model::slot_volumes(orchestrator::make_task(*service, claim.slot, {}, {}),
+                                  *view.spec_of(*service));
+    if (std::ranges::count(mounted, claim.volume) == 0) return {};
+  }
+  std::vector<std::string> names;
+  for (const store::Row<VolumeClaim>& other : claims) {
+    if (other->id.bits.high == claim.id.bits.high &&
+        (!service || std::ranges::count(mounted, other->volume) > 0)) {
+      names.push_back(other->volume);
+    }
+  }
+  return names;
+}
+
+Status check_can_run(const store::View& view, const model::Service& service,
+                     const store::Row<model::Node>& node) {
+  scheduler::NodeLoad load;
+  load.node = node;
+  size_t copies = 0;
+  view.each_task_of_node(node->id, [&](const store::Row<Task>& task) {
+    load.add(view, *task);
+    copies += task->service == service.id && !task->ended();
+  });
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  scheduler::Refusals refused;
+  if (refused.passes(scheduler::demand_of(view, *spec, {service.id, service.spec_version}),
+                     {load, copies})) {
+    return {};
+  }
+  return fail(ErrorKind::conflict, "service " + service.name + " can't run on " +
+                                       node->description.hostname + ": " + refused.reasons());
+}
+
+}  // namespace
+
+// A node that returns may bring back a task.
+void VolumeHolds::follow(const store::View&, const store::RowChange& change) {
+  due_ |= std::holds_alternative<store::Replaced<VolumeHold>>(change) ||
+          std::holds_alternative<store::Replaced<model::Node>>(change);
+}
+
+void VolumeHolds::decide(store::Draft& draft, model::WallTime now) {
+  if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
+  first_end_.reset();
+  std::vector<store::Row<VolumeHold>> holds;
+  draft.each<VolumeHold>([&](const store::Row<VolumeHold>& hold) { holds.push_back(hold); });
+  for (const store::Row<VolumeHold>& hold : holds) {
+    if (hold->expires_at <= now) {
+      draft.erase(hold->id);
+      continue;
+    }
+    first_end_ = std::min(first_end_.value_or(hold->expires_at), hold->expires_at);
+    if (!hold->excludes_tasks()) continue;
+    for (const store::Row<Task>& seen : held_tasks(draft, *hold)) {
+      if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
+        orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+    }
+  }
+}
+
+Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold hold, model::IdSource& ids,
+                                         model::WallTime now) {
+  SKEP_TRY(volumes_are_readable(draft));
+  if (hold.id) {
+    const store::Row<VolumeHold> known = draft.get(hold.id);
+    if (!known) return hold_has_expired();
+    hold = *known;
+  } else {
+    if (hold.volumes.empty() || hold.volumes.size() > model::kMountsMax)
+      return fail(ErrorKind::invalid, "a hold names 1 to 256 volumes");
+    for (const std::string& name : hold.volumes) SKEP_TRY(model::validate_volume_name(name));
+    hold.purpose = model::printable(hold.purpose.substr(0, kPurposeBytesMax));
+    if (!hold.node) SKEP_TRY(place_hold(draft, hold));
+    SKEP_TRY(check_new_hold(draft, hold));
+    hold.id = {ids.next()};
+    if (const auto row = draft.get(hold.cluster_volume)) {
+      model::ClusterVolume volume = *row;
+      const auto use = hold.excludes_tasks() ? model::VolumeUse::owns : model::VolumeUse::observes;
+      model::add_user(volume, *draft.node(hold.node), {{hold.id.bits}, use});
+      draft.put(std::move(volume));
+    }
+  }
+  hold.expires_at = now + kHoldLease;
+  draft.put(hold);
+  return hold.id;
+}
+
+Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to) {
+  const store::Row<VolumeHold> hold = draft.get(id);
+  if (!hold) return hold_has_expired();
+  const store::Row<model::Node> node = draft.node(moved_to);
+  if (moved_to && !node) return fail(ErrorKind::not_found, "node " + moved_to.str() + " not found");
+  draft.erase(id);
+  if (!node) return {};
+  for (const store::Row<VolumeClaim>& before : claims_on(draft, hold->node)) {
+    if (std::ranges::count(hold->volumes, before->volume) == 0) continue;
+    VolumeClaim claim = *before;
+    claim.node = moved_to;
+    claim.former_hostname = std::exchange(claim.hostname, node->description.hostname);
+    claim.moved_task = {};
+    draft.put(std::move(claim));
+  }
+  return {};
+}
+
+std::string hold_obstacle(const store::View& view, const VolumeHold& hold) {
+  if (!hold.cluster_volume) {
+    const std::vector<store::Row<Task>> tasks = held_tasks(view, hold);
+    if (!hold.excludes_tasks() || tasks.empty()) return {};
+    return "waiting for " + model::task_name(*tasks.front()) + " to stop";
+  }
+  const store::Row<model::ClusterVolume> volume = view.get(hold.cluster_volume);
+  if (!volume) return "the volume was removed";
+  const Status granted = model::check_grant(*volume, hold.node, {hold.id.bits});
+  if (granted) return {};
+  return granted.error().message.empty() ? "attaching the volume" : granted.error().message;
+}
+
+Result<std::vector<std::string>> volumes_to_move(const store::View& view, const std::string& name,
+                                                 model::NodeId from, model::NodeId to) {
+  const store::Row<model::Node> target = view.node(to);
+  if (!target) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
+  const std::vector<store::Row<VolumeClaim>> claims = claims_on(view, from);
+  std::vector<std::string> names = {name};
+  for (size_t next = 0; next < names.size(); ++next) {
+    for (const store::Row<VolumeClaim>& claim : claims) {
+      if (claim->volume != names[next]) continue;
+      const std::vector<std::string> companions = companions_of(view, *claim, claims);
+      const store::Row<model::Service> service = view.service_by_name(claim->service);
+      if (service && !companions.empty()) SKEP_TRY(check_can_run(view, *service, target));
+      for (const std::string& other : companions) {
+        if (std::ranges::count(names, other) == 0) names.push_back(other);
+      }
+    }
+  }
+  for (const store::Row<Task>& task : held_tasks(view, {.volumes = names, .node = from})) {
+    const std::vector<std::string> follows = model::slot_volumes(*task, *view.spec_of(*task));
+    if (!task->wanted() || std::ranges::find_first_of(follows, names) != follows.end()) continue;
+    return fail(ErrorKind::conflict, "service " + task->service_name +
+                                         " has a volume of its own on each node, which can't move");
+  }
+  return names;
+}
+
+}  // namespace skep::planner

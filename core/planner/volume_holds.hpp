@@ -1,0 +1,51 @@
+// Holds: leases that reserve volumes for a backup, a restore or a move.
+//
+// This module stops the tasks of a hold's volumes, and the scheduler keeps their successors waiting.
+// A move ends its hold and points the claims at the new node in one transaction. So a move that
+// fails or expires leaves the old copy as the volume.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/id_source.hpp"
+#include "core/model/result.hpp"
+#include "core/planner/module.hpp"
+
+namespace skep::planner {
+
+// How long a hold lasts after each request. It outlasts an election.
+inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
+
+class VolumeHolds final : public Module {
+ public:
+  explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
+
+  std::string_view name() const override { return "volume holds"; }
+  void reset(const store::View&) override { due_ = true; }
+  void follow(const store::View& view, const store::RowChange& change) override;
+  void decide(store::Draft& draft, model::WallTime now) override;
+  std::optional<model::WallTime> next_deadline() const override { return first_end_; }
+
+ private:
+  model::IdSource& ids_;
+  bool due_ = false;
+  std::optional<model::WallTime> first_end_;
+};
+
+// Creates `hold`, or renews it if it has an id. Without a node it must name one cluster volume, and
+// gets a node that can have that. Errors: invalid; not_found, also once it has expired; conflict with
+// another hold, or if it writes beside a task; unavailable without such a node.
+Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold hold,
+                                         model::IdSource& ids, model::WallTime now);
+
+// With `moved_to`, the claims on the hold's volumes go to that node. Errors: not_found.
+Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to);
+
+// What the hold's client must still wait for; empty if it can begin.
+std::string hold_obstacle(const store::View& view, const model::VolumeHold& hold);
+
+// The local volume `name` of the node `from`, and all that a slot uses together with it. Errors:
+// conflict if one of their services can't run on `to`; not_found for `to`.
+Result<std::vector<std::string>> volumes_to_move(const store::View& view, const std::string& name,
+                                                 model::NodeId from, model::NodeId to);
+
+}  // namespace skep::planner

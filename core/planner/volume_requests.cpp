@@ -1,0 +1,215 @@
+// Each request edits a copy of the row, which is stored only if the request succeeds.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/volume_requests.hpp"
+
+#include "core/model/mounts.hpp"
+#include "core/model/volume_steps.hpp"
+#include "core/planner/feature_level.hpp"
+#include "core/store/transaction_codec.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::planner {
+namespace {
+
+using model::AttachmentState;
+using model::ClusterVolume;
+using model::StorageState;
+using model::VolumeAttachment;
+
+// The row is written again with each step.
+constexpr size_t kNewVolumeBytesMax = 16 * 1024;
+constexpr size_t kSnapshotsMax = 128;
+
+Status check_sizes(const model::ClusterVolumeSpec& spec) {
+  if (spec.required_bytes < 0 || spec.limit_bytes < 0)
+    return fail(ErrorKind::invalid, "a volume's size can't be negative");
+  if (spec.limit_bytes != 0 && spec.limit_bytes < spec.required_bytes)
+    return fail(ErrorKind::invalid, "the required bytes are more than the volume's limit");
+  return {};
+}
+
+Result<model::VolumeId> create_volume(store::Draft& draft, model::ClusterVolumeSpec spec,
+                                      model::IdSource& ids) {
+  SKEP_TRY(check_sizes(spec));
+  const std::optional<model::ClusterDriver> driver = store::cluster_driver(draft, spec.driver);
+  if (!driver) {
+    return fail(ErrorKind::not_found, "no node has a driver \"" +
+                                          model::volume_driver_name(spec.driver) +
+                                          "\" that supports cluster volumes");
+  }
+  spec.driver = driver->name;
+  if (driver->single_node && spec.scope == model::VolumeScope::multi) {
+    return fail(ErrorKind::invalid, "the volumes of driver " + spec.driver +
+                                        " are for one node at a time: use the scope single");
+  }
+  const store::Row<ClusterVolume> known = store::volume_named(draft, spec.name);
+  if (known && known->spec == spec && known->state != StorageState::removing) return known->id;
+  SKEP_TRY(store::check_new_volume_name(draft, spec.name));
+  const ClusterVolume volume{.id = {ids.next()}, .spec = std::move(spec)};
+  if (store::encoded_bytes(store::upsert(volume)) > kNewVolumeBytesMax)
+    return fail(ErrorKind::too_large,
+                "a cluster volume's options and labels are limited to 16 KiB");
+  draft.put(volume);
+  return volume.id;
+}
+
+Status update_volume(ClusterVolume& volume, const model::VolumeChange& change) {
+  if (!volume.meta.has_spec_of(change.version))
+    return fail(ErrorKind::conflict, "update out of sequence");
+  SKEP_TRY(check_sizes(change.spec));
+  if (change.spec.required_bytes != volume.spec.required_bytes) {
+    if (change.spec.required_bytes < volume.capacity_bytes) {
+      return fail(ErrorKind::invalid, "it has " + std::to_string(volume.capacity_bytes) +
+                                          " bytes, and a volume can't shrink");
+    }
+    volume.trouble = {};
+  }
+  volume.spec.availability = change.spec.availability;
+  volume.spec.required_bytes = change.spec.required_bytes;
+  if (volume.spec == change.spec) return {};
+  return fail(ErrorKind::invalid, "only the availability and the required bytes can be changed");
+}
+
+// A task that waits for a node counts too: it may be waiting for this volume.
+Status begin_removal(const store::View& view, ClusterVolume& volume) {
+  if (volume.state == StorageState::removing) return {};
+  std::string user;
+  view.each_service([&](const store::Row<model::Service>& service) {
+    view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
+      if (task->wanted() && store::mounts_volume(view, *task, volume.spec.name))
+        user = "service " + service->name;
+    });
+  });
+  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& hold) {
+    if (hold->cluster_volume == volume.id) user = hold->purpose;
+  });
+  if (!user.empty()) return fail(ErrorKind::conflict, "it is in use by " + user);
+  if (std::ranges::count(volume.snapshots, StorageState::removing, &model::VolumeSnapshot::state) <
+      std::ssize(volume.snapshots)) {
+    return fail(ErrorKind::conflict, "it has snapshots; remove them with skep volume snapshot rm");
+  }
+  volume.state = StorageState::removing;
+  volume.trouble = {};
+  return {};
+}
+
+// The operator's word replaces the fence only where the driver has none, or it has failed.
+Status release_volume(const store::View& view, ClusterVolume& volume, model::WallTime now) {
+  const uint64_t before = volume.epoch;
+  std::string refusal = "no node has it";
+  for (VolumeAttachment& one : volume.attachments) {
+    if (!one.has_access()) continue;
+    const bool has_failed = !one.trouble.error.empty();
+    const bool can_fence = one.driver.fence != model::VolumeFence::none;
+    const bool is_given_up = std::ranges::none_of(one.users, [&](const auto& user) {
+      return user.is_hold() || store::live_task(view, user);
+    });
+    if (one.state == AttachmentState::breaking || (one.is_revoked() && !has_failed)) {
+      refusal =
+          "it is being taken from " + one.hostname + (has_failed ? ": " : "") + one.trouble.error;
+    } else if (one.is_revoked() || one.state == AttachmentState::detaching) {
+      model::enter(volume, one, AttachmentState::breaking, now);
+    } else if (store::is_silent(view, one.node) || (is_given_up && (can_fence || has_failed))) {
+      model::enter(volume, one, can_fence ? AttachmentState::fencing : AttachmentState::breaking,
+                   now);
+    } else {
+      refusal = "it is in use on " + one.hostname + ", which is up; drain that node instead";
+    }
+  }
+  return volume.epoch != before ? Status() : fail(ErrorKind::conflict, refusal);
+}
+
+Status add_snapshot(ClusterVolume& volume, const std::string& name, model::WallTime now) {
+  if (!model::validate_volume_name(name)) {
+    return fail(ErrorKind::invalid,
+                "a snapshot's name is 2 to 128 characters of [a-zA-Z0-9][a-zA-Z0-9_.-]");
+  }
+  if (volume.state != StorageState::ready)
+    return fail(ErrorKind::conflict, "it is being created or removed");
+  if (std::ranges::count(volume.snapshots, name, &model::VolumeSnapshot::name) > 0)
+    return fail(ErrorKind::conflict, "snapshot " + name + " already exists");
+  if (volume.snapshots.size() >= kSnapshotsMax)
+    return fail(ErrorKind::exhausted, "it has 128 snapshots, which is the limit");
+  volume.snapshots.push_back({name, now});
+  return {};
+}
+
+Status remove_snapshot(ClusterVolume& volume, const std::string& name) {
+  const auto one = std::ranges::find(volume.snapshots, name, &model::VolumeSnapshot::name);
+  if (one == volume.snapshots.end()) return fail(ErrorKind::not_found, "no such snapshot: " + name);
+  if (one->trouble.given_up) {
+    volume.snapshots.erase(one);
+  } else {
+    *one = {name, one->created_at, StorageState::removing};
+  }
+  return {};
+}
+
+Status edit_volume(const store::View& view, ClusterVolume& volume,
+                   const model::VolumeChange& change, model::WallTime now) {
+  using Kind = model::VolumeChange::Kind;
+  switch (change.kind) {
+    case Kind::update:
+      return update_volume(volume, change);
+    case Kind::remove:
+      return begin_removal(view, volume);
+    case Kind::release:
+      return release_volume(view, volume, now);
+    case Kind::snapshot:
+      return add_snapshot(volume, change.snapshot, now);
+    case Kind::remove_snapshot:
+      return remove_snapshot(volume, change.snapshot);
+    case Kind::create:
+      break;
+  }
+  return fail(ErrorKind::unimplemented, "the leader does not know this change");
+}
+
+// Whether a removal leaves the storage alone. A creation may have been about to adopt older data.
+bool is_only_forgotten(const ClusterVolume& volume, bool force) {
+  if (volume.state == StorageState::creating) return true;
+  // A node that may still write must not be forgotten: the name could be used again.
+  const bool may_be_mounted =
+      std::ranges::any_of(volume.attachments, [](const VolumeAttachment& one) {
+        return one.has_access() && one.state != AttachmentState::detaching &&
+               one.state != AttachmentState::breaking;
+      });
+  return force && volume.state == StorageState::removing && !may_be_mounted;
+}
+
+}  // namespace
+
+Status volumes_are_readable(const store::View& view) {
+  return needs_level(view, model::FeatureLevel::volumes, "this use of volumes");
+}
+
+Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,
+                                      model::IdSource& ids, model::WallTime now) {
+  using Kind = model::VolumeChange::Kind;
+  SKEP_TRY(volumes_are_readable(draft));
+  if (change.kind == Kind::create) return create_volume(draft, change.spec, ids);
+  const store::Row<ClusterVolume> row = draft.get(change.volume);
+  if (!row) return fail(ErrorKind::not_found, "volume " + change.volume.str() + " not found");
+  ClusterVolume volume = *row;
+  if (change.kind == Kind::remove && is_only_forgotten(volume, change.force)) {
+    draft.erase(row->id);
+  } else if (const Status edited = edit_volume(draft, volume, change, now); !edited) {
+    return fail(edited.error().within("volume " + row->spec.name));
+  } else {
+    draft.put(std::move(volume));
+  }
+  return row->id;
+}
+
+void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
+                   model::WallTime now) {
+  const store::Row<ClusterVolume> row = draft.get(report.step.volume);
+  if (!row) return;
+  if (std::optional<ClusterVolume> after = model::after_report(*row, node, report, now)) {
+    draft.put(std::move(*after));
+  } else {
+    draft.erase(row->id);
+  }
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,28 @@
+// What clients and nodes ask of cluster volumes.
+//
+// A request only writes down the wish. The storage follows later, step by step, and the row shows how
+// far it is (core/model/volume_steps.hpp). On an error the draft is unchanged.
+//
+// The rules: docs/cluster-volumes.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/id_source.hpp"
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+// Errors: those of needs_level().
+Status volumes_are_readable(const store::View& view);
+
+// Returns the volume's id. Creating a volume again with the same spec changes nothing. Errors:
+// invalid; not_found, also for the driver; conflict for a name, a version or a volume in use.
+Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,
+                                      model::IdSource& ids, model::WallTime now);
+
+// Applies the result of a step. A report that is late, or not that node's to make, is ignored.
+void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
+                   model::WallTime now);
+
+}  // namespace skep::planner

@@ -1,0 +1,279 @@
+// Each of a task's mounts narrows the fit in turn.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/volume_fit.hpp"
+
+#include <tuple>
+
+#include "core/model/volume_steps.hpp"
+#include "core/scheduler/homes.hpp"
+#include "core/store/volumes.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+using model::ClusterVolume;
+using model::Task;
+using model::VolumeAttachment;
+using model::VolumeUse;
+
+constexpr size_t kOwnersMax = 256;  // of a shared volume; the oldest is forgotten
+
+tl::unexpected<Error> wait_because(const std::string& volume, const std::string& why) {
+  return fail(ErrorKind::busy, "volume " + volume + " " + why);
+}
+
+VolumeUse use_of(const model::Mount& mount) {
+  return mount.read_only ? VolumeUse::reads : VolumeUse::writes;
+}
+
+bool in_one_slot(const Task& one, const Task& other) {
+  return one.service == other.service && one.slot == other.slot;
+}
+
+Status check_usable(const ClusterVolume& volume, VolumeUse use) {
+  const model::ClusterVolumeSpec& spec = volume.spec;
+  if (volume.state == model::StorageState::creating && volume.trouble.given_up) {
+    return wait_because(spec.name, "can't be created: " + volume.trouble.error +
+                                       "; to try again: docker volume rm " + spec.name);
+  }
+  if (volume.state == model::StorageState::removing)
+    return wait_because(spec.name, "is being removed");
+  if (spec.availability != model::NodeAvailability::active) {
+    const bool paused = spec.availability == model::NodeAvailability::pause;
+    return wait_because(spec.name, paused ? "is paused" : "is drained");
+  }
+  if (spec.sharing == model::VolumeSharing::readonly && use == VolumeUse::writes)
+    return wait_because(spec.name, "is read-only, but this mount isn't");
+  return {};
+}
+
+// Takes into account the users of one attachment.
+Status narrow(const store::View& view, const Task& task, VolumeUse use, const ClusterVolume& volume,
+              const VolumeAttachment& there, VolumeFit& fit) {
+  const model::ClusterVolumeSpec& spec = volume.spec;
+  if (there.is_revoked()) fit.barred.insert(there.node);
+  bool must_end = spec.is_for_one_node();
+  for (const model::VolumeUser& user : there.users) {
+    const bool conflicts = model::uses_conflict(spec.sharing, use, user.use);
+    must_end |= conflicts;
+    const auto hold = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
+    if (hold && conflicts) return wait_because(spec.name, "is held for " + hold->purpose);
+    const store::Row<Task> other = store::live_task(view, user);
+    if (!other || in_one_slot(task, *other)) continue;
+    if (!conflicts && !spec.is_for_one_node()) continue;
+    const std::string in_use =
+        "is in use by " + other->service_name + "." + other->slot.str() + " on " + there.hostname;
+    if (conflicts) {
+      const std::string sharing(model::kVolumeSharings[static_cast<size_t>(spec.sharing)]);
+      return wait_because(spec.name, in_use + ", and its sharing is " + sharing);
+    }
+    const auto tied = wait_because(spec.name, in_use + ", and is for one node at a time");
+    if (fit.only && fit.only != there.node) return tied;
+    fit.only = there.node;
+    fit.why_only = tied.value().message;
+  }
+  const bool needs_its_node = there.state >= model::AttachmentState::staging &&
+                              there.state <= model::AttachmentState::releasing;
+  if (!must_end || !needs_its_node) return {};
+  fit.preferred = there.node;
+  // While the task has no node, the old one is wanted again if its node returns.
+  if (there.driver.fence != model::VolumeFence::none || !store::is_silent(view, there.node))
+    return {};
+  return wait_because(spec.name, "may still be in use on " + there.hostname +
+                                     ", which is down, and its driver can't fence; " +
+                                     model::release_advice(volume, there));
+}
+
+Result<VolumeFit> with_volume(const store::View& view, const Task& task, uint32_t mount,
+                              const ClusterVolume& volume, VolumeFit fit) {
+  const VolumeUse use = use_of(view.spec_of(task)->task.container.mounts[mount]);
+  SKEP_TRY(check_usable(volume, use));
+  for (const VolumeAttachment& there : volume.attachments)
+    SKEP_TRY(narrow(view, task, use, volume, there, fit));
+  fit.volumes.push_back({volume.id, volume.spec.name, mount});
+  fit.drivers.insert(volume.spec.driver);
+  return fit;
+}
+
+// An entry of ClusterVolume::owners.
+std::string owner_text(const store::View& view, const Task& task, uint32_t mount) {
+  return task.service_name + "." + task.slot.str() + ":" +
+         view.spec_of(task)->task.container.mounts[mount].target;
+}
+
+// Whether a slot that had the volume still wants a task with such a mount.
+bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
+  bool found = false;
+  for (const std::string& owner : volume.owners) {
+    const auto service = view.service_by_name(owner.substr(0, owner.rfind('.', owner.find(':'))));
+    if (!service) continue;
+    view.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
+      const std::vector<model::Mount>& mounts = view.spec_of(*task)->task.container.mounts;
+      for (uint32_t mount = 0; task->wanted() && mount < mounts.size(); ++mount) {
+        found |= mounts[mount].source.starts_with(model::kVolumeGroupPrefix) &&
+                 owner_text(view, *task, mount) == owner;
+      }
+    });
+  }
+  return found;
+}
+
+// Also takes the owner off the group's other volumes, so that it never goes back to older data.
+void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& owner) {
+  if (std::ranges::count(volume.owners, owner) > 0) return;
+  std::vector<ClusterVolume> former;
+  draft.each<ClusterVolume>([&](const store::Row<ClusterVolume>& other) {
+    if (other->spec.group == volume.spec.group && std::ranges::count(other->owners, owner) > 0)
+      std::erase(former.emplace_back(*other).owners, owner);
+  });
+  for (ClusterVolume& other : former) draft.put(std::move(other));
+  const size_t kept = volume.spec.sharing == model::VolumeSharing::none ? 1 : kOwnersMax;
+  if (volume.owners.size() >= kept) volume.owners.erase(volume.owners.begin());
+  volume.owners.push_back(owner);
+}
+
+// A slot waits for the volume that it had, unless the operator has drained that. A new slot prefers
+// the least used one, and then one without another slot's data.
+Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t mount,
+                             const std::string& group, const VolumeFit& fit) {
+  const std::string owner = owner_text(view, task, mount);
+  std::set<std::tuple<bool, size_t, bool, std::string>> ranked;
+  view.each<ClusterVolume>([&](const store::Row<ClusterVolume>& volume) {
+    if (volume->spec.group != group ||
+        std::ranges::count(fit.volumes, volume->id, &model::TaskVolume::id) > 0) {
+      return;
+    }
+    size_t users = 0;
+    for (const VolumeAttachment& there : volume->attachments) users += there.users.size();
+    const bool is_own = std::ranges::count(volume->owners, owner) > 0 &&
+                        volume->spec.availability != model::NodeAvailability::drain;
+    ranked.emplace(!is_own, users, !volume->owners.empty(), volume->spec.name);
+  });
+  std::string example;
+  for (const auto& [is_new, users, has_data, name] : ranked) {
+    const store::Row<ClusterVolume> volume = store::volume_named(view, name);
+    Result<VolumeFit> chosen = with_volume(view, task, mount, *volume, fit);
+    if (!is_new) return chosen;
+    if (chosen && volume->spec.sharing == model::VolumeSharing::none &&
+        has_live_owner(view, *volume))
+      chosen = wait_because(name, "has the data of " + volume->owners.front());
+    if (chosen) return chosen;
+    if (example.empty()) example = " (" + chosen.error().message + ")";
+  }
+  return fail(ErrorKind::busy, "no volume of group " + group + " is free" + example);
+}
+
+// A task whose volume is another node's only avoids the held node.
+Status heed_holds(const store::View& view, const Task& task, VolumeFit& fit) {
+  Status free;
+  view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& hold) {
+    if (hold->cluster_volume || !hold->excludes_tasks()) return;
+    Task there = task;
+    there.node = hold->node;
+    for (const std::string& name : hold->volumes) {
+      if (!store::mounts_volume(view, there, name)) continue;
+      fit.barred.insert(hold->node);
+      const std::optional<Home> home = home_of(view, task);
+      const model::NodeId own = home && home->node ? home->node->id : task.slot.node;
+      if (!own || own == hold->node) free = wait_because(name, "is held for " + hold->purpose);
+    }
+  });
+  return free;
+}
+
+}  // namespace
+
+Result<VolumeFit> VolumeChooser::fit(const Task& task) {
+  const store::Row<model::ServiceSpec> spec = draft_.spec_of(task);
+  const std::vector<model::Mount>& mounts = spec->task.container.mounts;
+  VolumeFit fit;
+  if (std::ranges::none_of(mounts, &model::Mount::is_volume)) return fit;
+  fit.only = task.slot.node;
+  SKEP_TRY(heed_holds(draft_, task, fit));
+  for (uint32_t index = 0; index < mounts.size(); ++index) {
+    const model::Mount& mount = mounts[index];
+    if (!mount.is_volume() || mount.source.empty()) continue;
+    const std::string name =
+        model::mount_text(mount.source, task, *spec, draft_.node(task.slot.node).get());
+    if (mount.type == model::MountType::cluster && name.starts_with(model::kVolumeGroupPrefix)) {
+      const std::string group = name.substr(model::kVolumeGroupPrefix.size());
+      SKEP_TRY_ASSIGN(fit, with_group(draft_, task, index, group, fit));
+      continue;
+    }
+    SKEP_TRY_ASSIGN(const store::Row<ClusterVolume> volume, volume_of(task, mount, name));
+    if (!volume) continue;
+    SKEP_TRY_ASSIGN(fit, with_volume(draft_, task, index, *volume, fit));
+  }
+  return fit;
+}
+
+Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
+                                                           const model::Mount& mount,
+                                                           const std::string& name) {
+  const model::VolumeOptions options = mount.volume.value_or(model::VolumeOptions());
+  const std::string wanted = options.driver ? options.driver->name : "";
+  const auto [known, is_new] = drivers_.try_emplace(wanted);
+  if (is_new) known->second = store::cluster_driver(draft_, wanted);
+  const std::optional<model::ClusterDriver>& driver = known->second;
+  if (const store::Row<ClusterVolume> volume = store::volume_named(draft_, name)) {
+    if (wanted.empty() || (driver ? driver->name : wanted) == volume->spec.driver) return volume;
+    return wait_because(name,
+                        "is a cluster volume of driver " + volume->spec.driver + ", not " + wanted);
+  }
+  if (mount.type == model::MountType::volume && (!driver || !driver->single_node)) return nullptr;
+  const char* const unstable = "is a cluster volume, so its templates can't name the task or node";
+  if (name.empty()) return wait_because(mount.source, unstable);
+  if (!driver) return wait_because(name, "is not a cluster volume; create it with --scope");
+  if (draft_.cluster()->feature_level < model::FeatureLevel::volumes)
+    return wait_because(name, "needs skep 0.9 on all managers");
+  SKEP_TRY(store::check_new_volume_name(draft_, name));
+  ClusterVolume volume{.id = {{task.id.bits.high ^ model::claim_id(task, name).bits.low,
+                               task.id.bits.low ^ static_cast<uint64_t>(now_.unix_ns)}},
+                       .spec = {name, driver->name, options.driver->options, options.labels}};
+  volume.spec.sharing = model::VolumeSharing::all;
+  for (model::Labels* texts : {&volume.spec.options, &volume.spec.labels}) {
+    for (auto& [key, text] : *texts) {
+      if (text.empty()) continue;
+      text =
+          model::mount_text(text, task, *draft_.spec_of(task), draft_.node(task.slot.node).get());
+      if (text.empty()) return wait_because(name, unstable);
+    }
+  }
+  draft_.put(volume);
+  return draft_.get(volume.id);
+}
+
+bool enroll(store::Draft& draft, const Task& task) {
+  for (const model::TaskVolume& chosen : task.volumes) {
+    const store::Row<ClusterVolume> row = draft.get(chosen.id);
+    if (!row) return false;
+    const model::Mount mount = draft.spec_of(task)->task.container.mounts.at(chosen.mount);
+    ClusterVolume volume = *row;
+    model::add_user(volume, *draft.node(task.node), {task.id, use_of(mount)});
+    if (volume == *row) continue;
+    if (mount.source.starts_with(model::kVolumeGroupPrefix))
+      set_owner(draft, volume, owner_text(draft, task, chosen.mount));
+    draft.put(std::move(volume));
+  }
+  return true;
+}
+
+void hold_back_for_volumes(const store::View& view, Task& task, model::WallTime now) {
+  for (const model::TaskVolume& chosen : task.volumes) {
+    const store::Row<ClusterVolume> volume = view.get(chosen.id);
+    const VolumeUse use = use_of(view.spec_of(task)->task.container.mounts[chosen.mount]);
+    for (const VolumeAttachment& there : volume->attachments) {
+      const bool is_apart = volume->spec.is_for_one_node() && there.node != task.node;
+      for (const model::VolumeUser& user : there.users) {
+        if (!is_apart && !model::uses_conflict(volume->spec.sharing, use, user.use)) continue;
+        const store::Row<Task> other = store::live_task(view, user);
+        if (!other || other->desired != model::TaskState::running) continue;
+        task.desired = model::TaskState::ready;
+        task.start_at = std::max(task.start_at, now);
+        task.start_after = other->id;
+      }
+    }
+  }
+}
+
+}  // namespace skep::scheduler

@@ -1,0 +1,56 @@
+// Chooses a task's cluster volumes, and works out which nodes they and the holds leave for it.
+//
+// The scheduler looks only at the tasks that are wanted. One that is being stopped doesn't count, so
+// its successor is placed and pulls its image meanwhile. Safety doesn't depend on any of this: the
+// successor starts when core/planner/attachments.hpp grants it the volume. Pure; any thread.
+//
+// The rules: docs/cluster-volumes.md#placement
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::scheduler {
+
+struct VolumeFit {
+  std::vector<model::TaskVolume> volumes;
+  std::set<std::string> drivers;   // that the node needs
+  std::set<model::NodeId> barred;  // fenced or held
+  model::NodeId only;              // none: any node
+  std::string why_only;            // a sentence, if a volume is the reason
+  model::NodeId preferred;         // has one of the volumes already
+
+  bool is_empty() const { return volumes.empty() && barred.empty(); }
+};
+
+// Serves one placement pass, in which no node changes. `draft` outlives it.
+class VolumeChooser {
+ public:
+  VolumeChooser(store::Draft& draft, model::WallTime now) : draft_(draft), now_(now) {}
+
+  // Creates the missing volumes of drivers for one node at a time. Errors: why the task must wait.
+  Result<VolumeFit> fit(const model::Task& task);
+
+ private:
+  // Null if the mount is of a node's own volume.
+  Result<store::Row<model::ClusterVolume>> volume_of(const model::Task& task,
+                                                     const model::Mount& mount,
+                                                     const std::string& name);
+
+  store::Draft& draft_;
+  model::WallTime now_;
+  std::map<std::string, std::optional<model::ClusterDriver>> drivers_;  // by name; a cache
+};
+
+// Makes a placed task a user of its volumes. Returns false if one of them no longer exists.
+bool enroll(store::Draft& draft, const model::Task& task);
+
+// Makes a task that is being placed wait for a task of its slot that it can't run beside. So
+// start-first becomes stop-first.
+void hold_back_for_volumes(const store::View& view, model::Task& task, model::WallTime now);
+
+}  // namespace skep::scheduler

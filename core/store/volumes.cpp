@@ -1,0 +1,71 @@
+// A mount's name may be a template, so it is expanded for each task.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/store/volumes.hpp"
+
+#include "core/model/local_volumes.hpp"
+#include "core/model/mounts.hpp"
+#include "core/model/volume_steps.hpp"
+
+namespace skep::store {
+
+Row<model::ClusterVolume> volume_named(const View& view, std::string_view name) {
+  Row<model::ClusterVolume> volume = view.by_name<model::ClusterVolume>(name);
+  return volume && volume->spec.name == name ? volume : nullptr;
+}
+
+std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name) {
+  std::optional<model::ClusterDriver> found;
+  if (model::volume_driver_name(name) == model::kLocalVolumeDriver) return found;
+  view.walk_nodes({}, [&](const Row<model::Node>& node) {
+    const model::ClusterDriver* driver = model::cluster_driver_of(*node, name);
+    if (driver) found = *driver;
+    return !driver || !node->manager;
+  });
+  return found;
+}
+
+bool is_silent(const View& view, model::NodeId id) {
+  const Row<model::Node> node = view.node(id);
+  return !node || node->status.state == model::NodeState::down;
+}
+
+Row<model::Task> live_task(const View& view, const model::VolumeUser& user) {
+  Row<model::Task> task = user.is_hold() ? nullptr : view.task(user.id);
+  return task && task->wanted() && !task->ended() ? task : nullptr;
+}
+
+bool mounts_volume(const View& view, const model::Task& task, std::string_view name) {
+  const Row<model::ServiceSpec> spec = view.spec_of(task);
+  const Row<model::Node> node = view.node(task.node ? task.node : task.slot.node);
+  return std::ranges::count(task.volumes, name, &model::TaskVolume::name) > 0 ||
+         std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
+           return mount.is_volume() &&
+                  model::mount_text(mount.source, task, *spec, node.get()) == name;
+         });
+}
+
+Status check_new_volume_name(const View& view, const std::string& name) {
+  SKEP_TRY(model::validate_volume_name(name));
+  if (const auto other = view.by_name<model::ClusterVolume>(name))
+    return fail(ErrorKind::conflict, "cluster volume " + other->spec.name + " already exists");
+  std::string user;
+  const auto check = [&](const Row<model::Service>& service, const model::Task& task) {
+    const Row<model::ServiceSpec> spec = view.spec_of(*service);
+    for (const model::Mount& mount : spec->task.container.mounts) {
+      if (model::may_be_local(mount) &&
+          model::mount_text(mount.source, task, *spec, nullptr) == name)
+        user = service->name;
+    }
+  };
+  view.each_service([&](const Row<model::Service>& service) { check(service, {}); });
+  view.each<model::VolumeClaim>([&](const Row<model::VolumeClaim>& claim) {
+    const auto service = claim->volume == name ? view.service_by_name(claim->service) : nullptr;
+    if (service)
+      check(service, {.service = service->id, .service_name = service->name, .slot = claim->slot});
+  });
+  if (user.empty()) return {};
+  return fail(ErrorKind::conflict, "service " + user + " has a local volume named " + name +
+                                       "; choose another name for the cluster volume");
+}
+
+}  // namespace skep::store

@@ -1,0 +1,31 @@
+// Questions about volumes that the scheduler, the planner and the API all ask of the rows.
+//
+// None has an index. Each says what it walks. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/result.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::store {
+
+// The cluster volume with exactly this name, since case matters in volumes' names; else null.
+Row<model::ClusterVolume> volume_named(const View& view, std::string_view name);
+
+// What the nodes say of this driver: a manager's word if one has it. Walks the nodes.
+std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name);
+
+// Whether the node is down or was removed.
+bool is_silent(const View& view, model::NodeId node);
+
+// The user's task, if that is wanted and hasn't ended; else null.
+Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
+
+// Whether the task mounts a volume of this name, or will as far as is known.
+bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
+
+// Checks that a new cluster volume can have this name, and wouldn't take the place of a service's
+// local volume. Walks the services and the claims. Errors: invalid, conflict.
+Status check_new_volume_name(const View& view, const std::string& name);
+
+}  // namespace skep::store
