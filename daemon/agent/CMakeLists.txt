@@ -5,6 +5,9 @@ find_package(Boost 1.81 REQUIRED)
 find_package(ZLIB REQUIRED GLOBAL)
 find_library(SKEP_RE2 re2 REQUIRED)
 
+# A target of its own, which the simulator runs without drivers.
+skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_async skep_base skep_model)
+
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
     task_container.cpp task_controller.cpp task_files.cpp
@@ -17,13 +20,14 @@ skep_library(skep_agent
     images/image_config.cpp images/image_collector.cpp images/node_images.cpp images/task_images.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
+    volumes/node_volumes_cluster.cpp
     networks/balancer_swap.cpp networks/balancers.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/reserved_ports.cpp
     networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
     networks/overlay_guests.cpp networks/plain_networks.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
-    Boost::headers Threads::Threads
+    skep_volume_queues Boost::headers Threads::Threads
   PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 

@@ -333,6 +333,7 @@ asio::awaitable<void> Agent::Core::run(model::TaskId id) {
 void Agent::Core::assign(const AssignmentSet& wanted) {
   if (stopped_) return;
   collector_->in_cluster = true;
+  volumes_->assigned().assign(wanted);
   if (!adoption_pending_) return reconcile(wanted);
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
@@ -370,6 +371,9 @@ void Agent::Core::assign_nothing() {
 
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
   const auto deadline = base::mono_time() + limit;
+  // Without a recent word from the managers, its cluster volumes may be another node's by now.
+  const auto how = volumes_->assigned().is_current() ? model::VolumeAction::unstage
+                                                     : model::VolumeAction::discard;
   assign_nothing();
   while (adoption_pending_ || !tasks_.empty()) {
     const auto left = deadline - base::mono_time();
@@ -380,6 +384,7 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     }
     co_await tasks_changed_.changed_within(left);
   }
+  co_await volumes_->unstage_strays(how);
   co_return co_await networks_->cluster_removed(deadline - base::mono_time());
 }
 
@@ -519,6 +524,7 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
     };
     bool complete = true;
     if (strays_) complete = co_await volumes_->sweep(std::move(existing));
+    if (leaving_.empty()) co_await volumes_->unstage_strays(model::VolumeAction::discard);
     co_await swept_.changed_within(complete ? options_.sweep_period : options_.retry_max);
   }
 }
@@ -579,6 +585,7 @@ std::string Agent::tunnel_trouble() const {
 
 void Agent::set_managed(bool managed) {
   core_->probes().set_managed(managed);
+  if (!managed) core_->volumes().assigned().suspend();
 }
 
 void Agent::take(const NetworkChanges& news) {
@@ -609,6 +616,7 @@ asio::awaitable<void> Agent::stop() {
 model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugins) const {
   model::NodeDescription node = describe_node(core_->options().hostname);
   node.plugins = std::move(plugins);
+  node.cluster_drivers = core_->volumes().cluster_drivers();
   node.takes_no_tasks = core_->disk_full();
   if (node.takes_no_tasks) node.trouble = "the disk that holds the images is full";
   ClusterNetworks& cluster = core_->networks().cluster();
@@ -621,6 +629,10 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
 
 NodeResources Agent::resources() {
   return core_->resources();
+}
+
+void Agent::refresh_volume_drivers() {
+  core_->volumes().refresh_drivers();
 }
 
 void Agent::add_volume_driver(NamedVolumeDriver driver) {

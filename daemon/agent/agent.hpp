@@ -91,6 +91,8 @@ class Agent {
 
   // Valid from start() until the agent is destroyed.
   NodeResources resources();
+  // Asks the volume drivers again what they support.
+  void refresh_volume_drivers();
   // Adds a driver that appeared after start(). It must outlive the agent.
   void add_volume_driver(NamedVolumeDriver driver);
 

@@ -198,11 +198,11 @@ constexpr std::pair<VolumeStage, std::string_view> kStages[] = {
 };
 
 std::string more_of(const StoredVolume& volume) {
-  json more = {{"driver", volume.driver},  {"options", volume.options},
-               {"labels", volume.labels},  {"created_at", volume.created_at.unix_ns},
-               {"handle", volume.handle},  {"path", volume.path},
-               {"owner", volume.owner},    {"holders", volume.holders},
-               {"stopped", volume.stopped}};
+  json more = {{"driver", volume.driver},   {"options", volume.options},
+               {"labels", volume.labels},   {"created_at", volume.created_at.unix_ns},
+               {"handle", volume.handle},   {"path", volume.path},
+               {"owner", volume.owner},     {"holders", volume.holders},
+               {"stopped", volume.stopped}, {"cluster", volume.cluster}};
   for (const auto& [stage, word] : kStages) {
     if (stage == volume.stage) more["stage"] = word;
   }
@@ -233,6 +233,7 @@ Result<StoredVolume> read_volume(const Statement& row) {
   volume.owner = member(more, "owner");
   volume.holders = text_set(more, "holders");
   volume.stopped = text_set(more, "stopped");
+  volume.cluster = more.contains("cluster") && more["cluster"] == true;
   return volume;
 }
 

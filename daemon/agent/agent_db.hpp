@@ -91,7 +91,8 @@ struct StoredVolume {
   std::string owner;              // the container it is created and removed with; empty if named
   std::set<std::string> holders;  // containers using it or about to
   std::set<std::string>
-      stopped;  // containers that have unmounted it, but still prevent its removal
+      stopped;           // containers that have unmounted it, but still prevent its removal
+  bool cluster = false;  // a cluster volume; its row lasts from stage to unstage
   bool operator==(const StoredVolume&) const = default;
 };
 

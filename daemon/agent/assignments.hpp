@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "core/endpoints/entries.hpp"
+#include "core/model/cluster_volume.hpp"
 #include "core/model/ids.hpp"
 #include "core/model/objects.hpp"
 
@@ -46,9 +47,15 @@ struct AssignedTask {
   std::optional<PlainName> plain{};  // only if this stands for a plain container
 };
 
+// The cluster volumes that this node has an attachment of, or is the controller of. They are kept in
+// memory only: after a restart, nothing is mounted until a manager has confirmed it.
+using AssignedVolumes = std::map<model::VolumeId, std::shared_ptr<const model::ClusterVolume>>;
+
 struct AssignmentSet {
   uint64_t generation = 0;
   std::vector<AssignedTask> tasks;  // by task id; ids unique
+  model::NodeId self{};             // this node
+  AssignedVolumes volumes{};
 };
 
 // Network changes. They are delivered before the tasks that depend on them.

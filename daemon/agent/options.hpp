@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/images/removal.hpp"
+#include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
@@ -48,6 +49,8 @@ struct AgentOptions {
   // See AgentSession::set_guests(). Called only if a plain container is, or was, on an overlay.
   using Guests = std::vector<model::OverlayGuest>;
   std::function<boost::asio::awaitable<Result<Guests>>(Guests)> set_guests;
+  // See AgentSession::report_volume(). Called only for assigned volumes.
+  std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report_volume;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};

@@ -22,6 +22,17 @@ Status fill_in_templates(const AssignedTask& assigned, const AgentOptions& optio
   return {};
 }
 
+Status name_cluster_volumes(const AssignedTask& assigned, const AgentOptions&,
+                            model::TaskSpec* spec) {
+  std::vector<model::Mount>& mounts = spec->container.mounts;
+  for (const model::TaskVolume& volume : assigned.task.volumes) {
+    if (volume.mount >= mounts.size()) return fail(ErrorKind::invalid, "a volume has no mount");
+    mounts[volume.mount].type = model::MountType::cluster;
+    mounts[volume.mount].source = volume.name;
+  }
+  return {};
+}
+
 Status add_swarm_labels(const AssignedTask& assigned, const AgentOptions&, model::TaskSpec* spec) {
   model::Labels& labels = spec->container.labels;
   labels["com.docker.swarm.node.id"] = assigned.task.node.str();
@@ -59,7 +70,8 @@ Status check_grants(const AssignedTask&, const AgentOptions& options, model::Tas
 
 using SpecRewrite = Status (*)(const AssignedTask&, const AgentOptions&, model::TaskSpec*);
 constexpr SpecRewrite kSpecRewrites[] = {
-    fill_in_templates, add_swarm_labels, name_after_node, name_generic_resources, check_grants,
+    fill_in_templates, name_cluster_volumes,   add_swarm_labels,
+    name_after_node,   name_generic_resources, check_grants,
 };
 
 }  // namespace

@@ -138,7 +138,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   // The desired state never goes backwards, even if a stale leader says so.
   const TaskState desired = std::max(stored_.assigned.task.desired, assigned.task.desired);
   const bool same = listed_ && desired == stored_.assigned.task.desired;
-  if (assigned.files && !stored_.assigned.files)
+  if ((assigned.files && !stored_.assigned.files) || awaits_volumes_)
     container_.changed().notify();  // it may wait for them
   stored_.assigned = assigned;
   stored_.assigned.task.desired = desired;
@@ -259,10 +259,36 @@ asio::awaitable<void> TaskController::prepare_step() {
 asio::awaitable<Status> TaskController::prepare() {
   if (!usable_) co_return usable_;
   if (must_leave_volumes_to_predecessor()) co_return co_await container_.prefetch();
+  if (!stored_.assigned.task.volumes.empty()) {
+    SKEP_CO_TRY(co_await container_.prefetch());
+    SKEP_CO_TRY(co_await await_cluster_volumes());
+  }
   reserve_endpoints();
   SKEP_CO_TRY(co_await container_.prepare());
   stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
   co_return Status();
+}
+
+asio::awaitable<Status> TaskController::await_cluster_volumes() {
+  while (!unwanted()) {
+    Status granted;
+    for (const model::TaskVolume& volume : stored_.assigned.task.volumes) {
+      if (granted) granted = node_.volumes.assigned().check_grant(volume.name, id());
+    }
+    awaits_volumes_ = !granted;
+    if (granted) co_return granted;
+    trouble(granted.error());
+    co_await container_.changed().changed();
+  }
+  co_return fail(ErrorKind::cancelled, "it is not wanted any more");
+}
+
+bool TaskController::has_lost_a_volume() const {
+  return std::ranges::any_of(
+      stored_.assigned.task.volumes, [this](const model::TaskVolume& volume) {
+        const model::VolumeAttachment* own = node_.volumes.assigned().own_attachment(volume.name);
+        return own && own->is_revoked();
+      });
 }
 
 bool TaskController::must_leave_volumes_to_predecessor() const {
@@ -407,6 +433,8 @@ void TaskController::end_by_exit() {
 
 // The transaction that stops a task also withdraws it. The wait lets all nodes catch up.
 asio::awaitable<Status> TaskController::drain_and_stop() {
+  // Its volume is another node's now. It must not save anything.
+  if (has_lost_a_volume()) co_return co_await container_.stop("SIGKILL", model::Nanoseconds(0));
   if (!std::exchange(drained_, true) && stored_.status.state == TaskState::running &&
       node_.networks.is_backend(stored_.assigned.task)) {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);

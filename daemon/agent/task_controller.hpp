@@ -86,6 +86,8 @@ class TaskController final : private ContainerOwner {
   void show_host_ports();
   // Whether the task is held back, and has a volume that its predecessor may still need on another
   // node. It is then READY once it has its image; the rest is prepared when it is told to run.
+  asio::awaitable<Status> await_cluster_volumes();
+  bool has_lost_a_volume() const;
   bool must_leave_volumes_to_predecessor() const;
   // Returns a warning if it gave up on a task that listens on none of its ports.
   asio::awaitable<std::string> await_listening();
@@ -119,6 +121,7 @@ class TaskController final : private ContainerOwner {
   ContainerController container_;
   bool listed_ = true;
   bool erased_ = false;  // nothing is left on the node
+  bool awaits_volumes_ = false;
   bool drained_ = false;
   std::string trouble_;  // what trouble() last reported in the present state
   std::chrono::milliseconds delay_{0};

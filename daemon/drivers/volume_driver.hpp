@@ -13,6 +13,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/cluster_volume.hpp"
 #include "core/model/result.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 
@@ -74,6 +75,13 @@ class VolumeDriver {
   virtual Reply<std::string> publish(VolumeHolding holding);  // -> path on the node
   virtual Reply<void> unpublish(VolumeHolding holding);
   virtual Reply<int64_t> usage(std::string volume);  // -> bytes; may take long
+
+  // From the capabilities and node_info, without the names. Nullopt: it has no cluster volumes.
+  virtual Reply<std::optional<model::ClusterDriver>> cluster_support();
+  // Makes the call that `step` stands for; the arguments must outlive it. A call that a driver may
+  // lack counts as done. Requires: the action isn't confirm_unmount. Errors: the driver's.
+  virtual Reply<model::VolumeReport> perform(const model::ClusterVolume& volume,
+                                             const model::VolumeStep& step);
 
   // Registers the source of the volumes and restores them, now and after each driver restart
   // (daemon/drivers/restore_plan.hpp). Build the objects with restored_volume().

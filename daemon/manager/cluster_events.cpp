@@ -5,6 +5,7 @@
 #include "core/model/files.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/update_state.hpp"
+#include "daemon/manager/cluster_log.hpp"
 
 namespace skep::manager {
 namespace {
@@ -55,6 +56,17 @@ std::optional<Control::ClusterEvent> claim_event(const store::Replaced<model::Vo
                                               {"node.old", claim.former_hostname},
                                               {"message", model::move_warning(claim)}},
                                .time = time};
+}
+
+std::optional<Control::ClusterEvent> volume_event(
+    const store::Replaced<model::ClusterVolume>& change, Control::ClusterEvent::Action action,
+    model::WallTime time) {
+  const model::ClusterVolumeSpec& spec = (change.after ? change.after : change.before)->spec;
+  Control::ClusterEvent event{"volume", action, spec.name, spec.name, {{"driver", spec.driver}},
+                              time};
+  if (!change.before || !change.after) return event;
+  event.attributes["message"] = volume_news(*change.before, *change.after);
+  return event.attributes["message"].empty() ? std::nullopt : std::optional(event);
 }
 
 }  // namespace
@@ -117,6 +129,8 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
   }
   if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change))
     return claim_event(*claim, time);
+  if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change))
+    return volume_event(*volume, action(*volume), time);
   std::optional<Control::ClusterEvent> event;
   model::each_file_type([&]<class File>() {
     const auto* file = std::get_if<store::Replaced<File>>(&change);

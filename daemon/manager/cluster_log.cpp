@@ -114,9 +114,18 @@ std::optional<LogLine> line_of(const store::Replaced<model::VolumeClaim>& change
                                const store::View&) {
   const auto& [before, after] = change;
   if (!before || !after) return std::nullopt;
-  return LogLine{LogLevel::warning, after->service + "." + std::to_string(after->slot) +
-                                        " has moved to " + after->hostname + ", where " +
-                                        model::move_warning(*after)};
+  return LogLine{after->moved_task ? LogLevel::warning : LogLevel::info,
+                 after->service + "." + std::to_string(after->slot) + " has moved to " +
+                     after->hostname + ", where " + model::move_warning(*after)};
+}
+
+std::optional<LogLine> line_of(const store::Replaced<model::ClusterVolume>& change,
+                               const store::View&) {
+  const auto& [before, after] = change;
+  if (!after) return LogLine{LogLevel::info, "volume " + before->spec.name + " is removed"};
+  const std::string news = before ? volume_news(*before, *after) : "";
+  if (news.empty()) return std::nullopt;
+  return LogLine{LogLevel::info, "volume " + after->spec.name + ": " + news};
 }
 
 template <class Row>
@@ -125,6 +134,30 @@ std::optional<LogLine> line_of(const store::Replaced<Row>&, const store::View&) 
 }
 
 }  // namespace
+
+std::string volume_news(const model::ClusterVolume& before, const model::ClusterVolume& after) {
+  using State = model::AttachmentState;
+  std::string text;
+  const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
+  if (before.spec != after.spec) add("its settings have changed");
+  if (before.trouble.failures == 0 && after.trouble.failures > 0) add(after.trouble.error);
+  for (const model::VolumeAttachment& was : before.attachments) {
+    const model::VolumeAttachment* is = attachment_of(after, was.node);
+    if (is && is->state == was.state) {
+      if (was.trouble.failures == 0 && is->trouble.failures > 0) {
+        add(std::string(model::kAttachmentStates[static_cast<size_t>(is->state)]) + " " +
+            was.hostname + " fails: " + is->trouble.error);
+      }
+      continue;
+    }
+    if (is && is->state == State::attached) add("attached to " + was.hostname);
+    if (is && is->state == State::fencing) add("fencing " + was.hostname);
+    if (was.state == State::detaching) add("released by " + was.hostname);
+    if (was.state == State::breaking) add("taken from " + was.hostname);
+    if (was.state == State::unfencing) add(was.hostname + " has dropped it, and may use it again");
+  }
+  return text;
+}
 
 std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view) {
   return std::visit([&](const auto& replaced) { return line_of(replaced, view); }, change);

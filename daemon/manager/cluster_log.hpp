@@ -23,4 +23,8 @@ struct LogLine {
 // The line for a change that was just applied to `view`, if it has one. No I/O.
 std::optional<LogLine> log_line_of(const store::RowChange& change, const store::View& view);
 
+// What an update of a volume means for the operator: attachments, fences and new errors. Empty for
+// the steps in between.
+std::string volume_news(const model::ClusterVolume& before, const model::ClusterVolume& after);
+
 }  // namespace skep::manager

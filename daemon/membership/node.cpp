@@ -47,6 +47,7 @@ TaskHost::Events Node::host_events() {
   events.set_guests = [this](std::vector<model::OverlayGuest> guests) {
     return session_.set_guests(std::move(guests));
   };
+  events.report_volume = std::bind_front(&NodeSession::report_volume, &session_);
   return events;
 }
 

@@ -132,6 +132,11 @@ asio::awaitable<Result<std::vector<model::OverlayGuest>>> NodeSession::set_guest
   co_return co_await session_->set_guests(std::move(guests));
 }
 
+asio::awaitable<Status> NodeSession::report_volume(model::VolumeReport report) {
+  if (!session_) co_return fail(ErrorKind::unavailable, "this node has no session with a manager");
+  co_return co_await session_->report_volume(std::move(report));
+}
+
 transport::OwnedTunnel NodeSession::open_own_tunnel(model::Principal principal) {
   auto ends = transport::local_tunnel(loop_);
   if (tunnel_handler_) tunnel_handler_(std::move(ends.second), std::move(principal));

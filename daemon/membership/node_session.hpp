@@ -53,6 +53,8 @@ class NodeSession {
                                             std::chrono::milliseconds deadline);
   // See agent::WantedImages. Errors: unavailable without a connection.
   asio::awaitable<Result<std::set<std::string>>> wanted_images(std::vector<std::string> keys);
+  // See AgentSession::report_volume().
+  asio::awaitable<Status> report_volume(model::VolumeReport report);
   // See AgentSession::set_guests().
   asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
       std::vector<model::OverlayGuest> guests);

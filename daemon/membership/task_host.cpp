@@ -181,6 +181,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.description_changed = [this] { notify_description_changed(); };
   options.local_address = agent::local_address_for;
   options.set_guests = events_.set_guests;
+  options.report_volume = events_.report_volume;
   std::vector<agent::NamedVolumeDriver> volumes;
   for (const drivers::DriverSet::VolumeMember& member : drivers_->volumes()) {
     const std::string& name = member.id == drivers::kDockerVolumeBridge ? member.name : member.id;
@@ -211,6 +212,7 @@ asio::awaitable<void> TaskHost::probe_periodically() {
     // A change of a driver's state restarts the wait, because the pause depends on it.
     co_await drivers_changed_.changed_within(pause);
     if (base::mono_now() >= due && !stopping_) co_await drivers_->probe();
+    if (!stopping_) agent_->refresh_volume_drivers();
     notify_description_changed();  // a balancer may have become ready, and routes change
   }
 }

@@ -30,6 +30,7 @@ class TaskHost {
     // description() may return something new.
     std::function<void()> description_changed;
     decltype(agent::AgentOptions::set_guests) set_guests{};
+    decltype(agent::AgentOptions::report_volume) report_volume{};
     // The status of these tasks has changed.
     std::function<void(std::vector<agent::TaskReport>)> report;
     agent::PullFromManagers pull_from_managers;

@@ -49,7 +49,7 @@ class MountsStep final : public ContainerStep {
         with_image_volumes(own, parse_image_config(container_.stored.image_config));
     for (const model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
-      if (mount.type == model::MountType::volume) {
+      if (mount.is_volume()) {
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
                            co_await container_.node.volumes.publish(container_.config.id, mount));
         made.source = std::move(volume.path);

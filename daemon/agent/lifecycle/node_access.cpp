@@ -56,7 +56,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow
   std::vector<drivers::ContainerMount> mounts;
   for (model::Mount mount : all) {
     drivers::ContainerMount& made = mounts.emplace_back(runtime_mount(mount));
-    if (mount.type != model::MountType::volume) continue;
+    if (!mount.is_volume()) continue;
     if (!config.keeps_files && node_.volumes.may_be_exclusive(mount)) {
       made.type = drivers::ContainerMount::Type::tmpfs;
       made.subpath.clear();

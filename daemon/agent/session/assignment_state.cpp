@@ -21,6 +21,7 @@ Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   }
   SKEP_TRY(apply_topics(item));
   SKEP_TRY(apply_files(item));
+  SKEP_TRY(apply_volumes(item));
   if (item.full() || item.upsert_size() > 0 || item.remove_size() > 0) SKEP_TRY(apply_tasks(item));
   generation_ = item.generation();
   has_full_ = true;
@@ -38,6 +39,20 @@ Status AssignmentState::apply_files(const rpc::AssignmentsItem& item) {
   for (const std::string& id : item.remove_files()) files_.erase(id);
   tasks_changed_ = tasks_changed_ || !added.empty() || item.remove_files_size() > 0;
   files_.merge(added);
+  return {};
+}
+
+Status AssignmentState::apply_volumes(const rpc::AssignmentsItem& item) {
+  if (item.full()) volumes_.clear();
+  for (const std::string& bytes : item.remove_volumes()) {
+    SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::VolumeId>(bytes, "removed volume"));
+    volumes_.erase(id);
+  }
+  for (const proto::ClusterVolume& from : item.volumes()) {
+    SKEP_TRY_ASSIGN(const model::ClusterVolume volume, codec::decode(from));
+    volumes_[volume.id] = std::make_shared<const model::ClusterVolume>(volume);
+  }
+  tasks_changed_ = tasks_changed_ || item.volumes_size() > 0 || item.remove_volumes_size() > 0;
   return {};
 }
 
@@ -115,6 +130,7 @@ Status AssignmentState::apply_tasks(const rpc::AssignmentsItem& item) {
 AssignmentSet AssignmentState::set() const {
   AssignmentSet set;
   set.generation = generation_;
+  set.volumes = volumes_;
   set.tasks.reserve(tasks_.size());
   for (const auto& [id, task] : tasks_) {
     const SharedSpec& shared = specs_.at(model::SpecKey{task.service, task.spec_version});

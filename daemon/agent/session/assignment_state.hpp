@@ -42,6 +42,7 @@ class AssignmentState {
 
   Status apply_tasks(const rpc::AssignmentsItem& item);
   Status apply_files(const rpc::AssignmentsItem& item);
+  Status apply_volumes(const rpc::AssignmentsItem& item);
   Status apply_topics(const rpc::AssignmentsItem& item);
 
   uint64_t generation_ = 0;
@@ -50,6 +51,7 @@ class AssignmentState {
   Tasks tasks_;
   Specs specs_;
   AssignedFiles files_;
+  AssignedVolumes volumes_;
   bool tasks_changed_ = false;
   bool topics_changed_ = false;
   std::map<endpoints::Topic, uint64_t> topics_;  // each with its generation

@@ -512,7 +512,9 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
       const auto news = state->take_network_changes(options.credentials.identity.node);
       if (news && events.on_networks && !stopped) events.on_networks(*news);
       if (state->take_tasks_changed() && events.on_assignments && !stopped) {
-        events.on_assignments(state->set());
+        AssignmentSet set = state->set();
+        set.self = options.credentials.identity.node;
+        events.on_assignments(set);
       }
       return applied;
     };
@@ -707,6 +709,15 @@ asio::awaitable<Result<std::vector<model::OverlayGuest>>> AgentSession::set_gues
     SKEP_CO_TRY_ASSIGN(guests.emplace_back(), codec::decode(stored));
   }
   co_return guests;
+}
+
+asio::awaitable<Status> AgentSession::report_volume(model::VolumeReport report) {
+  rpc::StatusRequest request;
+  if (state_->connected()) request.set_session(state_->current->session);
+  codec::encode(report, request.mutable_volume());
+  std::string payload = request.SerializeAsString();
+  SKEP_CO_TRY(co_await call(Method::status, std::move(payload), kStatusDeadline));
+  co_return Status();
 }
 
 asio::awaitable<Status> AgentSession::away(uint32_t keep_ms) {

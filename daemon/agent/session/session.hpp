@@ -120,6 +120,8 @@ class AgentSession {
   // them. Errors: those of call(), and of planner::set_guests().
   asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
       std::vector<model::OverlayGuest> guests);
+  // Returns once the leader has committed the report, or found it outdated. Errors: those of call().
+  asio::awaitable<Status> report_volume(model::VolumeReport report);
   // Announces that the agent will be down for up to keep_ms while its tasks keep running. Call
   // `stop` afterwards.
   asio::awaitable<Status> away(uint32_t keep_ms);

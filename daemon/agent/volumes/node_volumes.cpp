@@ -54,6 +54,23 @@ bool is_plain_folder(std::string_view driver, const std::map<std::string, std::s
   return model::volume_driver_name(driver) == model::kLocalVolumeDriver && options.empty();
 }
 
+VolumeSpec wish_of(const std::string& name, const model::Mount& mount) {
+  VolumeSpec wish;
+  wish.name = name;
+  if (mount.volume) {
+    wish.labels = mount.volume->labels;
+    if (mount.volume->driver) {
+      wish.driver = mount.volume->driver->name;
+      wish.options = mount.volume->driver->options;
+    }
+  }
+  if (mount.source.empty()) {
+    wish.labels[kAnonymousVolumeLabel] = "";
+    wish.driver = model::volume_driver_name(wish.driver);
+  }
+  return wish;
+}
+
 }  // namespace
 
 NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriver> drivers,
@@ -91,7 +108,7 @@ Status NodeVolumes::load() {
 std::vector<Volume> NodeVolumes::list() const {
   std::vector<Volume> all;
   for (const auto& [name, row] : rows_) {
-    if (row.stage != VolumeStage::intended) all.push_back(shown(row));
+    if (row.stage != VolumeStage::intended && !row.cluster) all.push_back(shown(row));
   }
   return all;
 }
@@ -111,8 +128,8 @@ std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
 }
 
 Volume NodeVolumes::shown(const StoredVolume& row) const {
-  Volume volume{row.name,       row.driver, row.options, row.labels,
-                row.created_at, row.path,   "local",     users(row)};
+  Volume volume{row.name, row.driver, row.options, row.labels, row.created_at,
+                row.path, "local",    users(row),  row.cluster};
   for (const auto& driver : drivers_) {
     if (driver->named.name == row.driver) volume.scope = driver->scope;
   }
@@ -210,6 +227,15 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   const std::string name = wish.name;
   SKEP_CO_TRY_ASSIGN(Driver * chosen, co_await choose(name, wish.driver));
   auto at = rows_.find(name);
+  if (at != rows_.end() && at->second.cluster)
+    co_return fail(ErrorKind::conflict, "it is a cluster volume, which only services can mount");
+  if (chosen->cluster && chosen->cluster->single_node) {
+    co_return fail(
+        ErrorKind::conflict,
+        "the volumes of " + of_driver(chosen->named) +
+            " are cluster volumes: create one on a manager, or name it and its driver in "
+            "a service's mount");
+  }
   if (at != rows_.end() && at->second.stage == VolumeStage::leaving) {
     SKEP_CO_TRY(co_await settle_one(name));
     at = rows_.find(name);
@@ -272,6 +298,8 @@ asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
   const auto at = rows_.find(name);
   if (at == rows_.end() && force) co_return Status();
   if (at == rows_.end()) co_return fail(no_such_volume(name));
+  if (at->second.cluster)
+    co_return fail(ErrorKind::conflict, "remove " + name + ": it is a cluster volume, and in use");
   SKEP_CO_TRY(in_use());
   const Result<Driver*> owner = driver(at->second.driver);
   if (!owner && force) {
@@ -337,25 +365,16 @@ std::string NodeVolumes::name_of(const std::string& container, const model::Moun
 asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
                                                               model::Mount mount) {
   const std::string name = name_of(container, mount);
-  const bool anonymous = mount.source.empty();
-  VolumeSpec wish;
-  wish.name = name;
-  if (mount.volume) {
-    wish.labels = mount.volume->labels;
-    if (mount.volume->driver) {
-      wish.driver = mount.volume->driver->name;
-      wish.options = mount.volume->driver->options;
-    }
-  }
-  if (anonymous) {
-    wish.labels[kAnonymousVolumeLabel] = "";
-    wish.driver = model::volume_driver_name(wish.driver);
-  }
   const async::NameLocks::Held lock = co_await locks_.hold(name);
-  const Result<StoredVolume> made =
-      co_await ensure(std::move(wish), anonymous ? container : std::string());
-  if (!made) co_return fail(made.error().within("create " + name));
-  StoredVolume row = *made;
+  StoredVolume row;
+  if (mount.type == model::MountType::cluster) {
+    SKEP_CO_TRY_ASSIGN(row, co_await ensure_staged(name, container));
+  } else {
+    const Result<StoredVolume> made =
+        co_await ensure(wish_of(name, mount), mount.source.empty() ? container : std::string());
+    if (!made) co_return fail(made.error().within("create " + name));
+    row = *made;
+  }
   SKEP_CO_TRY_ASSIGN(Driver * owner, driver(row.driver));
   if (row.holders.insert(container).second) {
     SKEP_CO_TRY(keep(row));
@@ -393,6 +412,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
 }
 
 bool NodeVolumes::may_be_exclusive(const model::Mount& mount) const {
+  if (mount.type == model::MountType::cluster) return true;
   if (mount.type != model::MountType::volume || mount.source.empty()) return false;
   if (const auto at = rows_.find(mount.source); at != rows_.end()) {
     return !is_plain_folder(at->second.driver, at->second.options);
@@ -461,7 +481,7 @@ asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string 
       co_return fail(left.error().within("volume " + name + ": " + of_driver((*owner)->named)));
     }
     row.holders.erase(container);
-    if (hold == Hold::keep_reference) row.stopped.insert(container);
+    if (hold == Hold::keep_reference && !row.cluster) row.stopped.insert(container);
     SKEP_CO_TRY(keep(row));
     model::Labels more;
     more["container"] = container;
@@ -494,7 +514,7 @@ std::vector<ContainerMount> NodeVolumes::shown_mounts(
   std::vector<ContainerMount> all;
   for (const model::Mount& mount : mounts) {
     ContainerMount shown{mount.type, "", mount.source, mount.target, "", mount.read_only};
-    if (mount.type == model::MountType::volume) {
+    if (mount.is_volume()) {
       shown.name = name_of(container, mount);
       shown.source.clear();
       if (const auto at = rows_.find(shown.name); at != rows_.end()) {
@@ -513,6 +533,7 @@ Status NodeVolumes::keep(StoredVolume row) {
   SKEP_TRY(db_.put(row));
   unwritten_.erase(row.name);
   const std::string name = row.name;
+  if (row.cluster) queues_.wake();
   rows_.insert_or_assign(name, std::move(row));
   return {};
 }

@@ -16,6 +16,9 @@
 // Note that if the outcome of a create is unknown, the row is kept and the create is retried later.
 // Rolling it back could remove pre-existing data.
 //
+// A cluster volume has a row only while it is staged here, and is published only to the users that
+// the managers have granted it to. Its steps come from volume_queues.hpp.
+//
 // A slow or unavailable driver delays only its own volumes. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -33,6 +36,7 @@
 #include "daemon/agent/containers/containers.hpp"
 #include "daemon/agent/node_events.hpp"
 #include "daemon/agent/options.hpp"
+#include "daemon/agent/volumes/volume_queues.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
@@ -90,7 +94,7 @@ class NodeVolumes final : public Volumes {
   std::vector<std::string> drivers() const override;
 
   // Creates the mount's volume if it is missing and publishes it to `container`, which becomes a
-  // holder. Idempotent. Requires: a mount of type volume. Errors name the volume and the driver.
+  // holder. Idempotent. Requires: a mount of a volume. The holder of a cluster volume is a granted task's container, or a hold's id. Errors name the volume and the driver.
   boost::asio::awaitable<Result<PublishedVolume>> publish(std::string container,
                                                           model::Mount mount);
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
@@ -101,6 +105,15 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Status> unmount(std::string container);
   // Releases a removed container's volumes and removes those it owned. Idempotent.
   boost::asio::awaitable<Status> release(std::string container);
+
+  // The cluster volumes that the managers have assigned to this node.
+  VolumeQueues& assigned() { return queues_; }
+  // The drivers that can have cluster volumes, as they last said.
+  std::vector<model::ClusterDriver> cluster_drivers() const;
+  // Asks them again in the background. A reload or a plugin's start may have changed the answer.
+  void refresh_drivers();
+  // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
+  boost::asio::awaitable<void> unstage_strays(model::VolumeAction how);
 
   // Completes unfinished operations.
   boost::asio::awaitable<void> settle();
@@ -130,6 +143,8 @@ class NodeVolumes final : public Volumes {
         : named(std::move(which)), withheld(std::make_shared<Withheld>(loop)), changed(loop) {}
     NamedVolumeDriver named;
     std::string scope = "local";
+    std::optional<model::ClusterDriver> cluster;
+    bool refreshing = false;
     bool told = false;                // has listed its volumes once for this agent.db
     bool ready = false;               // its volumes are restored
     std::string trouble;              // why it isn't ready
@@ -158,11 +173,23 @@ class NodeVolumes final : public Volumes {
   drivers::RestorePlan plan(const Driver& driver) const;
   VolumeHolders holders_at(const Driver& driver) const;
 
+  boost::asio::awaitable<Status> read_cluster_support(Driver& driver);
+  boost::asio::awaitable<void> refresh(Driver& driver);
+  VolumeQueues::Hooks queue_hooks();
+  boost::asio::awaitable<model::VolumeReport> run_step(VolumeQueues::VolumeRow volume,
+                                                       model::VolumeStep step);
+  // Errors: busy, unless the managers let `holder` mount this cluster volume now.
+  Status check_holder(const std::string& name, const std::string& holder) const;
+
   // These require the caller to hold the volume's lock, which protects its row. choose() returns a
   // ready driver: `wanted`, or else the volume's current driver, or else the default.
   boost::asio::awaitable<Result<Driver*>> choose(std::string name, std::string wanted);
   // Creates the volume if needed and returns its row. `owner` is as in StoredVolume.
   boost::asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
+  // The same for a cluster volume, which is staged again: a reboot may have ended its mount.
+  boost::asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
+  boost::asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
+                                                              model::VolumeStep step);
   boost::asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   boost::asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Hold : uint8_t { keep_reference, release };
@@ -199,6 +226,7 @@ class NodeVolumes final : public Volumes {
   VolumeHolders found_;                   // of volumes not yet adopted
   std::set<std::string> released_early_;  // containers, before begin_restore()
   bool restore_begun_ = false;
+  VolumeQueues queues_{loop_, background_, queue_hooks()};
 };
 
 }  // namespace skep::agent

@@ -31,7 +31,7 @@ void NodeVolumes::begin_restore(VolumeHolders found) {
   for (auto& [name, holders] : found_) {
     for (const std::string& container : released_early_) holders.erase(container);
     const auto at = rows_.find(name);
-    if (at == rows_.end()) continue;
+    if (at == rows_.end() || at->second.cluster) continue;  // stopped containers don't hold those
     StoredVolume row = at->second;
     std::ranges::set_difference(holders, row.stopped,
                                 std::inserter(row.holders, row.holders.end()));
@@ -94,6 +94,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
 
 asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
   SKEP_CO_TRY_ASSIGN(driver.scope, co_await driver.named.driver->scope());
+  SKEP_CO_TRY(co_await read_cluster_support(driver));
   SKEP_CO_TRY(co_await adopt(driver));
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   co_return co_await driver.named.driver->restore_from(std::move(source));
@@ -127,8 +128,10 @@ VolumeHolders NodeVolumes::holders_at(const Driver& driver) const {
 asio::awaitable<Status> NodeVolumes::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
-    SKEP_CO_TRY_ASSIGN(drivers::VolumePage page,
-                       co_await driver.named.driver->list(kPageVolumes, token));
+    drivers::VolumePage page;
+    if (!driver.cluster || !driver.cluster->single_node) {  // or all are the managers'
+      SKEP_CO_TRY_ASSIGN(page, co_await driver.named.driver->list(kPageVolumes, token));
+    }
     for (drivers::KnownVolume& known : page.volumes) {
       SKEP_CO_TRY(adopt_one(driver, std::move(known)));
     }

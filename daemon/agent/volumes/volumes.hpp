@@ -32,6 +32,7 @@ struct Volume {
   std::string path;               // data location on the node; empty if unknown until first use
   std::string scope;              // "local" or "global"
   std::set<std::string> holders;  // ids of the containers using it
+  bool cluster = false;           // the managers own it; list() leaves it out
 };
 
 struct VolumeSpec {

@@ -29,7 +29,37 @@ bool AssignmentFeed::is_withheld(const store::View& view, endpoints::Topic topic
   return model::is_encrypted(network ? network->spec : model::NetworkSpec(), cluster->spec);
 }
 
+// Other nodes' attachments matter to the controller alone.
+bool AssignmentFeed::follow_volume(const store::Replaced<model::ClusterVolume>& change) {
+  const auto& [before, after] = change;
+  const model::VolumeAttachment* was = before ? attachment_of(*before, node_) : nullptr;
+  const model::VolumeAttachment* is = after ? attachment_of(*after, node_) : nullptr;
+  const bool same =
+      was && is ? *was == *is && before->capacity_bytes == after->capacity_bytes : was == is;
+  if (same && !(before && before->controller == node_) && !(after && after->controller == node_))
+    return false;
+  dirty_volumes_.insert((after ? after : before)->id);
+  return true;
+}
+
+// Sends the next changed volume, and returns the number of bytes added.
+size_t AssignmentFeed::add_volume(const store::View& view, rpc::AssignmentsItem& item) {
+  const model::VolumeId id = dirty_volumes_.extract(dirty_volumes_.begin()).value();
+  const store::Row<model::ClusterVolume> row = view.get(id);
+  if (!row || (row->controller != node_ && !attachment_of(*row, node_))) {
+    item.add_remove_volumes(codec::encode_id(id));
+    return sizeof id;
+  }
+  model::ClusterVolume volume = *row;
+  if (volume.controller != node_) volume.attachments = {*attachment_of(*row, node_)};
+  proto::ClusterVolume* out = item.add_volumes();
+  codec::encode(volume, out);
+  return out->ByteSizeLong();
+}
+
 bool AssignmentFeed::follow(const store::RowChange& change) {
+  if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change))
+    return follow_volume(*volume);
   const auto* task = std::get_if<store::Replaced<model::Task>>(&change);
   if (!task) return false;
   const bool was_here = task->before && task->before->node == node_;
@@ -59,6 +89,7 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
     if (const store::Row<model::Node> node = view.node(node_)) follow_guests(*node);
     view.each_task_of_node(node_,
                            [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
+    view.each<model::ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
   }
   const endpoints::Topic ingress =
       is_withheld(view, endpoints.ingress()) ? endpoints::kDirectory : endpoints.ingress();
@@ -86,13 +117,14 @@ std::optional<std::string> AssignmentFeed::next(const store::View& view, Endpoin
     }
     for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
   }
-  if (!changed && !more_ && pages_.empty()) return std::nullopt;
+  if (!changed && !more_ && pages_.empty() && dirty_volumes_.empty()) return std::nullopt;
+  while (!dirty_volumes_.empty() && bytes < kItemBytes) bytes += add_volume(view, item);
   while (!needs_stale_ && !unsent_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
   for (; !pages_.empty() && bytes < kItemBytes; pages_.pop_front()) {
     item.add_topic_pages(*pages_.front());
     bytes += pages_.front()->size();
   }
-  more_ = needs_stale_ || !unsent_files_.empty() || !pages_.empty();
+  more_ = needs_stale_ || !unsent_files_.empty() || !pages_.empty() || !dirty_volumes_.empty();
   item.set_more(more_);
   item.set_base(generation_);
   item.set_generation(++generation_);

@@ -43,6 +43,8 @@ class AssignmentFeed {
  private:
   size_t add_task(const store::View& view, const store::Row<model::Task>& task,
                   rpc::AssignmentsItem& item);
+  bool follow_volume(const store::Replaced<model::ClusterVolume>& change);
+  size_t add_volume(const store::View& view, rpc::AssignmentsItem& item);
   void forget_unused_specs();
   void choose_files(rpc::AssignmentsItem& item);
   size_t add_file(rpc::AssignmentsItem& item);
@@ -68,6 +70,7 @@ class AssignmentFeed {
   std::set<std::string> sent_files_;
   Files unsent_files_;
   std::set<model::TaskId> dirty_;
+  std::set<model::VolumeId> dirty_volumes_;
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> guest_networks_;
   bool needs_stale_ = true;  // sent_ or ingress_ has changed since files and topics were chosen

@@ -17,6 +17,7 @@
 #include "core/model/printable.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "core/planner/volume_requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -66,6 +67,8 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
     escape(plugin.mutable_type());
     escape(plugin.mutable_name());
   }
+  for (proto::ClusterDriver& driver : *sent.mutable_cluster_drivers())
+    escape(driver.mutable_name());
   const size_t bytes = sent.ByteSizeLong();
   if (bytes <= kDescriptionBytesMax) return codec::decode(sent);
   return fail(ErrorKind::too_large, "this node's description (engine labels, drivers) has " +
@@ -255,9 +258,14 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   SKEP_CO_TRY(session_of(caller, request.session()));
   SKEP_CO_TRY_ASSIGN(std::vector<planner::StatusReport> reports,
                      read_reports(request, node, warnings_));
-  Queue::Request report = [this, node, description,
+  std::optional<model::VolumeReport> volume;
+  if (request.has_volume()) {
+    SKEP_CO_TRY_ASSIGN(volume, codec::decode(request.volume()));
+  }
+  Queue::Request report = [this, node, description, volume,
                            reports = std::move(reports)](store::Draft& draft) {
     planner::report_status(draft, node, reports, queue_.now());
+    if (volume) planner::report_volume(draft, node, *volume, queue_.now());
     return description ? planner::node_describes(draft, node, *description) : Status();
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(report)));
@@ -367,11 +375,20 @@ void Dispatcher::on_applied(const store::Applied& applied) {
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);
     }
+    const auto tell = [&](model::NodeId node) {
+      const auto it = sessions_.find(node);
+      if (it != sessions_.end()) it->second->assignment_changed(change);
+    };
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
       for (const store::Row<model::Task>& row : {task->before, task->after}) {
-        if (!row || !row->node) continue;
-        const auto it = sessions_.find(row->node);
-        if (it != sessions_.end()) it->second->task_changed(change);
+        if (row) tell(row->node);
+      }
+    }
+    if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change)) {
+      for (const store::Row<model::ClusterVolume>& row : {volume->before, volume->after}) {
+        if (!row) continue;
+        tell(row->controller);
+        for (const model::VolumeAttachment& one : row->attachments) tell(one.node);
       }
     }
   }

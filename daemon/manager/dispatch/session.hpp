@@ -34,7 +34,7 @@ struct Session {
     managers_dirty = true;
     node_changed();
   }
-  void task_changed(const store::RowChange& change) {
+  void assignment_changed(const store::RowChange& change) {
     if (feed.follow(change)) task_signal.notify();
   }
   void topic_changed(endpoints::Topic topic) {

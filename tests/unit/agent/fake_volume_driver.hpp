@@ -36,6 +36,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   Reply<std::string> publish(drivers::VolumeHolding holding) override;
   Reply<void> unpublish(drivers::VolumeHolding holding) override;
   Reply<int64_t> usage(std::string volume) override;
+  Reply<std::optional<model::ClusterDriver>> cluster_support() override { co_return cluster; }
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override { source_ = nullptr; }
 
@@ -50,6 +51,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   // Makes hanging operations recheck whether they should hang.
   void go_on() { never_.notify(); }
 
+  std::optional<model::ClusterDriver> cluster;
   std::map<std::string, Made> volumes;
   std::map<std::string, Error>
       refusals;  // by operation; fails without effect while set; "restore NAME": only that volume

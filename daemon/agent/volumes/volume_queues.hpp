@@ -1,0 +1,64 @@
+// Works off the steps that the managers' volumes ask of this node (core/model/volume_steps.hpp).
+//
+// Each volume has its own queue: one step at a time, and a pause after each failure that doubles up
+// to half a minute. So storage that hangs holds up no other volume, and causes no storm.
+//
+// Two rules guard against a node that acts on old news. Without a session it begins nothing and
+// grants nothing. And a step that has succeeded is only reported again, never repeated: a second
+// unfence could lift a newer fence. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+
+#include "core/model/volume_steps.hpp"
+#include "daemon/agent/assignments.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
+
+namespace skep::agent {
+
+class VolumeQueues {
+ public:
+  using VolumeRow = std::shared_ptr<const model::ClusterVolume>;
+
+  struct Hooks {
+    // Makes the step's call to the driver.
+    std::function<boost::asio::awaitable<model::VolumeReport>(VolumeRow, model::VolumeStep)>
+        perform;
+    std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report;
+    // Whether this user, or any if it is none, has the volume mounted. Call wake() when that ends.
+    std::function<bool(const model::ClusterVolume&, model::TaskId)> is_mounted;
+  };
+
+  // The queues run in `group`, which must have ended before this object does.
+  VolumeQueues(boost::asio::any_io_executor loop, async::CoroutineGroup& group, Hooks hooks)
+      : group_(group), hooks_(std::move(hooks)), changed_(std::move(loop)) {}
+
+  void assign(const AssignmentSet& set);
+  // The session has ended. Everything waits for the next assign().
+  void suspend() { current_ = false; }
+  bool is_current() const { return current_; }
+  void wake() { changed_.notify(); }
+
+  // The volume of this name as last assigned, and this node's attachment of it. Null if there is
+  // none. The attachment is valid until the next suspension.
+  VolumeRow find(std::string_view name) const;
+  const model::VolumeAttachment* own_attachment(std::string_view name) const;
+  // Whether `user` may mount the volume now. Errors: as model::check_grant().
+  Status check_grant(std::string_view name, model::TaskId user) const;
+
+ private:
+  boost::asio::awaitable<void> run(model::VolumeId id);
+  std::vector<model::DueStep> own_steps(model::VolumeId id) const;
+
+  async::CoroutineGroup& group_;
+  Hooks hooks_;
+  async::Signal changed_;
+  model::NodeId self_;
+  AssignedVolumes volumes_;
+  bool current_ = false;
+  std::set<model::VolumeId> running_;
+};
+
+}  // namespace skep::agent
