@@ -57,6 +57,10 @@ Result<Json> Daemon::post(std::string_view path, const Json& body,
   return exchange(Method::post, path, compact(body), options);
 }
 
+Result<Json> Daemon::put(std::string_view path, const Json& body) const {
+  return exchange(Method::put, path, compact(body), {});
+}
+
 Result<Json> Daemon::del(std::string_view path) const {
   return exchange(Method::del, path, {}, {});
 }

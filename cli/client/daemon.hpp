@@ -31,6 +31,7 @@ class Daemon {
   Result<Json> post(std::string_view path) const;
   Result<Json> post(std::string_view path, const Json& body,
                     const std::vector<Header>& headers = {}) const;
+  Result<Json> put(std::string_view path, const Json& body) const;
   Result<Json> del(std::string_view path) const;
 
   // Like get, but without a timeout (wait, stop).

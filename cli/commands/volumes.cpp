@@ -1,5 +1,5 @@
-// `skep volume`: manages one node's volumes, with docker's syntax. Like the daemon, it explicitly
-// rejects docker's cluster volume features.
+// `skep volume`: manages volumes, with docker's syntax. What only cluster volumes have is in
+// cluster_volumes.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cstdio>
@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "cli/commands/cluster_volumes.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
@@ -17,7 +18,6 @@
 namespace skep::cli {
 namespace {
 
-constexpr const char* kClusterVolumes = "cluster volumes";
 constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and a tunnel
 
 // Converts "k=v" or "k" items to an object.
@@ -34,6 +34,7 @@ struct VolumeCreateOptions {
   std::optional<std::string> driver;
   Words labels;
   Words options;
+  ClusterVolumeOptions cluster;
 };
 
 Result<int> create(const VolumeCreateOptions& options, const Words& names, const Session& session) {
@@ -48,6 +49,8 @@ Result<int> create(const VolumeCreateOptions& options, const Words& names, const
                   {"Driver", options.driver.value_or("local")},
                   {"DriverOpts", object_of(options.options)},
                   {"Labels", object_of(options.labels)}};
+  SKEP_TRY_ASSIGN(const Json cluster, cluster_volume_spec(options.cluster));
+  if (!cluster.is_null()) request["ClusterVolumeSpec"] = cluster;
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/volumes/create", request));
   std::printf("%s\n", text_at(made, "/Name").c_str());
   return 0;
@@ -57,7 +60,12 @@ struct VolumeListOptions {
   ListingOptions listing;
   Words filters;
   bool all_nodes = false;
+  bool cluster = false;
 };
+
+bool is_cluster_row(const Json& row) {
+  return text_at(row, "/Availability") != "N/A";
+}
 
 Result<std::vector<Json>> volume_rows(const Daemon& daemon, const std::string& filters) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.get("/volumes?filters=" + filters));
@@ -74,6 +82,7 @@ Result<std::vector<Json>> volume_rows(const Daemon& daemon, const std::string& f
                     {"Scope", text_at(volume, "/Scope")},
                     {"Size", "N/A"},
                     {"Status", "N/A"}});
+    if (volume.contains("ClusterVolume")) add_cluster_columns(volume, rows.back());
   }
   return rows;
 }
@@ -99,6 +108,7 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
                                            const std::string& filters) {
   const Daemon daemon = manager.on_node(text_at(node, "/ID"));
   SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
+  std::erase_if(rows, &is_cluster_row);
   if (rows.empty()) return rows;
   SKEP_TRY_ASSIGN(auto users, volume_users(daemon));
   const Result<Json> measured = daemon.get("/system/df?type=volume");
@@ -126,15 +136,21 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
   return rows;
 }
 
+Result<std::vector<Json>> cluster_volume_rows(const Daemon& daemon, const std::string& filters) {
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
+  std::erase_if(rows, std::not_fn(&is_cluster_row));
+  return rows;
+}
+
 // Adds a line to `failures` for each node that doesn't answer.
-Result<std::vector<Json>> cluster_volume_rows(const Daemon& daemon, const std::string& filters,
-                                              std::string& failures) {
+Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::string& filters,
+                                          std::string& failures) {
   SKEP_TRY_ASSIGN(const Json known, daemon.get("/nodes"));
   std::vector<Json> nodes(known.begin(), known.end());
   std::erase_if(nodes, [](const Json& node) {
     return text_at(node, "/Status/Message") == "node left the cluster";
   });
-  std::vector<Json> rows;
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
   for (size_t next = 0; next < nodes.size();) {
     std::vector<std::future<Result<std::vector<Json>>>> batch;
     while (batch.size() < kNodesListedAtOnce && next < nodes.size())
@@ -156,8 +172,9 @@ Result<int> list(const VolumeListOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::string failures;
-  SKEP_TRY_ASSIGN(std::vector<Json> rows, options.all_nodes
-                                              ? cluster_volume_rows(daemon, filters, failures)
+  SKEP_TRY_ASSIGN(std::vector<Json> rows, options.cluster ? cluster_volume_rows(daemon, filters)
+                                          : options.all_nodes
+                                              ? all_volume_rows(daemon, filters, failures)
                                               : volume_rows(daemon, filters));
   std::sort(rows.begin(), rows.end(), [](const Json& a, const Json& b) {
     const char* const key = a["Name"] == b["Name"] ? "/Node" : "/Name";
@@ -166,6 +183,10 @@ Result<int> list(const VolumeListOptions& options, const Session& session) {
   std::vector<Column> columns = {{"DRIVER", "Driver"}, {"VOLUME NAME", "Name"}};
   if (options.all_nodes)
     columns.insert(columns.end(), {{"NODE", "Node"}, {"SIZE", "Size"}, {"USED BY", "Users"}});
+  if (options.cluster) {
+    columns = {{"VOLUME NAME", "Name"},          {"GROUP", "Group"},   {"DRIVER", "Driver"},
+               {"AVAILABILITY", "Availability"}, {"STATUS", "Status"}, {"NODE", "Node"}};
+  }
   if (options.listing.quiet && !options.listing.format) {
     for (const Json& row : rows) std::printf("%s\n", text_at(row, "/Name").c_str());
   } else {
@@ -231,15 +252,6 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
   return 0;
 }
 
-// These options are parsed, so the error is about the feature and not an unknown flag.
-void add_cluster_options(const Command& command) {
-  for (const char* name :
-       {"--availability", "--group", "--limit-bytes", "--required-bytes", "--scope", "--secret",
-        "--sharing", "--topology-preferred", "--topology-required", "--type"}) {
-    command.unbuilt(name, "string", kClusterVolumes);
-  }
-}
-
 void add_create(const Command& group, const Session& session) {
   const Command command =
       group.command("create", "Create a volume", {.usage = "[VOLUME]", .min = 0, .max = 1});
@@ -248,7 +260,7 @@ void add_create(const Command& group, const Session& session) {
                "Specify volume driver name (default \"local\")");
   command.list("--label", options.labels, "list", "Set metadata for a volume");
   command.list("-o,--opt", options.options, "map", "Set driver specific options");
-  add_cluster_options(command);
+  add_cluster_volume_options(command, options.cluster);
   command.run([&](const Words& names) { return create(options, names, session); });
 }
 
@@ -259,7 +271,7 @@ void add_volume_list(const Command& group, const Session& session) {
   command.filters(options.filters);
   command.flag("--all-nodes", options.all_nodes,
                "List the volumes of every node, with their sizes and users");
-  command.unbuilt("--cluster", "", kClusterVolumes);
+  command.flag("--cluster", options.cluster, "List only cluster volumes, with their states");
   command.text("--format", options.listing.format, "string",
                "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
   command.run([&](const Words&) { return list(options, session); });
@@ -300,16 +312,7 @@ void add_volume_commands(Command root, const Session& session) {
   add_volume_list(group, session);
   add_prune(group, session);
   add_volume_remove(group, session);
-  const Command update =
-      group.command("update", "Update a volume (cluster volumes only); not implemented yet",
-                    {.usage = "[VOLUME]", .min = 1, .max = 1});
-  update.hide();
-  auto& availability = update.own<std::optional<std::string>>();
-  update.text("--availability", availability, "string",
-              "Cluster Volume availability (\"active\", \"pause\", \"drain\")");
-  update.run([](const Words&) -> Result<int> {
-    return fail(ErrorKind::unimplemented, "not implemented yet: cluster volumes (volume update)");
-  });
+  add_cluster_volume_commands(group, session);
 }
 
 }  // namespace skep::cli

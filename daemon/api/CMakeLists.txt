@@ -6,7 +6,7 @@ find_library(SKEP_RE2 re2 REQUIRED)
 add_subdirectory(docker_json)
 skep_library(skep_api
   SOURCES container_view.cpp event_log.cpp filters.cpp host_facts.cpp image_lookups.cpp large_read.cpp lookup.cpp
-    progress_lines.cpp image_view.cpp task_views.cpp time_query.cpp process_streams.cpp engine/archive.cpp engine/attach.cpp
+    progress_lines.cpp image_view.cpp task_views.cpp time_query.cpp process_streams.cpp engine/archive.cpp engine/cluster_volumes.cpp engine/attach.cpp
     logs/log_format.cpp logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp
     usage/container_usage.cpp usage/process_table.cpp engine/stats.cpp skep/service_stats.cpp
     engine/absent.cpp engine/containers.cpp engine/events.cpp engine/exec.cpp engine/files.cpp engine/images.cpp engine/image_transfers.cpp engine/disk_usage.cpp

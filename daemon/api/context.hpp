@@ -90,6 +90,7 @@ std::span<const Route> disk_usage_routes();
 std::span<const Route> event_routes();
 std::span<const Route> network_routes();
 std::span<const Route> file_routes();
+std::span<const Route> cluster_volume_routes();
 std::span<const Route> net_routes();
 std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();

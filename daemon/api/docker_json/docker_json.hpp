@@ -16,6 +16,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 
@@ -230,9 +231,18 @@ struct VolumeCreate {
   std::string driver;
   std::map<std::string, std::string> options;
   model::Labels labels;
+  std::optional<model::ClusterVolumeSpec> cluster{};  // complete
   bool operator==(const VolumeCreate&) const = default;
 };
 Result<VolumeCreate> parse_volume_create(std::string_view json);
+
+// `Status` has what Docker's API lacks: the attachments' real states, errors and snapshots. It
+// lists the users that have a name in `users`.
+using VolumeUserNames = std::map<model::TaskId, std::string>;
+std::string cluster_volume_to_json(const model::ClusterVolume& volume,
+                                   const VolumeUserNames& users = {});
+// Applies the body of PUT /volumes/NAME to `spec`.
+Status parse_volume_update(std::string_view json, model::ClusterVolumeSpec& spec);
 
 // Response of POST /volumes/prune. `warnings` is a skep extension, omitted when empty.
 std::string pruned_volumes_to_json(const std::vector<std::string>& names, uint64_t bytes,

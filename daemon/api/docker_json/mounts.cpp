@@ -15,7 +15,7 @@ namespace skep::docker_json {
 namespace {
 
 constexpr std::array kTypes = {model::MountType::bind, model::MountType::volume,
-                               model::MountType::tmpfs};
+                               model::MountType::tmpfs, model::MountType::cluster};
 
 }  // namespace
 
@@ -196,7 +196,7 @@ Status refuse_unsupported_mounts(const Json& json, std::string_view path) {
   if (!mounts || !mounts->is_array()) return {};
   for (const Json& mount : *mounts) {
     const Json* type = find_member(mount, "Type");
-    for (const char* known : {"npipe", "cluster", "image"}) {
+    for (const char* known : {"npipe", "image"}) {
       if (type && type->is_string() && same_word(type->get_ref<const std::string&>(), known)) {
         return fail(ErrorKind::unimplemented,
                     "not implemented yet: " + std::string(path) + ": type " + known);
@@ -216,11 +216,12 @@ std::string volume_to_json(const VolumeView& volume) {
 
 Result<VolumeCreate> parse_volume_create(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  if (find_member(json, "ClusterVolumeSpec")) {
-    return fail(ErrorKind::unimplemented, "not implemented yet: ClusterVolumeSpec");
-  }
   VolumeCreate request;
   SKEP_TRY(Codec<VolumeCreate>::parse(json, request, Path{}));
+  if (const Json* spec = find_member(json, "ClusterVolumeSpec")) {
+    request.cluster = {request.name, request.driver, request.options, request.labels};
+    SKEP_TRY(parse_cluster_spec(*spec, *request.cluster, {nullptr, "ClusterVolumeSpec"}));
+  }
   return request;
 }
 

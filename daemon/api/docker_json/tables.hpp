@@ -147,6 +147,9 @@ Field<T> updated_row() {
   // clang-format on
 }
 
+// Reads Docker's ClusterVolumeSpec. What it doesn't mention stays.
+Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, const Path& path);
+
 // A container's "Configs" or "Secrets".
 template <class File>
 Field<model::ContainerSpec> references_row();

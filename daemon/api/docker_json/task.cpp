@@ -77,6 +77,14 @@ void print_slot(const TaskView& task, Writer& out) {
   if (!task.task.slot.node) out.print(task.task.slot.number);
 }
 
+void print_task_volumes(const TaskView& view, Writer& out) {
+  out.list(view.task.volumes, [&](const model::TaskVolume& volume) {
+    const model::Mount& mount = view.spec.container.mounts.at(volume.mount);
+    out.print(
+        model::Labels{{"ID", volume.id.str()}, {"Source", mount.source}, {"Target", mount.target}});
+  });
+}
+
 void print_job_iteration(const TaskView& task, Writer& out) {
   if (task.job_iteration != 0) out.object([&] { out.member("Index", task.job_iteration); });
 }
@@ -136,6 +144,7 @@ std::span<const Field<TaskView>> Table<TaskView>::fields() {
       field<T, [](auto& t) -> auto& { return t.task.generic_resources; }>(
           "GenericResources", Show::if_not_empty),
       shown<T>("JobIteration", &print_job_iteration, Show::if_not_null),
+      shown<T>("Volumes", &print_task_volumes, Show::if_not_empty),
   };
   return rows;
 }

@@ -5,7 +5,7 @@
 //
 // What is left for a service is of three kinds. Linux has no use for it: credential specs and
 // their runtime configs. It belongs to Docker's managed plugins, which skep's drivers replace:
-// plugin tasks, secret drivers and cluster volumes. Or skep has its own way: attachment
+// plugin tasks, secret drivers and CSI's settings. Or skep has its own way: attachment
 // tasks. SCTP ports and mounts of images are rare, and not planned.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
@@ -39,6 +39,9 @@ constexpr std::array kUnsupported = {
     Unsupported{"FileSpec", "Driver"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},
+    Unsupported{"ClusterVolumeSpec", "AccessibilityRequirements"},
+    Unsupported{"ClusterVolumeSpec", "AccessMode.MountVolume"},
+    Unsupported{"ClusterVolumeSpec", "Secrets"},
     Unsupported{"Network", "EnableIPv4", Refuse::when_false},
     Unsupported{"Network", "EnableIPv6"},
     Unsupported{"Network", "ConfigOnly"},

@@ -20,16 +20,10 @@ Answer no_builds(Context&, const Request&, Exchange&) {
                  "image here with `skep image push`, `docker load` or a registry");
 }
 
-// Only cluster volumes can be updated after creation.
-Answer no_cluster_volumes(Context&, const Request&, Exchange&) {
-  co_return fail(ErrorKind::unimplemented, "not implemented yet: cluster volumes (volume update)");
-}
-
 }  // namespace
 
 std::span<const Route> absent_routes() {
   static const Route routes[] = {
-      {"PUT", "/volumes/{name}", &no_cluster_volumes, Role::admin},
       {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
       {"GET", "/containers/{id}/changes", &not_yet, Role::admin},
       {"GET", "/containers/{id}/export", &not_yet, Role::admin},

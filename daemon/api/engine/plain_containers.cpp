@@ -64,6 +64,8 @@ Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
       mounts.push_back(std::move(mount));
     }
   }
+  if (std::ranges::count(mounts, model::MountType::cluster, &model::Mount::type) > 0)
+    return fail(ErrorKind::invalid, "only services can mount a cluster volume");
   return {};
 }
 

@@ -1,5 +1,5 @@
-// This node's volumes: create, list, inspect, remove, prune. The cluster isn't involved: as in
-// Docker, each node has its own volumes.
+// This node's volumes: create, list, inspect, remove, prune. As in Docker, a manager also serves the
+// cluster volumes on these routes (cluster_volumes.hpp), and never prunes them.
 //
 // Lists come from the agent's table; only create, remove and size queries wait for a driver.
 // `prune` removes what it can. Volumes that it couldn't remove or measure are logged and reported
@@ -10,8 +10,10 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/roles.hpp"
+#include "core/store/volumes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/engine/cluster_volumes.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/base/log.hpp"
 
@@ -38,6 +40,19 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
   SKEP_CO_TRY_ASSIGN(docker_json::VolumeCreate asked,
                      docker_json::parse_volume_create(request.body));
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(asked.options)));
+  if (const store::View* view = asked.cluster ? nullptr : context.control.store()) {
+    const std::optional<model::ClusterDriver> driver = store::cluster_driver(*view, asked.driver);
+    if (const auto known = store::volume_named(*view, asked.name)) {
+      if (asked.driver.empty() || (driver && driver->name == known->spec.driver))
+        co_return co_await create_cluster_volume(context, known->spec);
+      co_return fail(ErrorKind::conflict, "cluster volume " + asked.name + " already exists");
+    }
+    if (driver && driver->single_node) {
+      asked.cluster = {asked.name, asked.driver, asked.options, asked.labels};
+      asked.cluster->sharing = model::VolumeSharing::all;
+    }
+  }
+  if (asked.cluster) co_return co_await create_cluster_volume(context, *asked.cluster);
   agent::VolumeSpec wish;
   wish.name = std::move(asked.name);
   wish.driver = std::move(asked.driver);
@@ -47,7 +62,18 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)), 201);
 }
 
-Result<List> select_volumes(std::vector<agent::Volume> volumes, const Request& request) {
+// `view` is null on a worker.
+Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::View* view,
+                            const Request& request) {
+  const auto add = [&](const store::Row<model::ClusterVolume>& row) {
+    volumes.push_back({.name = row->spec.name,
+                       .driver = row->spec.driver,
+                       .labels = row->spec.labels,
+                       .cluster = true});
+    // Never dangling: scripts remove those, and a service that is scaled to zero holds nothing.
+    volumes.back().holders = {"the cluster"};
+  };
+  if (view) view->each<model::ClusterVolume>(add);
   SKEP_TRY_ASSIGN(const Filters filters,
                   Filters::parse(request, {"dangling", "driver", "label", "name"}));
   SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
@@ -60,7 +86,10 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const Request& r
            !filters.allows("driver", is_driver) || !filters.allows_label("label", volume.labels) ||
            !named(volume.name);
   });
-  List list = list_of(std::move(volumes), [&request](const agent::Volume& volume) {
+  List list = list_of(std::move(volumes), [&request, view](const agent::Volume& volume) {
+    if (volume.cluster)
+      return cluster_volume_json(*view, *store::volume_named(*view, volume.name),
+                                 request.principal.role);
     return docker_json::volume_to_json(view_of(volume, request));
   });
   list.opening = R"({"Volumes":[)";
@@ -72,18 +101,24 @@ asio::awaitable<Result<Response>> list_volumes(Context& context, const Request& 
                                                Exchange& exchange) {
   LargeRead read = co_await LargeRead::begin(context);
   std::vector<agent::Volume> volumes = context.volumes.list();
-  const auto select = [&] { return select_volumes(std::move(volumes), request); };
+  const store::View* view = read.store().value_or(nullptr);
+  const auto select = [&] { return select_volumes(std::move(volumes), view, request); };
   co_return co_await read.send(exchange, select);
 }
 
 asio::awaitable<Result<Response>> inspect_volume(Context& context, const Request& request,
                                                  Exchange&) {
+  if (const auto row = find_cluster_volume(context, request.parameter("name")))
+    co_return Response::json(
+        cluster_volume_json(*context.control.store(), *row, request.principal.role));
   SKEP_CO_TRY_ASSIGN(const agent::Volume volume, context.volumes.find(request.parameter("name")));
   co_return Response::json(docker_json::volume_to_json(view_of(volume, request)));
 }
 
 asio::awaitable<Result<Response>> remove_volume(Context& context, const Request& request,
                                                 Exchange&) {
+  if (const auto row = find_cluster_volume(context, request.parameter("name")))
+    co_return co_await remove_cluster_volume(context, row->id, request.query_flag("force"));
   SKEP_CO_TRY(
       co_await context.volumes.remove(request.parameter("name"), request.query_flag("force")));
   co_return Response::empty(204);
@@ -168,11 +203,11 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
 
 std::span<const Route> volume_routes() {
   static const Route routes[] = {
-      {"POST", "/volumes/create", &create_volume, Role::deploy},
+      {"POST", "/volumes/create", &create_volume, Role::deploy, Fresh::preferred},
       {"POST", "/volumes/prune", &prune, Role::deploy},
-      {"GET", "/volumes", &list_volumes, Role::read},
-      {"GET", "/volumes/{name...}", &inspect_volume, Role::read},
-      {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy},
+      {"GET", "/volumes", &list_volumes, Role::read, Fresh::preferred},
+      {"GET", "/volumes/{name...}", &inspect_volume, Role::read, Fresh::preferred},
+      {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred},
   };
   return routes;
 }

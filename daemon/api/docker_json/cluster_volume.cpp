@@ -1,0 +1,152 @@
+// Cluster volumes.
+//
+// Docker's client asks for a BlockVolume unless it is told otherwise, and then mounts it as a folder.
+// So both access types are accepted, and every volume is shown as a MountVolume.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/tables.hpp"
+
+namespace skep::docker_json {
+namespace {
+
+// The kWords of an enum whose values index `names`.
+template <class Enum, size_t Count>
+constexpr auto words_of(const std::array<std::string_view, Count>& names) {
+  std::array<std::pair<Enum, std::string_view>, Count> words;
+  for (size_t i = 0; i < Count; ++i) words[i] = {static_cast<Enum>(i), names[i]};
+  return words;
+}
+
+}  // namespace
+
+#define SKEP_WORDS(Enum, names)                                         \
+  template <>                                                           \
+  struct Words<model::Enum> {                                           \
+    static constexpr auto kWords = words_of<model::Enum>(model::names); \
+  }
+SKEP_WORDS(VolumeScope, kVolumeScopes);
+SKEP_WORDS(VolumeSharing, kVolumeSharings);
+SKEP_WORDS(AttachmentState, kAttachmentStates);
+SKEP_WORDS(StorageState, kStorageStates);
+#undef SKEP_WORDS
+
+template <>
+struct Table<model::ClusterVolumeSpec> {
+  using T = model::ClusterVolumeSpec;
+
+  static std::span<const Field<T>> access_mode() {
+    static const Field<T> rows[] = {
+        field<T, &T::scope>("Scope"),
+        field<T, &T::sharing>("Sharing"),
+        shown<T>("MountVolume", [](const T&, Writer& out) { out.raw("{}"); }),
+    };
+    return rows;
+  }
+  static std::span<const Field<T>> capacity_range() {
+    static const Field<T> rows[] = {
+        field<T, &T::required_bytes>("RequiredBytes"),
+        field<T, &T::limit_bytes>("LimitBytes"),
+    };
+    return rows;
+  }
+  static std::span<const Field<T>> fields() {
+    static const Field<T> rows[] = {
+        field<T, &T::group>("Group", Show::if_not_empty),
+        group<T, &access_mode>("AccessMode"),
+        group<T, &capacity_range>("CapacityRange"),
+        field<T, &T::availability>("Availability"),
+    };
+    return rows;
+  }
+};
+
+namespace {
+
+void print_publish_status(const model::ClusterVolume& volume, Writer& out) {
+  using State = model::AttachmentState;
+  std::vector<model::Labels> all;
+  for (const model::VolumeAttachment& one : volume.attachments) {
+    if (!one.has_access()) continue;
+    const char* state = one.state < State::attached     ? "pending-publish"
+                        : one.state == State::attached  ? "published"
+                        : one.state == State::releasing ? "pending-node-unpublish"
+                                                        : "pending-controller-unpublish";
+    all.push_back({{"NodeID", one.node.str()}, {"State", state}});
+  }
+  out.print(all);
+}
+
+void print_volume_status(const model::ClusterVolume& volume, const VolumeUserNames& users,
+                         Writer& out) {
+  const auto print_state = [&](const auto& row) {
+    out.member("State", row.state);
+    out.member("Error", row.trouble.error, Show::if_not_empty);
+  };
+  const auto print_attachment = [&](const model::VolumeAttachment& one) {
+    out.object([&] {
+      out.member("Node", one.hostname);
+      print_state(one);
+      out.member("WaitsFor", one.obstacle, Show::if_not_empty);
+      std::vector<std::string> names;
+      for (const model::VolumeUser& user : one.users) {
+        if (users.contains(user.id)) names.push_back(users.at(user.id));
+      }
+      out.member("Users", names);
+    });
+  };
+  const auto print_snapshot = [&](const model::VolumeSnapshot& one) {
+    out.object([&] {
+      out.member("Name", one.name);
+      out.member("CreatedAt", one.created_at);
+      print_state(one);
+    });
+  };
+  print_state(volume);
+  out.member("Attachments", [&] { out.list(volume.attachments, print_attachment); });
+  out.member("Snapshots", [&] { out.list(volume.snapshots, print_snapshot); });
+  out.member("Owners", volume.owners, Show::if_not_empty);
+}
+
+}  // namespace
+
+Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, const Path& path) {
+  SKEP_TRY(refuse_unsupported("ClusterVolumeSpec", json));
+  return Codec<model::ClusterVolumeSpec>::parse(json, spec, path);
+}
+
+Status parse_volume_update(std::string_view text, model::ClusterVolumeSpec& spec) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  const Json* given = find_member(json, "Spec");
+  if (!given) return fail(ErrorKind::invalid, "the body has no Spec");
+  return parse_cluster_spec(*given, spec, {nullptr, "Spec"});
+}
+
+std::string cluster_volume_to_json(const model::ClusterVolume& volume,
+                                   const VolumeUserNames& users) {
+  Writer out;
+  out.object([&] {
+    out.object("ClusterVolume", [&] {
+      out.member("ID", volume.id);
+      out.object("Version", [&] { out.member("Index", volume.meta.version); });
+      out.member("CreatedAt", volume.meta.created_at);
+      out.member("UpdatedAt", volume.meta.updated_at);
+      out.member("Spec", volume.spec);
+      out.member("PublishStatus", [&] { print_publish_status(volume, out); });
+      if (volume.state == model::StorageState::creating) return;
+      out.object("Info", [&] {
+        out.member("CapacityBytes", volume.capacity_bytes);
+        out.member("VolumeID", volume.spec.name);
+      });
+    });
+    out.member("CreatedAt", volume.meta.created_at);
+    out.member("Driver", volume.spec.driver);
+    out.member("Labels", volume.spec.labels);
+    out.member("Mountpoint", std::string());
+    out.member("Name", volume.spec.name);
+    out.member("Options", volume.spec.options);
+    out.member("Scope", std::string("global"));
+    out.object("Status", [&] { print_volume_status(volume, users, out); });
+  });
+  return std::move(out.text);
+}
+
+}  // namespace skep::docker_json
