@@ -40,11 +40,12 @@ tl::unexpected<Error> failed(const std::string& what) {
                                        std::strerror(errno) + "); change the plugin's limits");
 }
 
+// Sets only the soft limit, so that a driver can lift it for the programs that it runs.
 Status limit(int resource, const char* name, int64_t value) {
   rlimit bounds{};
   if (getrlimit(static_cast<__rlimit_resource>(resource), &bounds) != 0) return failed(name);
   const auto wanted = static_cast<rlim_t>(value);
-  bounds.rlim_cur = bounds.rlim_max = std::min(wanted, bounds.rlim_max);
+  bounds.rlim_cur = std::min(wanted, bounds.rlim_max);
   if (setrlimit(static_cast<__rlimit_resource>(resource), &bounds) != 0) {
     return failed(std::string("limit its ") + name);
   }
