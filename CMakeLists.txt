@@ -42,7 +42,7 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
 foreach(folder sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
-    plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rexray)
+    plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rbd plugins/volume-rexray)
   add_subdirectory(${folder})
 endforeach()
 if(SKEP_TESTS)

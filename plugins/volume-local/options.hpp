@@ -40,7 +40,4 @@ struct Shape {
 // Throws Failure(SKEP_E_INVALID), naming the option.
 Shape shape_of(const sdk::TextMap& options, std::optional<int64_t> capacity_bytes);
 
-// Parses "10m", "1g", "1GiB" or "4096" into bytes, with units of 1024; nullopt if invalid.
-std::optional<int64_t> bytes_of(const std::string& text);
-
 }  // namespace skep::volume_local

@@ -6,6 +6,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "sdk/os/byte_size.hpp"
+
 namespace skep::volume_local {
 namespace {
 

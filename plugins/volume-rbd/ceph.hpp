@@ -1,0 +1,65 @@
+// One pool of a Ceph cluster, reached through the programs `rbd` and `ceph`.
+//
+// Every command is a new client, so it starts with a cluster map that has every earlier fence.
+// Methods block, and throw Failure: NOTFOUND for a missing image or snapshot, EXHAUSTED, and
+// otherwise UNAVAILABLE with Ceph's message. Any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <mutex>
+#include <optional>
+
+#include "child.hpp"
+#include "skep/cpp/members.hpp"
+
+namespace skep::volume_rbd {
+
+// Ceph refuses this node's address.
+struct Fenced : Failure {
+  Fenced() : Failure(SKEP_E_UNAVAILABLE, "Ceph refuses this node: it is fenced") {}
+};
+
+struct Image {
+  std::string id;  // a later image of the same name has another
+  int64_t bytes = 0;
+  std::string parent;  // IMAGE@SNAPSHOT, for a clone
+};
+
+// The address in a client's name, "10.0.0.1:0/NONCE" or "[fd00::1]:0/NONCE".
+std::string address_of(const std::string& client);
+
+// The name that stands for all clients at `address`. Throws INVALID if that is no IP address.
+std::string clients_at(const std::string& address);
+
+class Ceph {
+ public:
+  // The wait for a command whose work doesn't grow with the image.
+  static constexpr std::chrono::seconds kPatience{25};
+
+  // Takes pool, user, conf, keyring and address from the driver's configuration. Runs nothing.
+  explicit Ceph(const sdk::Members& config);
+
+  const std::string& pool() const { return pool_; }
+  // The command line of one of Ceph's programs, with the login.
+  Words command(const std::string& program, const Words& arguments) const;
+  // Runs `rbd` in the pool, and returns its output. The errno `harmless` counts as success.
+  std::string rbd(Words arguments, int harmless = 0,
+                  std::chrono::seconds patience = kPatience) const;
+  // Runs `ceph osd blocklist`.
+  std::string blocklist(Words arguments) const;
+
+  std::optional<Image> find(const std::string& image) const;
+  sdk::TextMap metadata(const std::string& image) const;
+  // The clients that have the image open. One that is silent for 30 s drops out, but can still write.
+  Words clients(const std::string& image) const;
+  // The address from which this node reaches Ceph. Sends nothing to Ceph.
+  std::string own_address();
+
+ private:
+  std::string pool_;
+  Words login_;
+  std::mutex mutex_;
+  std::string address_;  // guarded by mutex_; empty until known
+};
+
+}  // namespace skep::volume_rbd

@@ -1,0 +1,51 @@
+// A volume on this node: a mapping, and the ext4 on it.
+//
+// Its folder is in the run folder, and whether it is mapped or mounted is asked of the kernel. So a
+// restart of the driver loses nothing, and a reboot leaves nothing. Methods throw. Those that aren't
+// const wait for the storage, and run one at a time for a volume.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "mapping.hpp"
+#include "skep/cpp/volume.hpp"
+
+namespace skep::volume_rbd {
+
+// Makes a file system on a device that is known to be new. Can be interrupted and repeated.
+void format(const std::string& device);
+
+class Disk {
+ public:
+  Disk(fs::path folder, std::unique_ptr<Mapping> mapping)
+      : folder_(std::move(folder)), root_(folder_ / "mount"), mapping_(std::move(mapping)) {}
+
+  bool mapped() const { return mapping_->exists(); }
+  // Whether it is mapped, and mount() has succeeded since.
+  bool ready() const;
+  const fs::path& root() const { return root_; }
+  // What containers get. Not the root: PostgreSQL, for one, refuses a folder with lost+found.
+  fs::path data() const { return root_ / "data"; }
+  // Requires ready().
+  sdk::VolumeUsage usage() const;
+
+  // Releases what an earlier attempt has left, maps the image, and returns its device.
+  std::string map(const Image& image);
+  // Checks the file system and mounts it.
+  void mount(const std::string& device, const Image& image);
+  // Grows the mounted file system if the image has grown. Returns false if this node can do that
+  // only at the next mount.
+  bool grow(const Image& image);
+  // Flushes, unmounts and unmaps. A failed flush is thrown once, and the next call goes on.
+  void release();
+  // Unmaps first, so that the unmount can't write.
+  void discard();
+
+ private:
+  void remove_folder();
+
+  const fs::path folder_;
+  const fs::path root_;
+  const std::unique_ptr<Mapping> mapping_;
+};
+
+}  // namespace skep::volume_rbd
