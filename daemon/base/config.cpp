@@ -211,6 +211,13 @@ Status read_volume_drivers(const toml::table& table, std::string_view origin, Co
     Section section(*node.as_table(), path, origin);
     std::vector<std::string> allowed;
     int64_t timeout_ms = 0;
+    bool single_node = false;
+    bool preempt = false;
+    SKEP_TRY(section.flag("single_node", single_node));
+    SKEP_TRY(section.flag("preempt", preempt));
+    if (preempt && !single_node) {
+      return complain(origin, node, "'" + path + ".preempt' needs single_node = true");
+    }
     SKEP_TRY(section.texts("allowed_options", allowed));
     SKEP_TRY(section.count("timeout_ms", 1, timeout_ms));
     SKEP_TRY_ASSIGN(const toml::table* options, section.table("options"));
@@ -432,6 +439,7 @@ full_below = "512m"
 
 # [volume_drivers.NAME] has optional settings for a Docker volume plugin: default options such as
 # options = { remote = "store:{volume}" }, allowed_options = ["size"], timeout_ms = 30000.
+# single_node = true: a volume is a disk for one node; preempt = true: a mount takes it from the last.
 [volume_drivers]
 
 # Drivers. A relative path is looked up in the folder of the shipped plugins. `sha256` pins the file;

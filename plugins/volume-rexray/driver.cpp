@@ -8,6 +8,8 @@
 // The driver manages the volumes that were created through it (records.hpp). It lists and restores
 // them without the plugin, so an unavailable plugin delays only the tasks that need it. A volume
 // that the plugin has forgotten is recreated with the same options.
+//
+// A cluster volume has a record, and is mounted, from stage to unstage. It is never recreated.
 // SPDX-License-Identifier: Apache-2.0
 #include "client.hpp"
 #include "mount_point.hpp"
@@ -31,6 +33,10 @@ constexpr const char* kConfigSchema = R"({
                 "description": "defaults for every volume; {volume} stands for its name"},
     "allowed_options": {"type": "array", "items": {"type": "string"},
                         "description": "the options that users may set; default: any"},
+    "single_node": {"type": "boolean", "default": false,
+                    "description": "a volume is a disk for one node at a time"},
+    "preempt": {"type": "boolean", "default": false,
+                "description": "the plugin's Mount takes the disk from the former node"},
     "timeout_ms": {"type": "integer", "minimum": 1, "default": 30000,
                    "description": "how long to wait for one answer"}
   }
@@ -61,6 +67,10 @@ class DockerVolumes final : public sdk::VolumeDriver {
         config.integer_within("timeout_ms", kTimeoutMsDefault, 1, INT64_MAX), kTimeoutMsMax));
     defaults_ = config.text_map("options");
     if (config.has("allowed_options")) allowed_ = config.texts("allowed_options");
+    single_node_ = config.boolean("single_node", false);
+    preempt_ = config.boolean("preempt", false);
+    if (preempt_ && !single_node_)
+      throw Failure(SKEP_E_INVALID, "\"config.preempt\" needs single_node");
     mount_id_ = "skep-" + place.node;
     // skepd gives a driver the folders DATA_DIR/plugins/NAME and RUN_DIR/plugins/NAME.
     for (const std::filesystem::path own : {place.data_dir, place.run_dir}) {
@@ -80,7 +90,10 @@ class DockerVolumes final : public sdk::VolumeDriver {
   }
 
   sdk::VolumeCapabilities capabilities() override {
-    return {.scope = client_ && client_->is_global() ? "global" : "local"};
+    if (!single_node_ && !(client_ && client_->is_global())) return {};
+    return {.scope = "global",
+            .cluster = {{.nodes = single_node_ ? "single" : "multi",
+                         .fence = preempt_ ? "volume" : "none"}}};
   }
 
   // The protocol has no dry run, so the plugin validates the options only in create.
@@ -97,7 +110,8 @@ class DockerVolumes final : public sdk::VolumeDriver {
   }
 
   sdk::CreatedVolume create(const sdk::CreateVolume& request) override {
-    if (const std::optional<Record> present = records_->find(request.volume)) {
+    if (const std::optional<Record> present = records_->find(request.volume);
+        present && !request.cluster) {
       if (present->options == request.options) return {.handle = handle()};
       throw Failure(SKEP_E_EXISTS, "volume " + request.volume + " exists with other options");
     }
@@ -108,16 +122,18 @@ class DockerVolumes final : public sdk::VolumeDriver {
     if (client_->awaits("Create", record.volume) || !client_->look_up(record.volume)) {
       create_at_plugin(record, SKEP_E_INVALID);
     }
-    records_->put(record);
+    if (!request.cluster) records_->put(record);
     return {.handle = handle()};
   }
 
   void remove(const sdk::RemoveVolume& request) override {
     try {
-      Record record = record_of(request.volume);
-      if (!client_->awaits("Remove", record.volume)) unmount(record);
-      const Answer removed = client_->change("Remove", record.volume, json::object());
-      if (!removed.ok() && client_->look_up(record.volume)) {
+      if (!request.cluster && !client_->awaits("Remove", request.volume)) {
+        Record record = record_of(request.volume);
+        unmount(record);
+      }
+      const Answer removed = client_->change("Remove", request.volume, json::object());
+      if (!removed.ok() && client_->look_up(request.volume)) {
         throw Failure(SKEP_E_BUSY, removed.refusal);
       }
     } catch (const Failure& failure) {
@@ -129,35 +145,55 @@ class DockerVolumes final : public sdk::VolumeDriver {
 
   std::vector<sdk::Volume> list() override {
     std::vector<sdk::Volume> volumes;
-    for (const Record& record : readable_records()) volumes.push_back(describe(record));
+    for (const Record& record : readable_records()) {
+      if (!record.cluster) volumes.push_back(describe(record));
+    }
     return volumes;
   }
 
-  sdk::Volume get(const std::string& volume) override { return describe(record_of(volume)); }
+  sdk::Volume get(const std::string& volume) override {
+    if (single_node_ && !records_->find(volume) && client_->look_up(volume)) {
+      return {.volume = volume, .handle = handle()};
+    }
+    return describe(record_of(volume));
+  }
+
+  void restore(const sdk::RestoreVolume& request) override { record_of(request.volume); }
 
   std::string publish(const sdk::PublishVolume& request) override {
     Record record = record_of(request.volume);
-    if (!client_->awaits("Mount", record.volume)) {
-      std::optional<std::string> path = client_->look_up(record.volume);
-      if (device_at(record.path) == record.device && !objection(record.volume, record.path))
-        return record.path;
-      unmount(record);
-      if (!path) {
-        warn(record.volume, "was forgotten by the plugin and is created again");
-        create_at_plugin(record, SKEP_E_UNAVAILABLE);
-        path = client_->look_up(record.volume);
-      }
-      // Record it early, to find the mount if the plugin dies before it answers.
-      if (path && !path->empty()) record.path = *path;
-      record.owes_unmount = true;
-      records_->put(record);
-    }
-    return mount(record);
+    if (!record.cluster) return ensure_mounted(record);
+    if (is_mounted(record)) return record.path;
+    throw Failure(SKEP_E_UNAVAILABLE, "volume " + record.volume + " is not mounted on this node");
   }
 
   void unpublish(const sdk::UnpublishVolume& request) override {
     Record record = record_of(request.volume);
-    if (request.holders.empty()) unmount(record);
+    if (request.holders.empty() && !record.cluster) unmount(record);
+  }
+
+  void stage(const sdk::StageVolume& request) override {
+    Record record = records_->find(request.volume).value_or(Record());
+    record.volume = request.volume;
+    record.options = request.options;
+    // It may have been in use before single_node was set.
+    if (!std::exchange(record.cluster, true) && record.owes_unmount) records_->put(record);
+    ensure_mounted(record);
+  }
+
+  void unstage(const sdk::UnstageVolume& request) override {
+    Record record = record_of(request.volume);
+    if (request.discard && single_node_) {
+      drop_mount(record);
+    } else if (record.owes_unmount) {
+      hand_back(record);
+    }
+    records_->erase(record.volume);
+  }
+
+  // There is nothing to do yet: the next node's Mount takes the disk.
+  void fence(const sdk::AttachVolume&) override {
+    if (!preempt_) throw Failure(SKEP_E_UNIMPLEMENTED, "without preempt this driver can't fence");
   }
 
   sdk::VolumeUsage usage(const std::string& volume) override {
@@ -180,7 +216,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
   void restore_done(const std::vector<std::string>&) override {
     for (Record& record : readable_records()) {
       try {
-        if (holders_of(record.volume).empty()) unmount(record);
+        if (!record.cluster && holders_of(record.volume).empty()) unmount(record);
       } catch (const Failure& failure) {
         warn(record.volume, std::string("may still be mounted: ") + failure.what());
       }
@@ -236,10 +272,38 @@ class DockerVolumes final : public sdk::VolumeDriver {
     for (const std::filesystem::path& folder : reserved_) {
       if (overlap(path, folder)) return "would expose skep's own files";
     }
-    if (client_->is_remote() && !mount_of(volume, std::filesystem::canonical(path))) {
+    if (mount_of(volume, std::filesystem::canonical(path))) return nullptr;
+    // After drop_mount() a plugin may believe that it has the disk still, and name an empty folder.
+    if (single_node_)
+      return "is not a mount named after the volume, as it must be with single_node";
+    if (client_->is_remote()) {
       return "is not a mount named after the volume, as it must be for a plugin over TCP";
     }
     return nullptr;
+  }
+
+  bool is_mounted(const Record& record) const {
+    return device_at(record.path) == record.device && !objection(record.volume, record.path);
+  }
+
+  std::string ensure_mounted(Record& record) {
+    if (client_->awaits("Mount", record.volume)) return mount(record);
+    std::optional<std::string> path = client_->look_up(record.volume);
+    if (is_mounted(record)) return record.path;
+    unmount(record);
+    if (!path && record.cluster) {
+      throw Failure(SKEP_E_NOTFOUND, "this node's plugin doesn't know the volume " + record.volume);
+    }
+    if (!path) {
+      warn(record.volume, "was forgotten by the plugin and is created again");
+      create_at_plugin(record, SKEP_E_UNAVAILABLE);
+      path = client_->look_up(record.volume);
+    }
+    // Record it early, to find the mount if the plugin dies before it answers.
+    if (path && !path->empty()) record.path = *path;
+    record.owes_unmount = true;
+    records_->put(record);
+    return mount(record);
   }
 
   // Reports errors as transient. A waiting task that shows the reason helps the user more than a
@@ -286,11 +350,36 @@ class DockerVolumes final : public sdk::VolumeDriver {
     records_->put(record);
   }
 
+  // Stricter than unmount(), because another node comes next. A refusal without a mount may be a
+  // failed detach. It may also last for ever, as after a reboot, so it counts only a few times.
+  void hand_back(Record& record) {
+    if (std::exchange(record.device, 0) != 0) records_->put(record);
+    const Answer answer = client_->change("Unmount", record.volume, {{"ID", mount_id_}});
+    if (is_disconnected(record.path) || (!answer.ok() && !client_->look_up(record.volume)))
+      return drop_mount(record);
+    if (!mount_of(record.volume, record.path)) {
+      if (answer.ok()) return;
+      if (++record.refused_unmounts >= kRefusedUnmountsMax)
+        return warn(record.volume, "may still be attached: " + answer.refusal);
+      records_->put(record);
+    }
+    throw Failure(SKEP_E_BUSY,
+                  answer.ok() ? "the plugin keeps " + record.path + " mounted" : answer.refusal);
+  }
+
+  // Unmounts without the plugin, whose Unmount might detach the disk from its new node.
+  void drop_mount(Record& record) {
+    if (client_->awaits("Mount", record.volume)) mount(record);  // takes the late answer
+    if (const auto left = mount_of(record.volume, record.path)) detach_mount(*left);
+  }
+
   // All set by configure.
   std::optional<Client> client_;
   std::optional<Records> records_;
   sdk::TextMap defaults_;
   std::optional<std::vector<std::string>> allowed_;
+  bool single_node_ = false;
+  bool preempt_ = false;
   std::string mount_id_;
   std::vector<std::filesystem::path> reserved_;
 };

@@ -10,7 +10,7 @@
 namespace skep::volume_rexray {
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Record, volume, options, owes_unmount, path, device,
-                                   refused_unmounts)
+                                   refused_unmounts, cluster)
 
 namespace {
 
@@ -44,7 +44,9 @@ std::optional<Record> Records::find(const std::string& volume) const {
   if (!file && errno == ENOENT) return std::nullopt;
   if (!file) throw std::system_error(errno, std::generic_category(), path);
   try {
-    return sdk::json::parse(file).get<Record>();
+    sdk::json document = sdk::json::parse(file);
+    document.emplace("cluster", false);  // older records lack it
+    return document.get<Record>();
   } catch (const sdk::json::exception&) {
     throw sdk::Failure(SKEP_E_INTERNAL, path.string() + " is damaged");
   }

@@ -21,6 +21,7 @@ struct Record {
   // The file system at `path` after a successful Mount; 0 once an Unmount may have been sent.
   uint64_t device = 0;
   int refused_unmounts = 0;  // since the last Mount
+  bool cluster = false;      // made by stage, and erased by unstage
 };
 
 class Records {

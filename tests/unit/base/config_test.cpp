@@ -50,6 +50,8 @@ TEST_CASE("an error in a Docker volume plugin's section is reported before the p
         "skepd.toml:2: unknown key 'volume_drivers.x.opts'");
   CHECK(complaint("[volume_drivers.x]\noptions = { size = 1 }\n") ==
         "skepd.toml:2: the values of 'volume_drivers.x.options' must be strings");
+  CHECK(complaint("[volume_drivers.x]\npreempt = true\n") ==
+        "skepd.toml:1: 'volume_drivers.x.preempt' needs single_node = true");
 }
 
 TEST_CASE("the marks for removing images must be in order") {
