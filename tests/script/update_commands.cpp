@@ -17,6 +17,8 @@
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
+// volume_commands.hpp has more.
+//
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
 // that have ended are not shown, except by `tasks`, which lists all. In a global mode, SLOT is the
@@ -32,6 +34,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/update_state.hpp"
 #include "tests/script/transcript.hpp"
+#include "tests/script/volume_commands.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::script {
@@ -97,6 +100,16 @@ const std::map<std::string, Setting> kSettings = {
      [](ServiceSpec& s, const std::string& v) {
        s.task.container.mounts.at(0).volume.emplace().driver.emplace().options["device"] = v;
      }},
+    {"driver",  // of the volume
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts.at(0).volume.emplace().driver.emplace().name = v;
+     }},
+    {"cluster",
+     [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts = {{model::MountType::cluster, v, "/data"}};
+     }},
+    {"readonly",
+     [](ServiceSpec& s, const std::string&) { s.task.container.mounts.at(0).read_only = true; }},
     {"volumes", [](ServiceSpec& s, const std::string& v) { s.labels["skep.volumes"] = v; }},
     {"bind",  // rw or ro
      [](ServiceSpec& s, const std::string& v) {
@@ -159,15 +172,19 @@ class UpdateScript {
     words >> verb;
     if (verb == "nodes") {
       world_ = std::make_unique<test::World>(number(words));
+      volumes_.emplace(*world_);
       return {};
     }
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
-    const std::string error = act(verb, words);
+    const std::optional<Result<std::string>> told = volumes_->act(verb, words);
+    const std::string error = !told ? act(verb, words) : *told ? "" : told->error().message;
     if (!error.empty()) return "error: " + error + "\n";
-    std::string now = state();
-    return std::exchange(shown_, now) == now ? "nothing\n" : now;
+    const std::string now = state() + volumes_->state();
+    const std::string lines = told ? **told : "";
+    if (std::exchange(shown_, now) != now) return lines + now;
+    return lines.empty() ? "nothing\n" : lines;
   }
 
  private:
@@ -186,6 +203,10 @@ class UpdateScript {
     std::string word;
     if (verb == "history") return keep_history(number(words));
     if (verb == "create") return change(test::World::spec("web", 1), words);
+    if (verb == "other") {  // the commands go on with a second service
+      service_ = {};
+      return change(test::World::spec("other", 1), words);
+    }
     if (service_.none()) return "`create` comes first";
     if (verb == "update") return change(spec(), words);
     if (verb == "rollback") return rollback();
@@ -365,6 +386,7 @@ class UpdateScript {
   }
 
   std::unique_ptr<test::World> world_;
+  std::optional<VolumeScript> volumes_;
   model::ServiceId service_;
   std::string shown_;
 };

@@ -97,6 +97,9 @@ void World::regain(size_t index) {
     description.resources = {4'000'000'000, int64_t{8} << 30, 0};
     description.feature_level = model::kNewestFeatureLevel;
     description.plugins = {{"Balancer", "ebpf"}, {"Network", "overlay"}};
+    description.cluster_drivers = draft.node(node(index))->description.cluster_drivers;
+    for (const model::ClusterDriver& driver : description.cluster_drivers)
+      description.plugins.push_back({"Volume", driver.name});
     return planner::node_ready(draft, node(index), description, "10.77.0.1");
   });
   SKEP_ASSERT(ready.has_value(), "a node of the world is known");

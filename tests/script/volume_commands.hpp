@@ -1,0 +1,43 @@
+// The commands of transcripts that concern cluster volumes and holds.
+//
+//   driver none|volume|node            all nodes get the drivers "disk" and "share", with that fence
+//   volume create NAME KEY=VALUE...    keys: driver, group, scope, sharing, availability, bytes
+//   volume update NAME KEY=VALUE...
+//   volume rm|forget|release NAME      `forget` is `rm --force`
+//   volume snapshot|rm-snapshot NAME SNAPSHOT
+//   steps [ACTION OUTCOME]             nodes that are up do all steps; ACTION ends so, once a volume
+//   hold NAME NODE read|write|stop     NODE 0: a cluster volume
+//   unhold [NODE]                      ends the last hold; its volumes have moved to NODE
+//   movable NAME FROM TO               lists what a move would take
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <istream>
+
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::script {
+
+class VolumeScript {
+ public:
+  explicit VolumeScript(test::World& world) : world_(world) {}
+
+  // Returns lines to print, or the command's error. Nullopt: it is no command of this file.
+  std::optional<Result<std::string>> act(const std::string& verb, std::istream& words);
+  // A line for each volume and hold.
+  std::string state() const;
+
+ private:
+  Status add_drivers(store::Draft& draft, std::istream& words);
+  Status change(store::Draft& draft, std::istream& words);
+  Status hold(store::Draft& draft, std::istream& words);
+  Status unhold(store::Draft& draft, std::istream& words);
+  std::string steps(std::istream& words);
+  Result<std::string> movable(std::istream& words) const;
+  model::NodeId node(std::istream& words) const;
+
+  test::World& world_;
+  model::VolumeHoldId hold_;
+};
+
+}  // namespace skep::script
