@@ -44,6 +44,8 @@ constexpr std::array<Shape, static_cast<size_t>(What::count)> kShapes = {{
     {What::container, "container", {}},
     {What::node, "node", {}},
     {What::eviction, "eviction", {}},
+    {What::storage, "storage", {}},
+    {What::fence, "fence", {}},
     {What::service, "service", {}},
     {What::task, "task", {}},
 }};

@@ -41,6 +41,8 @@ enum class What : uint32_t {
   container,
   node,
   eviction,
+  storage,
+  fence,
   service,
   task,
   count,

@@ -2,8 +2,8 @@
 set(SKEP_HEADERS daemon)
 find_package(spdlog REQUIRED)
 add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main.cpp node.cpp rpc.cpp service_checks.cpp
-  tasks.cpp users.cpp world.cpp)
-target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session spdlog::spdlog)
+  storage.cpp tasks.cpp users.cpp world.cpp)
+target_link_libraries(skep_sim_cluster PRIVATE skep_sim_runner skep_manager skep_session skep_volume_queues spdlog::spdlog)
 skep_warnings(skep_sim_cluster)
 
 # Uses fresh seeds and prints the base. tests/soak/cluster.sh runs many more.

@@ -31,6 +31,15 @@ std::string service_text(const store::View& view, const model::Service& service)
          (service.update_status ? ": " + service.update_status->message : "");
 }
 
+std::string volume_text(const model::ClusterVolume& volume) {
+  std::string text = "volume " + volume.spec.name;
+  for (const model::VolumeAttachment& one : volume.attachments) {
+    text += ", " + std::string(model::kAttachmentStates[static_cast<size_t>(one.state)]) + " on " +
+            one.hostname + " for " + std::to_string(one.users.size()) + " " + one.obstacle;
+  }
+  return text;
+}
+
 std::string node_text(const model::Node& node) {
   constexpr const char* kStates[] = {"unknown", "down", "ready", "disconnected"};
   constexpr const char* kAvailabilities[] = {" active", " pause", " drain"};
@@ -82,6 +91,9 @@ void Checks::note_changes(const store::View& after) {
   after.each_service([&](const store::Row<model::Service>& service) {
     if (!changed(service->meta)) return;
     machines_.note(What::service, {}, service_text(after, *service));
+  });
+  after.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    if (changed(volume->meta)) machines_.note(What::storage, {}, volume_text(*volume));
   });
   after.each_task([&](const store::Row<model::Task>& task) {
     if (!changed(task->meta)) return;
@@ -180,6 +192,20 @@ std::optional<std::string> Checks::unfinished() const {
     const bool leaves = task->desired == model::TaskState::remove || !rows_->service(task->service);
     const bool holds = task->ended() && task->status.holds_addresses && rows_->node(task->node);
     if (leaves || holds) what = "a task is not cleared away: " + task_text(*task);
+  });
+  rows_->each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    const auto is_running = [&](const model::VolumeUser& user) {
+      return rows_->task(user.id) && !rows_->task(user.id)->ended();
+    };
+    bool rests = volume->state == model::StorageState::ready;
+    for (const model::VolumeAttachment& one : volume->attachments) {
+      // A removed node is fenced only when another needs the volume.
+      rests &= !rows_->node(one.node) ||
+               (one.state == model::AttachmentState::attached && !one.users.empty() &&
+                one.capacity_bytes >= volume->spec.required_bytes &&
+                std::ranges::all_of(one.users, is_running));
+    }
+    if (!rests) what = volume_text(*volume);
   });
   return what;
 }

@@ -7,7 +7,7 @@
 //   - A node gets only its own tasks, and the specs and networks of those.
 //   - It has a secret exactly while one of its tasks may still start or run with it.
 //   - A node's assignments never go back in time.
-// service_checks.hpp has the others. The first failure ends the run.
+// service_checks.hpp and storage.hpp have the others. The first failure ends the run.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,6 +25,7 @@ class Checks {
   // Taps the machines' connections.
   explicit Checks(Machines& machines);
 
+  Storage& storage() { return storage_; }
   void fail(const std::string& what);
   const std::optional<std::string>& failure() const { return failure_; }
 
@@ -62,6 +63,7 @@ class Checks {
   void check_secrets(size_t host, const agent::AssignmentSet& set);
 
   Machines& machines_;
+  Storage storage_{machines_, [this](const std::string& what) { fail(what); }};
   std::vector<NodeRecord> nodes_;
   std::map<model::ServiceId, ServiceChecks> services_;
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();

@@ -77,6 +77,7 @@ void Faults::lose_power(size_t host, Time until) {
   cut_off(host, until);
   crash(host, until);
   nodes_[host]->tasks().kill(1000);
+  checks_.storage().lose_power(host);
 }
 
 void Faults::crash(size_t host, Time until) {

@@ -23,7 +23,8 @@ Node::Node(Machines& machines, Checks& checks, size_t host, size_t managers)
       checks_(checks),
       host_(host),
       managers_(managers),
-      tasks_(machines, host, [this](agent::TaskReport report) { session_->report({report}); }) {
+      tasks_(machines, checks.storage(), host,
+             [this](agent::TaskReport report) { session_->report({report}); }) {
   const raft::MemberDisk member{{host + 1}, {100 + host}};
   const auto& [id, incarnation] = member;
   disk_.content.identity = {kClusterId, node_id(host), id, incarnation, kGeneration};
@@ -69,8 +70,9 @@ void Node::start() {
   machines_.start(host_, [this] {
     asio::io_context& loop = machines_.running()->loop;
     if (host_ < managers_) start_manager(loop);
+    start_volumes(loop);
     start_session(loop);
-    tasks_.resume();
+    tasks_.resume(*volumes_);
   });
 }
 
@@ -86,6 +88,14 @@ void Node::start_manager(asio::io_context& loop) {
   manager_ = std::move(*started);
 }
 
+void Node::start_volumes(asio::io_context& loop) {
+  const agent::VolumeQueues::Hooks hooks{
+      std::bind_front(&Storage::perform, &checks_.storage(), host_),
+      [this](model::VolumeReport report) { return session_->report_volume(std::move(report)); },
+      std::bind_front(&Storage::is_mounted, &checks_.storage(), host_)};
+  volumes_.emplace(loop.get_executor(), background_.emplace(loop.get_executor()), hooks);
+}
+
 void Node::start_session(asio::io_context& loop) {
   agent::SessionOptions options;
   options.credentials = credentials();
@@ -96,10 +106,12 @@ void Node::start_session(asio::io_context& loop) {
   options.description.hostname = host_name(host_);
   options.description.plugins = {{"Network", "overlay"}, {"Balancer", "ebpf"}, {"Volume", "local"}};
   options.description.feature_level = model::kNewestFeatureLevel;
+  checks_.storage().describe(options.description);
   options.seed = machines_.random().next();
   agent::SessionEvents events;
   events.on_assignments = [this](const agent::AssignmentSet& set) {
     checks_.assigned(host_, set);
+    volumes_->assign(set);
     tasks_.assign(set);
   };
   events.on_networks = [this](const agent::NetworkChanges& news) {
@@ -107,6 +119,7 @@ void Node::start_session(asio::io_context& loop) {
   };
   events.on_connected = [this](bool connected, const std::string&) {
     if (connected) session_->report(tasks_.reports());
+    if (!connected) volumes_->suspend();
   };
   events.log = [this](std::string_view line) { machines_.note(What::session, host_, line); };
   session_ = std::make_unique<agent::AgentSession>(loop.get_executor(), std::move(options),
@@ -117,6 +130,8 @@ void Node::start_session(asio::io_context& loop) {
 void Node::kill() {
   if (!machines_.host(host_).process) return;
   machines_.end(host_, [this] {
+    volumes_->suspend();
+    background_->cancel();
     session_.reset();
     manager_.reset();
   });

@@ -1,4 +1,4 @@
-// One node's skepd: the real session, the real manager if it is one, and simulated tasks.
+// One node's skepd: the real session and volume queues, the real manager if it is one, and simulated tasks.
 //
 // This class connects them as daemon/membership does. Roles never change, and no node joins later.
 // SPDX-License-Identifier: Apache-2.0
@@ -35,6 +35,7 @@ class Node {
   transport::NodeCredentials credentials() const;
   Status found_cluster(store::Draft& draft) const;
   void start_manager(asio::io_context& loop);
+  void start_volumes(asio::io_context& loop);
   void start_session(asio::io_context& loop);
   asio::awaitable<void> say_goodbye(Action stopped);
 
@@ -46,6 +47,8 @@ class Node {
   Tasks tasks_;
   std::unique_ptr<manager::Manager> manager_;
   std::unique_ptr<agent::AgentSession> session_;
+  std::optional<async::CoroutineGroup> background_;
+  std::optional<agent::VolumeQueues> volumes_;
 };
 
 // The nodes, by host.

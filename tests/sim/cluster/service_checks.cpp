@@ -31,6 +31,12 @@ bool is_complete(const TaskRow& task) {
   return task->status.state == TaskState::complete && task->desired != TaskState::remove;
 }
 
+bool has_cluster_volume(const model::ServiceSpec& spec) {
+  return std::ranges::any_of(spec.task.container.mounts, [](const model::Mount& mount) {
+    return mount.type == model::MountType::cluster || mount.volume;
+  });
+}
+
 bool is_drained(const store::Row<model::Node>& node) {
   return node && node->spec.availability == model::NodeAvailability::drain;
 }
@@ -201,9 +207,11 @@ model::UpdateConfig config_in_force(const model::Service& service, const model::
 
 Status ServiceChecks::check(const Decision& decision) {
   Slots slots = slots_of(decision.after, decision.service.id);
+  // A hold, a fence or a drained volume stops such tasks at any time.
+  const bool may_lose_volume = has_cluster_volume(*decision.after.spec_of(decision.service));
   for (const auto& [name, tasks] : slots) {
     for (const TaskRow& task : tasks) {
-      SKEP_TRY(check_lost_node(decision, task, tasks));
+      if (!may_lose_volume) SKEP_TRY(check_lost_node(decision, task, tasks));
       SKEP_TRY(check_host_port(decision, task));
     }
   }
@@ -212,7 +220,7 @@ Status ServiceChecks::check(const Decision& decision) {
     return !is_open(decision.after, *decision.after.spec_of(decision.service), slot.first);
   });
   SKEP_TRY(check_slots(decision, slots));
-  if (decision.service.job) return {};
+  if (decision.service.job || may_lose_volume) return {};
   SKEP_TRY(check_parallelism(decision, slots));
   return check_floor(decision, slots);
 }

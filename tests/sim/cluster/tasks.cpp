@@ -27,11 +27,14 @@ void Tasks::assign(const agent::AssignmentSet& set) {
     const auto [known, is_new] =
         containers_.try_emplace(assigned.task.id, Container{assigned, assigned.task.status});
     const agent::AssignedTask before = std::exchange(known->second.assigned, assigned);
-    if (is_new || before.task.desired != assigned.task.desired) plan(known->second);
+    if (std::exchange(known->second.awaits_volumes, false) || is_new ||
+        before.task.desired != assigned.task.desired)
+      plan(known->second);
   }
 }
 
-void Tasks::resume() {
+void Tasks::resume(agent::VolumeQueues& volumes) {
+  volumes_ = &volumes;
   for (auto& [id, container] : containers_) plan(container);
 }
 
@@ -57,7 +60,8 @@ std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
   const std::string& image = container.assigned.spec->container.image;
   const Time work = machines_.random().per_mille(50) ? 8s : 1s;
   if (state > TaskState::running) {
-    if (container.listed && !container.status.holds_addresses) return std::nullopt;
+    if (container.listed && !container.status.holds_addresses && !container.must_unmount)
+      return std::nullopt;
     return Step{state, work};
   }
   if (container.dead) return Step{TaskState::failed, 50ms};
@@ -98,6 +102,18 @@ void Tasks::plan(Container& container) {
 void Tasks::take(Container& container, TaskState state) {
   const model::Task& task = container.assigned.task;
   model::TaskStatus& status = container.status;
+  for (const model::TaskVolume& volume : task.volumes) {
+    if (state != TaskState::starting) break;
+    container.awaits_volumes = !volumes_->check_grant(volume.name, task.id);
+    if (container.awaits_volumes) return;
+    if (!storage_.mount(host_, *volumes_->find(volume.name), task.id)) state = TaskState::rejected;
+  }
+  // The unmount may come after the report of the end.
+  if (status.state > TaskState::running && !task.volumes.empty()) {
+    storage_.unmount(task.id);
+    volumes_->wake();
+  }
+  container.must_unmount = status.state <= TaskState::running && !task.volumes.empty();
   if (status.state > TaskState::running) {
     if (!container.listed) return void(containers_.erase(model::TaskId(task.id)));
     status.holds_addresses = false;

@@ -10,7 +10,8 @@
 #include <string_view>
 
 #include "daemon/agent/assignments.hpp"
-#include "tests/sim/cluster/machines.hpp"
+#include "daemon/agent/volumes/volume_queues.hpp"
+#include "tests/sim/cluster/storage.hpp"
 
 namespace skep::sim::cluster {
 
@@ -30,16 +31,18 @@ class Tasks {
     model::TaskStatus status;
     bool listed = true;  // in the last set of assignments
     bool dead = false;   // its process is gone, and skepd has yet to notice
-    uint64_t plan = 0;   // the number of its planned step; earlier ones are void
+    bool awaits_volumes = false;
+    bool must_unmount = false;
+    uint64_t plan = 0;  // the number of its planned step; earlier ones are void
   };
   using Report = std::function<void(agent::TaskReport)>;
 
-  Tasks(Machines& machines, size_t host, Report report)
-      : machines_(machines), host_(host), report_(std::move(report)) {}
+  Tasks(Machines& machines, Storage& storage, size_t host, Report report)
+      : machines_(machines), storage_(storage), host_(host), report_(std::move(report)) {}
 
   void assign(const agent::AssignmentSet& set);
   // Call when skepd has started.
-  void resume();
+  void resume(agent::VolumeQueues& volumes);
   std::vector<agent::TaskReport> reports() const;
   const std::map<model::TaskId, Container>& all() const { return containers_; }
 
@@ -59,6 +62,8 @@ class Tasks {
   void take(Container& container, model::TaskState state);
 
   Machines& machines_;
+  Storage& storage_;
+  agent::VolumeQueues* volumes_ = nullptr;  // of the running skepd
   size_t host_;
   Report report_;
   std::map<model::TaskId, Container> containers_;

@@ -48,7 +48,7 @@ void set_replicas(model::ServiceSpec& spec, uint64_t replicas) {
 
 }  // namespace
 
-Users::Users(Machines& machines, Nodes& nodes, Checks& checks)
+Users::Users(Machines& machines, Nodes& nodes, Checks& checks, uint64_t volumes_per_mille)
     : machines_(machines),
       random_(machines.random()),
       nodes_(nodes),
@@ -56,7 +56,8 @@ Users::Users(Machines& machines, Nodes& nodes, Checks& checks)
       pause_max_(one_of<Time>(random_, {4s, 10s, 25s})),
       services_max_(random_.between(1, 3)),
       bad_images_(one_of<uint64_t>(random_, {0, 150, 400})),
-      node_changes_(one_of<uint64_t>(random_, {0, 100, 300})) {}
+      node_changes_(one_of<uint64_t>(random_, {0, 100, 300})),
+      has_volumes_(random_.per_mille(volumes_per_mille)) {}
 
 void Users::begin(Time end) {
   for (uint64_t i = 1; i <= services_max_; ++i) {
@@ -89,6 +90,7 @@ std::optional<Users::Change> Users::draw_change(const store::View& view) {
     const store::Row<model::Node> node = view.node(node_id(random_.below(nodes_.size())));
     return node ? std::optional(change_node(*node)) : std::nullopt;
   }
+  if (has_volumes_ && random_.per_mille(200)) return change_volume(view);
   if (random_.per_mille(150)) return change_secret(view);
   const std::string name = "s" + std::to_string(random_.between(1, services_max_));
   if (const auto service = view.service_by_name(name)) return change_service(view, *service);
@@ -177,7 +179,89 @@ model::ServiceSpec Users::draw_spec(std::string name) {
     const model::NodeId node = node_id(random_.below(nodes_.size()));
     spec.task.placement.emplace().constraints = {"node.id==" + node.str()};
   }
+  if (has_volumes_) draw_volumes(spec);
   return spec;
+}
+
+void Users::draw_volumes(model::ServiceSpec& spec) {
+  const model::VolumeOptions disk{.driver = {{kDiskDriver}}};
+  const model::Mount mounts[] = {
+      {.source = spec.name + "-own-{{.Task.Slot}}", .target = "/own", .volume = disk},
+      {model::MountType::cluster, "group:" + spec.name, "/any"},
+      {model::MountType::cluster, spec.name + "-share-{{.Task.Slot}}", "/share"},
+      {.source = spec.name + "-all", .target = "/all", .volume = disk},
+  };
+  const bool fits_one_node = !spec.task.placement && !spec.endpoint;
+  const uint64_t kind = random_.below(model::is_global(spec.mode) ? 2 : fits_one_node ? 4 : 3);
+  spec.task.container.mounts = {mounts[kind]};
+  if (kind > 0 && random_.per_mille(300)) spec.task.container.mounts.push_back(mounts[0]);
+  if (random_.per_mille(900)) draw_grace(random_, spec);
+}
+
+// One for each slot that the service may get.
+void Users::create_volumes(size_t host, const model::ServiceSpec& service) {
+  for (const model::Mount& mount : service.task.container.mounts) {
+    for (uint64_t slot = 0; slot <= kReplicasMax && mount.type == model::MountType::cluster;
+         ++slot) {
+      const std::string name =
+          service.name + "-" + mount.target.substr(1) + "-" + std::to_string(slot);
+      model::ClusterVolumeSpec spec{.name = name, .driver = kDiskDriver, .group = service.name};
+      if (mount.target == "/share")
+        spec = {name,
+                kShareDriver,
+                {},
+                {},
+                "",
+                model::VolumeScope::multi,
+                model::VolumeSharing::onewriter};
+      if (!checks_.rows().by_name<model::ClusterVolume>(name))
+        submit(host, {"create " + name, model::VolumeChange{.spec = spec}});
+    }
+  }
+}
+
+std::optional<Users::Change> Users::change_volume(const store::View& view) {
+  using Kind = model::VolumeChange::Kind;
+  std::vector<store::Row<model::ClusterVolume>> used;
+  view.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+    if (volume->epoch != 0) used.push_back(volume);
+  });
+  if (used.empty()) return std::nullopt;
+  const model::ClusterVolume& volume = *used[random_.below(used.size())];
+  const std::string& name = volume.spec.name;
+  const uint64_t kind = random_.below(8);
+  if (kind == 0) return Change{"remove " + name, model::VolumeChange{Kind::remove, volume.id}};
+  if (kind == 1) {
+    const model::VolumeHold hold{.volumes = {name}, .stops_users = random_.per_mille(500)};
+    return Change{"hold " + name, manager::HoldVolumes{hold}};
+  }
+  if (kind <= 4 && checks_.storage().always_fences())
+    return Change{"release " + name, model::VolumeChange{Kind::release, volume.id}};
+  model::ClusterVolumeSpec spec = volume.spec;
+  spec.availability = static_cast<model::NodeAvailability>(kind < 6 ? 0 : kind - 5);
+  ++spec.required_bytes;
+  return Change{"update " + name,
+                model::VolumeChange{Kind::update, volume.id, volume.meta.version, spec}};
+}
+
+void Users::repair_volume(size_t host, const model::ClusterVolume& volume) {
+  using Kind = model::VolumeChange::Kind;
+  model::ClusterVolumeSpec spec = volume.spec;
+  spec.availability = model::NodeAvailability::active;
+  if (spec != volume.spec) {
+    submit(host, {"activate " + spec.name,
+                  model::VolumeChange{Kind::update, volume.id, volume.meta.version, spec}});
+  }
+  if (checks_.storage().can_fence()) return;
+  bool is_stranded = false;
+  for (const model::VolumeAttachment& one : volume.attachments) {
+    const store::Row<model::Node> node = checks_.rows().node(one.node);
+    if (node && (checks_.excused(host_of(one.node)) || one.trouble.failures > 0)) return;
+    if (!node) checks_.storage().unplug(host_of(one.node));
+    is_stranded |= !node;
+  }
+  if (is_stranded)
+    submit(host, {"release " + spec.name, model::VolumeChange{Kind::release, volume.id}});
 }
 
 model::UpdateConfig Users::draw_config() {
@@ -208,8 +292,10 @@ void Users::repair() {
     submit(*leader, {"activate " + node->description.hostname,
                      manager::UpdateNode{node->id, node->meta.version, spec}});
   });
+  view.each<model::ClusterVolume>([&](const auto& volume) { repair_volume(*leader, *volume); });
   view.each_service([&](const store::Row<model::Service>& service) {
     model::ServiceSpec spec = *view.spec_of(*service);
+    create_volumes(*leader, spec);
     const bool bad = !spec.task.container.image.starts_with(kGoodImage) || !has_room(view, spec);
     const std::optional<model::UpdateStatus>& status = service->update_status;
     const bool paused = status && (status->state == model::UpdateState::paused ||
@@ -228,6 +314,8 @@ void Users::repair() {
 }
 
 void Users::submit(size_t host, Change change) {
+  if (const auto* create = std::get_if<manager::CreateService>(&change.write))
+    create_volumes(host, create->spec);
   ++writes_;
   machines_.deliver(machines_.host(host).process, machines_.now(), [this, host, change] {
     async::spawn(machines_.running()->loop.get_executor(), write(host, change));

@@ -1,5 +1,6 @@
 // The cluster's users: they create, scale, update, roll back and remove services, create and
-// remove secrets, and pause, drain and remove nodes.
+// remove secrets, and pause, drain and remove nodes. They also expand, drain, hold, release and
+// remove cluster volumes.
 //
 // A user reads the store of any manager, which may be behind, and hands a write to that manager as
 // the API does. Nobody waits for the last write, so they overlap.
@@ -13,7 +14,7 @@ namespace skep::sim::cluster {
 class Users {
  public:
   // The references outlive this object.
-  Users(Machines& machines, Nodes& nodes, Checks& checks);
+  Users(Machines& machines, Nodes& nodes, Checks& checks, uint64_t volumes_per_mille);
 
   // Makes changes at random times from now until `end`.
   void begin(Time end);
@@ -33,6 +34,10 @@ class Users {
   Change change_service(const store::View& view, const model::Service& service);
   Change change_node(const model::Node& node);
   Change change_secret(const store::View& view);
+  std::optional<Change> change_volume(const store::View& view);
+  void draw_volumes(model::ServiceSpec& spec);
+  void create_volumes(size_t host, const model::ServiceSpec& spec);
+  void repair_volume(size_t host, const model::ClusterVolume& volume);
   void draw_secrets(const store::View& view, model::ServiceSpec& spec);
   model::ServiceSpec draw_spec(std::string name);
   model::UpdateConfig draw_config();
@@ -49,6 +54,7 @@ class Users {
   uint64_t services_max_;
   uint64_t bad_images_;    // per mille
   uint64_t node_changes_;  // per mille
+  bool has_volumes_;
   uint64_t images_ = 0;
   uint64_t writes_ = 0;
 };

@@ -37,14 +37,14 @@ class TraceSink final : public spdlog::sinks::base_sink<spdlog::details::null_mu
 
 }  // namespace
 
-World::World(const RunOptions& options, TraceRing& ring)
+World::World(const RunOptions& options, TraceRing& ring, uint64_t volumes)
     : options_(options),
       random_(options.seed),
       trace_(ring, options.print_trace),
       managers_(draw_managers(random_)),
       machines_(managers_ + random_.below(managers_ == 1 ? 5 : 3), random_, trace_),
       checks_(machines_),
-      users_(machines_, nodes_, checks_),
+      users_(machines_, nodes_, checks_, volumes),
       faults_(machines_, nodes_, checks_, managers_) {
   spdlog::default_logger()->sinks() = {std::make_shared<TraceSink>(checks_)};
   for (size_t host = 0; host < machines_.count(); ++host) {
@@ -66,6 +66,7 @@ RunResult World::run() {
   users_.begin(end);
   faults_.begin(end);
   run_until(end);
+  checks_.storage().end_faults();
   if (!checks_.failure()) machines_.note(What::phase, {}, "the faults end");
   await(kSettlingMax, [this] {
     users_.repair();

@@ -13,7 +13,8 @@ namespace skep::sim::cluster {
 
 class World {
  public:
-  World(const RunOptions& options, TraceRing& ring);
+  // `volumes` is the chance, per mille, that the run's services have cluster volumes.
+  World(const RunOptions& options, TraceRing& ring, uint64_t volumes);
   ~World();
 
   RunResult run();
