@@ -392,6 +392,7 @@ asio::awaitable<Status> DriverSet::reload(std::string name) {
   const Status reloaded = co_await plugin->reload(std::move(fresh));
   co_await find(name)->probe();
   choose_lb();
+  if (options_.changed) options_.changed();  // its capabilities may differ now
   co_return reloaded;
 }
 
