@@ -24,7 +24,7 @@ skep_library(skep_conformance
     runtime/access_cases.cpp runtime/crash_cases.cpp runtime/exec_cases.cpp runtime/image_cases.cpp runtime/restart_cases.cpp
     runtime/run_cases.cpp runtime/runtime_kind.cpp runtime/stop_cases.cpp runtime/watch_cases.cpp
     volume/object_cases.cpp volume/publish_cases.cpp volume/restart_cases.cpp volume/volume_kind.cpp
-    volume/volume_use.cpp
+    volume/volume_use.cpp volume/cluster_cases.cpp
   LINK skep_driver_harness)
 
 add_executable(skep-plugin-test main.cpp)

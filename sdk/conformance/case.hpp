@@ -75,7 +75,7 @@ class Kind {
   virtual void clean_up(Run& run, const Object& object) const;
   // All lifecycle steps in order: up, read, down. Includes only operations that `driver`
   // implements.
-  virtual std::vector<Step> life(const Driver& driver) const = 0;
+  virtual std::vector<Step> life(Driver& driver) const = 0;
   // {"id", "handle", ...} for the object's current state. `done` lists the up steps completed so
   // far.
   virtual json restore_request(const Object& object, const std::vector<std::string>& done) const;
@@ -88,6 +88,8 @@ class Kind {
   virtual json altered(const Object& object) const = 0;
   // The ids of the objects that the driver lists, including duplicates.
   virtual Result<std::vector<std::string>> existing(Run& run, Driver& driver) const = 0;
+  // How many objects have this id. The default counts them in existing().
+  virtual Result<int64_t> count(Run& run, Driver& driver, const std::string& id) const;
   // Whether an object appears in existing() after these up steps.
   virtual bool exists_after(const std::vector<std::string>& done) const { return !done.empty(); }
   // External resources (mounts, interfaces, processes) that remain after all objects were removed,

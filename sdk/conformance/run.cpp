@@ -58,6 +58,11 @@ Status Kind::remove_leftovers(Run&) const {
   return {};
 }
 
+Result<int64_t> Kind::count(Run& run, Driver& driver, const std::string& id) const {
+  SKEP_TRY_ASSIGN(const std::vector<std::string> ids, existing(run, driver));
+  return std::ranges::count(ids, id);
+}
+
 bool Kind::separate(Run&, Driver&) const {
   return true;
 }

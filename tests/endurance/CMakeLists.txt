@@ -4,6 +4,8 @@ skep_script_tests(1200)
 set_tests_properties(endurance_load PROPERTIES RUN_SERIAL ON)
 # These start containers as fast as they can, which would starve another cluster.
 set_tests_properties(endurance_chaos endurance_managers_chaos PROPERTIES PROCESSORS 2)
+# This starts sixteen Ceph clients at once.
+set_tests_properties(endurance_volume_rbd_kit PROPERTIES PROCESSORS 2)
 
 # Every playground runs these drivers in process, and tests/integration runs the kit over them out of process.
 skep_conformance_test(runtime_conformance_in_process runtime runtime-containerd in-process)

@@ -32,7 +32,7 @@ class LbKind : public Kind {
     return made;
   }
 
-  std::vector<Step> life(const Driver&) const override {
+  std::vector<Step> life(Driver&) const override {
     const auto attach = [](const Object& object) {
       return json{{"scope", object.id},
                   {"endpoint", "e1"},

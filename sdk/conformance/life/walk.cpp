@@ -105,8 +105,7 @@ Status Walk::restart(Driver& driver) {
 }
 
 Status Walk::check_there(Driver& driver) {
-  SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run_->kind().existing(*run_, driver));
-  const auto count = std::ranges::count(ids, object_.id);
+  SKEP_TRY_ASSIGN(const int64_t count, run_->kind().count(*run_, driver, object_.id));
   SKEP_TRY(run_->that(count == 1, fmt::format("{} exists once", object_.id),
                       fmt::format("it is listed {} times", count)));
   const std::vector<std::string> wrong = run_->kind().wrong_with(*run_, driver, object_, done_);
@@ -115,9 +114,8 @@ Status Walk::check_there(Driver& driver) {
 }
 
 Status Walk::check_gone(Driver& driver) {
-  SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run_->kind().existing(*run_, driver));
-  SKEP_TRY(run_->that(std::ranges::find(ids, object_.id) == ids.end(),
-                      fmt::format("{} is gone", object_.id), "it is still listed"));
+  SKEP_TRY_ASSIGN(const int64_t count, run_->kind().count(*run_, driver, object_.id));
+  SKEP_TRY(run_->that(count == 0, fmt::format("{} is gone", object_.id), "it is still listed"));
   const std::vector<std::string> left = run_->kind().left_over(*run_, driver);
   return run_->that(left.empty(), "nothing of it is left", joined_steps(left));
 }

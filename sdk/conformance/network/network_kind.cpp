@@ -80,7 +80,7 @@ class NetworkKind : public Kind {
     remove_netns(object.memory.at("netns"));
   }
 
-  std::vector<Step> life(const Driver& driver) const override {
+  std::vector<Step> life(Driver& driver) const override {
     const bool global = is_global(driver);
     const auto create = [global](const Object& object) {
       return object.memory.at(global ? "create_global" : "create");

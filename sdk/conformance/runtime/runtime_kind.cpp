@@ -64,7 +64,7 @@ class RuntimeKind : public Kind {
     remove_netns(netns_path(run, object.memory.value("number", 0)));
   }
 
-  std::vector<Step> life(const Driver&) const override {
+  std::vector<Step> life(Driver&) const override {
     const auto only = [](const Object& object) { return json{{"id", object.id}}; };
     using Place = Step::Place;
     return {

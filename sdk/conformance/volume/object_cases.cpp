@@ -30,6 +30,7 @@ constexpr Rule kCreateRule{
 constexpr Rule kDetachRule{"volume.h detach", "force without fenced is PRECONDITION"};
 constexpr Rule kUsageRule{"volume.h usage", "used_bytes counts what is in the volume"};
 
+constexpr const char* kNeverListed = "a driver for one node at a time is never asked for its list";
 constexpr std::string_view kUnknownOption = "kit-no-such-option";
 
 Status held_is_busy(Run& run) {
@@ -61,6 +62,7 @@ Status get_and_list_agree(Run& run) {
   const json wanted = volume_create(run, use.name()).value("options", json::object());
   SKEP_TRY(run.that(got.reply.value("options", wanted) == wanted,
                     "the options it was made with: " + wanted.dump(), described(got), got));
+  if (is_single_node(use.driver())) return {};
   const Outcome listed = use.driver().call(volume("list"), json::object());
   SKEP_TRY(run.ok(listed));
   const json volumes = listed.member("volumes");
@@ -76,6 +78,7 @@ Status pages(Run& run) {
   constexpr int kStay = 7;
   constexpr int kMost = 3;
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (is_single_node(*driver)) return run.skip(kNeverListed);
   const auto name = [&](std::string_view kind, int i) {
     return fmt::format("kit-{}-{}{}", run.unique(), kind, i);
   };
@@ -148,6 +151,7 @@ Status bad_value_is_named(Run& run) {
 
 Status validate_changes_nothing(Run& run) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (is_single_node(*driver)) return run.skip(kNeverListed);
   json request = volume_create(run, "x");
   request.erase("volume");
   const Outcome before = driver->call(volume("list"), json::object());
@@ -172,15 +176,11 @@ Status secrets_are_kept(Run& run) {
   json refused = create;
   refused["volume"] = name + "-refused";
   refused["options"][std::string(kUnknownOption)] = "x";
-  const json held{{"volume", name},
-                  {"handle", nullptr},
-                  {"holder", "c1"},
-                  {"holders", json::array()},
-                  {"secrets", {{"password", secret}}}};
   std::vector<Outcome> outcomes{driver->call(volume("create"), create),
-                                driver->call(volume("create"), refused),
-                                driver->call(volume("publish"), held)};
+                                driver->call(volume("create"), refused)};
   SKEP_TRY(run.ok(outcomes[0]));
+  VolumeUse use(run, *driver, create, outcomes[0].member("handle"));
+  outcomes.push_back(use.publish("c1", {}, {{"secrets", create["secrets"]}}));
   SKEP_TRY(run.ok(outcomes[2]));
   for (const std::string_view read : {"get", "list", "mounts", "usage"}) {
     outcomes.push_back(driver->call(volume(read), {{"volume", name}}));
@@ -215,11 +215,8 @@ Status names_stay_inside(Run& run) {
     SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_INVALID, "success or INVALID",
                       described(made), made));
     if (made.ok()) {
-      const Outcome published = driver->call(volume("publish"), {{"volume", name},
-                                                                 {"handle", made.member("handle")},
-                                                                 {"holder", "c1"},
-                                                                 {"holders", json::array()}});
-      SKEP_TRY(run.ok(published));
+      VolumeUse use(run, *driver, volume_create(run, name), made.member("handle"));
+      SKEP_TRY(run.ok(use.publish("c1", {})));
     }
     for (const auto& place : {run.scratch(), driver->folder()}) {
       SKEP_TRY(run.that(!std::filesystem::exists(place + "/" + word),
@@ -296,8 +293,8 @@ Status full_disk(Run& run) {
   const Outcome made = driver.call(volume("create"), volume_create(run, name));
   SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_EXHAUSTED, "EXHAUSTED, or success",
                     described(made), made));
-  SKEP_TRY_ASSIGN(const std::vector<std::string> ids, run.kind().existing(run, driver));
-  const bool listed = std::ranges::find(ids, name) != ids.end();
+  SKEP_TRY_ASSIGN(const int64_t count, run.kind().count(run, driver, name));
+  const bool listed = count > 0;
   SKEP_TRY(run.that(
       listed == made.ok(), "the list has the created volumes and nothing else",
       listed ? "a volume whose create failed is listed" : "a volume that was made is not listed",

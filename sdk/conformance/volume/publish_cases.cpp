@@ -51,9 +51,7 @@ Status a_folder_of_the_host(Run& run) {
 
 Status handle_may_be_absent(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
-  const Outcome published = use.driver().call(
-      volume("publish"),
-      {{"volume", use.name()}, {"handle", nullptr}, {"holder", "c1"}, {"holders", json::array()}});
+  const Outcome published = use.publish("c1", {}, {{"handle", nullptr}});
   SKEP_TRY(use.check_folder(published));
   return run.ok(use.driver().call(
       volume("unpublish"), {{"volume", use.name()}, {"holder", "c1"}, {"holders", json::array()}}));
@@ -154,7 +152,7 @@ Status sharing(Run& run, const std::string& word) {
   const Outcome made = driver->call(volume("create"), request);
   if (!has) return run.fails(made, {SKEP_E_UNIMPLEMENTED});
   SKEP_TRY(run.ok(made));
-  VolumeUse use(run, *driver, request.at("volume"), made.member("handle"));
+  VolumeUse use(run, *driver, request, made.member("handle"));
   const bool readers_only = word == "readonly";
   SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));
   SKEP_TRY(run.ok(use.publish("c1", {}, {{"read_only", readers_only}})));  // a retry

@@ -1,4 +1,5 @@
-// A volume's lifecycle: create, publish to one holder, read, unpublish, remove.
+// A volume's lifecycle: create, publish to one holder, read, unpublish, remove. With a driver for one
+// node at a time, the volume is also attached and staged.
 //
 // The profile's "volume" member supplies the arguments for create: {"create": {"options": {..},
 // ..}}. Cases that expect a rejection use {"other_create": {..}, "bad_option": {"name": ..,
@@ -55,7 +56,7 @@ class VolumeKind : public Kind {
     return made;
   }
 
-  std::vector<Step> life(const Driver& driver) const override {
+  std::vector<Step> life(Driver& driver) const override {
     const auto named = [](const Object& object) {
       return json{{"volume", object.id}, {"handle", object.handle}};
     };
@@ -67,10 +68,33 @@ class VolumeKind : public Kind {
     };
     const auto only = [](const Object& object) { return json{{"volume", object.id}}; };
     const auto nothing = [](const Object&) { return json::object(); };
+    const bool cluster = is_single_node(driver);
+    const auto marked = [cluster](json request) {
+      if (cluster) request["cluster"] = true;
+      return request;
+    };
+    const auto on_node = [named, node = cluster ? node_name(driver) : ""](int epoch) {
+      return [=](const Object& object) {
+        json request = named(object);
+        request.update({{"node", node}, {"epoch", epoch}});
+        return request;
+      };
+    };
+    const auto staged = [named](const Object& object) {
+      json request = named(object);
+      request.update(
+          {{"options", object.memory.at("create").value("options", json::object())}, {"epoch", 1}});
+      if (object.replies.contains("attach")) request.update(object.replies.at("attach"));
+      return request;
+    };
     using Place = Step::Place;
-    const std::vector<Step> all{
-        {Place::up, &volume("create"), [](const Object& o) { return o.memory.at("create"); }, {}},
-        {Place::up, &volume("stage"), named, {}},
+    std::vector<Step> steps{
+        {Place::up,
+         &volume("create"),
+         [=](const Object& o) { return marked(o.memory.at("create")); },
+         {}},
+        {Place::up, &volume("attach"), on_node(1), {}},
+        {Place::up, &volume("stage"), staged, {}},
         {Place::up, &volume("publish"), held, {}},
         {Place::read, &volume("get"), only, {}},
         {Place::read, &volume("list"), nothing, {}},
@@ -79,12 +103,15 @@ class VolumeKind : public Kind {
         {Place::read, &volume("mounts"), nothing, {}},
         {Place::down, &volume("unpublish"), held, {}},
         {Place::down, &volume("unstage"), named, {}},
-        {Place::down, &volume("remove"), named, {}},
+        {Place::down, &volume("detach"), on_node(2), {}},
+        {Place::down, &volume("remove"), [=](const Object& o) { return marked(named(o)); }, {}},
     };
-    std::vector<Step> present;
-    std::ranges::copy_if(all, std::back_inserter(present),
-                         [&](const Step& step) { return driver.has(*step.operation); });
-    return present;
+    using Names = std::vector<std::string_view>;
+    const Names unused = cluster ? Names{"list"} : Names{"attach", "stage", "unstage", "detach"};
+    std::erase_if(steps, [&](const Step& step) {
+      return !driver.has(*step.operation) || std::ranges::count(unused, step.operation->name) > 0;
+    });
+    return steps;
   }
 
   json restore_request(const Object& object, const std::vector<std::string>& done) const override {
@@ -105,6 +132,7 @@ class VolumeKind : public Kind {
   }
 
   Result<std::vector<std::string>> existing(Run& run, Driver& driver) const override {
+    if (is_single_node(driver)) return std::vector<std::string>();
     const Outcome listed = driver.call(volume("list"), json::object());
     SKEP_TRY(run.ok(listed));
     std::vector<std::string> ids;
@@ -114,6 +142,16 @@ class VolumeKind : public Kind {
     }
     return ids;
   }
+
+  Result<int64_t> count(Run& run, Driver& driver, const std::string& id) const override {
+    if (!is_single_node(driver)) return Kind::count(run, driver, id);
+    const Outcome got = driver.call(volume("get"), {{"volume", id}});
+    if (got.status == SKEP_E_NOTFOUND) return 0;
+    SKEP_TRY(run.ok(got));
+    return 1;
+  }
+
+  bool separate(Run&, Driver& driver) const override { return !is_single_node(driver); }
 
   std::vector<std::string> left_over(Run& run, Driver& driver) const override {
     std::vector<std::string> found;
@@ -165,8 +203,8 @@ class VolumeKind : public Kind {
 
   std::vector<Case> cases() const override {
     std::vector<Case> all;
-    for (const std::vector<Case>& some :
-         {volume_publish_cases(), volume_object_cases(), volume_restart_cases()}) {
+    for (const std::vector<Case>& some : {volume_publish_cases(), volume_object_cases(),
+                                          volume_restart_cases(), volume_cluster_cases()}) {
       all.insert(all.end(), some.begin(), some.end());
     }
     return all;
@@ -185,6 +223,20 @@ json volume_create(const Run& run, const std::string& name) {
   json request = run.fact("volume", json::object()).value("create", json::object());
   request["volume"] = name;
   return request;
+}
+
+json cluster_capabilities(Driver& driver) {
+  const json cluster = driver.call(base("capabilities"), json::object()).member("cluster");
+  return cluster.is_object() ? cluster : json::object();
+}
+
+bool is_single_node(Driver& driver) {
+  return cluster_capabilities(driver)["nodes"] == "single";
+}
+
+std::string node_name(Driver& driver) {
+  if (!driver.has(volume("node_info"))) return "conformance";
+  return driver.call(volume("node_info"), json::object()).text("node");
 }
 
 const Kind& volume_kind() {

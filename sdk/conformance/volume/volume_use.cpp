@@ -20,32 +20,83 @@ constexpr std::string_view kDataFile = "/kit-data";
 
 Result<VolumeUse> VolumeUse::create(Run& run, const std::string& suffix) {
   SKEP_TRY_ASSIGN(Driver* const driver, run.started());
-  const std::string name = fmt::format("kit-{}-{}", run.unique(), suffix);
-  const Outcome made = driver->call(volume("create"), volume_create(run, name));
+  return create_with(run, suffix, is_single_node(*driver));
+}
+
+Result<VolumeUse> VolumeUse::create_in_cluster(Run& run, std::string_view operation) {
+  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+  if (cluster_capabilities(*driver).empty())
+    SKEP_TRY(run.skip("the driver has no cluster volumes"));
+  if (!driver->has(volume(operation)))
+    SKEP_TRY(run.skip(fmt::format("the driver has no {}", operation)));
+  return create_with(run, "0", /*cluster=*/true);
+}
+
+Result<VolumeUse> VolumeUse::create_with(Run& run, const std::string& suffix, bool cluster) {
+  json request = volume_create(run, fmt::format("kit-{}-{}", run.unique(), suffix));
+  if (cluster) request["cluster"] = true;
+  const Outcome made = run.driver().call(volume("create"), request);
   SKEP_TRY(run.ok(made));
-  return VolumeUse(run, *driver, name, made.member("handle"));
+  return VolumeUse(run, run.driver(), request, made.member("handle"));
+}
+
+Outcome VolumeUse::call(std::string_view operation, const json& more) {
+  json request{{"volume", name_}, {"handle", handle_}};
+  request.update(more);
+  return driver_->call(volume(operation), request);
+}
+
+json VolumeUse::next_epoch() {
+  return {{"node", node_name(*driver_)}, {"epoch", ++epoch_}};
+}
+
+std::optional<Outcome> VolumeUse::bring() {
+  if (!cluster_) return std::nullopt;
+  if (attachment_.is_null() && driver_->has(volume("attach"))) {
+    const Outcome attached = call("attach", next_epoch());
+    if (!attached.ok()) return attached;
+    attachment_ = attached.reply;
+  }
+  if (!driver_->has(volume("stage"))) return std::nullopt;
+  json request = attachment_;
+  request["options"] = volume_create(*run_, name_).value("options", json::object());
+  request["epoch"] = epoch_;
+  const Outcome staged = call("stage", request);
+  return staged.ok() ? std::nullopt : std::optional(staged);
+}
+
+std::optional<Outcome> VolumeUse::release() {
+  if (cluster_ && driver_->has(volume("unstage"))) {
+    if (const Outcome unstaged = call("unstage"); !unstaged.ok()) return unstaged;
+  }
+  if (std::exchange(attachment_, nullptr).is_null()) return std::nullopt;
+  const Outcome detached = call("detach", next_epoch());
+  return detached.ok() ? std::nullopt : std::optional(detached);
 }
 
 Outcome VolumeUse::publish(const std::string& holder, const std::vector<std::string>& others,
                            const json& more) {
-  json request{{"volume", name_}, {"handle", handle_}, {"holder", holder}, {"holders", others}};
+  if (const std::optional<Outcome> failed = bring()) return *failed;
+  held_ = true;
+  json request{{"holder", holder}, {"holders", others}};
   request.update(more);
-  return driver_->call(volume("publish"), request);
+  return call("publish", request);
 }
 
 Outcome VolumeUse::unpublish(const std::string& holder, const std::vector<std::string>& remaining) {
-  return driver_->call(
-      volume("unpublish"),
-      {{"volume", name_}, {"handle", handle_}, {"holder", holder}, {"holders", remaining}});
+  held_ = !remaining.empty();
+  return call("unpublish", {{"holder", holder}, {"holders", remaining}});
 }
 
-Outcome VolumeUse::remove(const json& more) {
-  json request{{"volume", name_}, {"handle", handle_}};
-  request.update(more);
-  return driver_->call(volume("remove"), request);
+Outcome VolumeUse::remove() {
+  if (const std::optional<Outcome> failed = held_ ? std::nullopt : release()) return *failed;
+  return cluster_ ? call("remove", {{"cluster", true}}) : call("remove");
 }
 
 Status VolumeUse::restart(bool kill, const std::vector<std::string>& holders) {
+  // A node restores only the cluster volumes that it has staged.
+  if (const std::optional<Outcome> failed = bring()) return run_->ok(*failed);
+  held_ = !holders.empty();
   if (kill) {
     driver_->kill();
   } else {
@@ -83,6 +134,7 @@ Status VolumeUse::check_data(const std::string& path, const std::string& text) {
 }
 
 Status VolumeUse::check_unmounted() {
+  if (const std::optional<Outcome> failed = release()) return run_->ok(*failed);
   SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, mounts_below(driver_->folder()));
   return run_->that(mounts.empty(), "nothing mounted once no holder is left",
                     mounts.empty() ? "" : mounts.front() + " is");

@@ -8,6 +8,7 @@ find_package(nlohmann_json REQUIRED)
 
 add_library(wrong_entry OBJECT entry.cpp)
 add_library(wrong_volumes OBJECT volumes.cpp volumes_kept.cpp)
+add_library(wrong_disks OBJECT disks.cpp)
 add_library(wrong_balancer OBJECT balancer.cpp)
 add_library(wrong_networks OBJECT networks.cpp)
 add_library(wrong_containers OBJECT containers.cpp container_watch.cpp execs.cpp images.cpp keeper.cpp)
@@ -15,7 +16,7 @@ add_library(wrong_ebpf OBJECT ebpf.cpp)
 add_library(wrong_vxlan OBJECT vxlan.cpp)
 target_compile_definitions(wrong_ebpf PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:lb-ebpf>")
 target_compile_definitions(wrong_vxlan PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:net-vxlan>")
-foreach(body entry volumes balancer networks containers ebpf vxlan)
+foreach(body entry volumes disks balancer networks containers ebpf vxlan)
   target_include_directories(wrong_${body} PRIVATE ${CMAKE_SOURCE_DIR})
   target_link_libraries(wrong_${body} PRIVATE skep::sdk nlohmann_json::nlohmann_json)
   target_compile_options(wrong_${body} PRIVATE -Oz -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
@@ -37,6 +38,7 @@ function(wrong_driver body mistake)
     skep_add_plugin(${name} ${sources})
   endif()
   set(interfaces_volumes skep.volume/1)
+  set(interfaces_disks skep.volume/1)
   set(interfaces_balancer skep.lb/1)
   set(interfaces_networks skep.network/1)
   set(interfaces_ebpf skep.lb/1)
@@ -90,6 +92,12 @@ foreach(mistake
     sharing-is-not-told none-is-shared onewriter-has-two readonly-is-written takes-bad-values
     detaches-unfenced)
   wrong_driver(volumes ${mistake})
+endforeach()
+foreach(mistake
+    nothing lacks-remove-snapshot create-does-not-adopt stage-creates restore-done-unstages ignores-epochs
+    attaches-twice detaches-anybody fence-spares-mappings unfences-while-mapped shrinks file-system-stays-small
+    snapshots-once)
+  wrong_driver(disks ${mistake})
 endforeach()
 foreach(mistake
     nothing attaches-otherwise detach-of-unknown-fails always-drifts release-keeps one-scope-for-all

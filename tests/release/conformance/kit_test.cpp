@@ -53,7 +53,7 @@ class LeavingKind : public Kind {
   std::string_view name() const override { return "leaving"; }
   skep::Status prepare(Run&) const override { return {}; }
   skep::Result<Object> object(Run&, int) const override { return Object(); }
-  std::vector<Step> life(const Driver&) const override { return {}; }
+  std::vector<Step> life(Driver&) const override { return {}; }
   json altered(const Object&) const override { return nullptr; }
   skep::Result<std::vector<std::string>> existing(Run&, Driver&) const override {
     return std::vector<std::string>();

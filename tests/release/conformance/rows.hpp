@@ -279,6 +279,27 @@ inline Group sharing_group() {
           }};
 }
 
+inline Group cluster_group() {
+  return {"volume.cluster.*",
+          {
+              {"disks-lacks-remove-snapshot",
+               {"volume.cluster.capabilities", "volume.cluster.snapshot"},
+               {}},
+              {"disks-create-does-not-adopt", {"volume.cluster.controller"}, {}},
+              {"disks-stage-creates", {"volume.cluster.stage-unknown"}, {}},
+              {"disks-restore-done-unstages", {"volume.cluster.unstage"}, {}},
+              {"disks-ignores-epochs", {"volume.cluster.epochs"}, {}},
+              {"disks-attaches-twice", {"volume.cluster.second-node"}, {}},
+              {"disks-detaches-anybody", {"volume.cluster.second-node"}, {}},
+              {"disks-fence-spares-mappings", {"volume.cluster.fence"}, {}},
+              {"disks-unfences-while-mapped", {"volume.cluster.unfence"}, {}},
+              {"disks-shrinks", {"volume.cluster.expand"}, {}},
+              {"disks-file-system-stays-small", {"volume.cluster.expand"}, {}},
+              {"disks-snapshots-once", {"volume.cluster.snapshot"}, {}},
+              {"disks-nothing", {}, {}},
+          }};
+}
+
 inline Group create_group() {
   return {
       "volume.create.*,volume.lis*,volume.life.[!s]*,volume.validate.*,volume.secrets,volume.get.*",
@@ -590,6 +611,7 @@ inline std::vector<Group> all_groups() {
       kill_group(),
       volume_group(),
       sharing_group(),
+      cluster_group(),
       create_group(),
       balancer_group(),
       many_services_group(),

@@ -74,7 +74,7 @@ class VolumesProfile {
   VolumesProfile() {
     std::ofstream(path()) << R"({"config": {"color": "red"},
       "unready": {"config": {"color": "red", "store": "/no/such/store"}, "names": "/no/such/store"},
-      "volume": {"bad_option": {"name": "mode", "value": "wide"}}})";
+      "volume": {"may_fence": true, "bad_option": {"name": "mode", "value": "wide"}}})";
   }
   std::string path() const { return folder_.file("profile.json"); }
 
@@ -86,7 +86,7 @@ void check_group(const Group& group) {
   const VolumesProfile profile;
   for (const Row& row : group.rows) {
     check_row(row, row.look.empty() ? group.look : row.look,
-              row.fake.starts_with("volumes-") ? profile.path() : "");
+              row.fake.starts_with("balancer-") ? "" : profile.path());
   }
 }
 
@@ -184,6 +184,7 @@ TEST_CASE("mistakes around restarts are caught", "[restart]") {
 TEST_CASE("mistakes with volumes and holders are caught", "[volume]") {
   check_group(volume_group());
   check_group(sharing_group());
+  check_group(cluster_group());
 }
 TEST_CASE("mistakes with volume parameters are caught", "[create]") {
   check_group(create_group());
