@@ -8,12 +8,14 @@ appended to FOLDER/VOLUME.calls. While the file FOLDER/VOLUME.METHOD exists, its
   refuse   answers an error           hang   waits until the file is gone, then does the work
   garbage  answers with no JSON       drop   does the work and closes the connection
   lie      names a nonexistent path   forget loses the volume first, once, and leaves its mounts
-  /PATH    names that path
+  /PATH    names that path            preempt (Mount) takes the disk from another node
 
-With DISKS, a folder that all nodes see, a volume is a disk that only one node can attach: DISKS/VOLUME exists meanwhile.
+With DISKS, a folder that all nodes see, a volume is a disk that only one node can attach. Its data is in
+DISKS/VOLUME/data. The link DISKS/VOLUME/node names the FOLDER that has it, and any node's Unmount detaches it.
 SPDX-License-Identifier: Apache-2.0
 """
 import json
+import shutil
 import socketserver
 import subprocess
 import sys
@@ -25,31 +27,39 @@ announcement, folder, *disks = map(Path, sys.argv[1:])
 volumes = set()
 
 
-def work(method, name):
+def work(method, name, fault):
     path = folder / "mounts" / name
+    disk = disks and disks[0] / name
+    known = {one.name for one in disks[0].iterdir()} if disk else volumes
     if method == "Activate":
         return {"Implements": ["VolumeDriver"]}
     if method == "Capabilities":
         return {"Capabilities": {"Scope": "global"}}
     if method == "List":
-        return {"Volumes": [{"Name": one} for one in sorted(volumes)] or None}
+        return {"Volumes": [{"Name": one} for one in sorted(known)] or None}
     if method == "Create":
         volumes.add(name)
-    elif name not in volumes:
+        if disk:
+            (disk / "data").mkdir(parents=True, exist_ok=True)
+    elif name not in known:
         return {"Err": "no such volume"}
     elif method == "Get":
         return {"Volume": {"Name": name}}
     elif method == "Remove":
-        volumes.remove(name)
+        volumes.discard(name)
+        if disk:
+            shutil.rmtree(disk)
     elif method == "Mount":
-        if disks and subprocess.run(["mkdir", disks[0] / name], capture_output=True).returncode != 0:
+        if disk and subprocess.run(["ln", "-sTf" if fault == "preempt" else "-sT", folder, disk / "node"]).returncode != 0:
             return {"Err": "the disk is attached to another machine"}
-        subprocess.run(["mount", "--mkdir", "-t", "tmpfs", "double", path], check=True)
+        source = ["--bind", disk / "data"] if disk else ["-t", "tmpfs", "double"]
+        subprocess.run(["mount", "--mkdir", *source, path], check=True)
         return {"Mountpoint": str(path)}
     elif method == "Unmount":
-        if disks and path.is_mount():
-            (disks[0] / name).rmdir()
-        return {"Err": subprocess.run(["umount", path], capture_output=True, text=True).stderr}
+        error = subprocess.run(["umount", path], capture_output=True, text=True).stderr
+        if disk and not error:
+            (disk / "node").unlink(missing_ok=True)
+        return {"Err": error}
     return {"Err": ""}
 
 
@@ -72,7 +82,7 @@ class Handler(BaseHTTPRequestHandler):
         wrong = {"refuse": '{"Err": "the array says no"}', "garbage": "<html>\x1b", "lie": '{"Mountpoint": "/nowhere"}'}
         if fault and fault.startswith("/"):
             wrong[fault] = json.dumps({"Mountpoint": fault})
-        answer = wrong.get(fault) or json.dumps(work(method, name))
+        answer = wrong.get(fault) or json.dumps(work(method, name, fault))
         if fault != "drop":
             self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{answer}".encode())
 
