@@ -70,6 +70,8 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
                      "), where volume " + home.claim->volume + " was last used";
   if (home.policy == model::VolumePolicy::move) return text;
+  if (home.node && home.node->status.state == model::NodeState::ready)
+    text += "; to take the data along: skep volume move " + home.claim->volume + " NODE";
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
          home.claim->service;
@@ -87,7 +89,7 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
   std::string names;
   for (const std::string& name : services) names += (names.empty() ? "" : ", ") + name;
   return "the tasks of " + names + " stop until " + node.description.hostname +
-         " is active again, because their local volumes are there";
+         " is active again, because their local volumes are there (see skep volume move)";
 }
 
 }  // namespace skep::scheduler
