@@ -115,7 +115,7 @@ services() {
   bad 1 400 'DriverOpts: expected an object' POST /volumes/create '{"Name":"data","DriverOpts":["a"]}'
   bad 1 400 'too short' POST /volumes/create '{"Name":"x"}'
   bad 1 404 'plugin "ceph" not found' POST /volumes/create '{"Name":"data","Driver":"ceph"}'
-  bad 1 501 'ClusterVolumeSpec' POST /volumes/create '{"Name":"data","ClusterVolumeSpec":{"Group":"g"}}'
+  bad 1 501 'Secrets' POST /volumes/create '{"Name":"data","ClusterVolumeSpec":{"Secrets":[{"Key":"k"}]}}'
   bad 1 400 'only one value is expected' POST '/volumes/prune?filters=%7B%22all%22:%5B%221%22,%22true%22%5D%7D'
   bad 1 400 "invalid filter 'dangling=\\[yes\\]'" GET '/volumes?filters=%7B%22dangling%22:%5B%22yes%22%5D%7D'
   bad 1 404 '^get a/b: no such volume$' DELETE /volumes/a/b

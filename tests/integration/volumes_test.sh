@@ -80,10 +80,6 @@ by_hand() {
   refused 'includes invalid characters for a local volume name' docker_at 1 volume create ./here
   refused 'volume name is too short' at 1 volume create x
   refused 'create typo: driver local:' docker_at 1 volume create -o no-such-option=1 typo
-  refused 'not implemented yet: ClusterVolumeSpec' docker_at 1 volume create --type mount --sharing all shared
-  refused 'not implemented yet: cluster volumes (--sharing)' at 1 volume create --sharing all shared
-  refused 'not implemented yet: cluster volumes' at 1 volume update --availability drain data
-  refused 'not implemented yet: cluster volumes (--cluster)' at 1 volume ls --cluster
   refused 'specify both --all and --filter all=1' at 1 volume prune -af --filter all=0
   refused 'specify both --all and --filter all=1' docker_at 1 volume prune -af --filter all=0
   docker_at 1 volume rm -f nothing >/dev/null
@@ -238,8 +234,10 @@ others() {
   refused 'must be "enabled", "disabled", "writable", or "readonly"' \
     at 1 service create --detach --mount type=bind,src=/a,dst=/a,bind-propagation=rprivate,bind-recursive=no $image
   refused 'duplicate mount point: /a' docker_at 1 service create --detach --mount src=aa,dst=/a --mount src=bb,dst=/a $image
-  refused 'not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster' \
-    docker_at 1 service create --detach --mount type=cluster,src=aa,dst=/a $image
+  refused "the source must be a volume's name" docker_at 1 service create --detach --mount type=cluster,dst=/a $image
+  refused 'only services can mount a cluster volume' docker_at 1 create --mount type=cluster,src=aa,dst=/a $image
+  refused 'no node has a driver "local" that supports cluster volumes' at 1 volume create --sharing all shared
+  refused 'site is not a cluster volume' at 1 volume update --availability drain site
   expect site docker_at 1 volume ls -q
   echo "what can't be mounted says why"
 }

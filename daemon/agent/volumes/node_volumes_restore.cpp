@@ -177,16 +177,18 @@ Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
 drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids(driver.untracked.begin(), driver.untracked.end());
+  std::set<std::string> staged;
   for (const auto& [name, row] : rows_) {
     if (row.driver != driver.named.name) continue;
     ids.push_back(name);
+    if (row.cluster) staged.insert(name);
     if (row.stage != VolumeStage::made) continue;
     std::vector<std::string> holders(row.holders.begin(), row.holders.end());
     plan.objects.push_back(drivers::restored_volume(name, row.handle, holders));
   }
   plan.ids = std::move(ids);
-  plan.told = [withheld = driver.withheld, of = driver.named.name](const std::string& name,
-                                                                   const Status& back) {
+  plan.told = [withheld = driver.withheld, of = driver.named.name, staged](const std::string& name,
+                                                                           const Status& back) {
     const auto at = withheld->volumes.find(name);
     const std::string before = at == withheld->volumes.end() ? "" : at->second;
     if (!back && is_temporary(back.error().kind)) {
@@ -197,6 +199,7 @@ drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
     }
     // Keep the row. It is up to the operator to decide what to do about the lost data.
     if (back || back.error().message == before) return;
+    if (back.error().kind == ErrorKind::not_found && staged.contains(name)) return;  // a reboot
     base::log_warning("agent", "volume " + name + " of driver " + of +
                                    " could not be restored: " + back.error().message);
   };

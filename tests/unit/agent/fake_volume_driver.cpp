@@ -111,6 +111,15 @@ Reply<std::string> FakeVolumeDriver::publish(drivers::VolumeHolding holding) {
   co_return path_prefix + root_ + "/" + holding.volume;
 }
 
+Reply<model::VolumeReport> FakeVolumeDriver::perform(const model::ClusterVolume& volume,
+                                                     const model::VolumeStep& step) {
+  steps.push_back(step.action);
+  SKEP_CO_TRY(co_await begin("step " + volume.spec.name));
+  if (step.action == model::VolumeAction::stage) volumes.try_emplace(volume.spec.name);
+  const model::VolumeReport done{step};
+  co_return done;
+}
+
 Reply<void> FakeVolumeDriver::unpublish(drivers::VolumeHolding holding) {
   calls.push_back("unpublish " + holding.volume + " by " + holding.holder + " with " +
                   joined(holding.holders));

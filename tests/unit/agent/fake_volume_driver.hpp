@@ -37,6 +37,8 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   Reply<void> unpublish(drivers::VolumeHolding holding) override;
   Reply<int64_t> usage(std::string volume) override;
   Reply<std::optional<model::ClusterDriver>> cluster_support() override { co_return cluster; }
+  Reply<model::VolumeReport> perform(const model::ClusterVolume& volume,
+                                     const model::VolumeStep& step) override;
   Reply<void> restore_from(drivers::RestoreSource source) override;
   void forget_source() override { source_ = nullptr; }
 
@@ -52,6 +54,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   void go_on() { never_.notify(); }
 
   std::optional<model::ClusterDriver> cluster;
+  std::vector<model::VolumeAction> steps;  // for the faults below, the operation is "step NAME"
   std::map<std::string, Made> volumes;
   std::map<std::string, Error>
       refusals;  // by operation; fails without effect while set; "restore NAME": only that volume

@@ -346,6 +346,10 @@ void World::start_agent() {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
+  options.report_volume = [this](model::VolumeReport report) -> boost::asio::awaitable<Status> {
+    volume_reports.push_back(std::move(report));
+    co_return Status();
+  };
   options.local_address = local_address;
   options.audit_period = audit_period;
   options.probe_period = options.urgent_probe_period = std::chrono::milliseconds(20);

@@ -175,6 +175,7 @@ class World {
   std::function<model::Ipv4(model::Ipv4)> local_address;
   std::chrono::milliseconds audit_period{60'000};
   std::vector<TaskReport> reports;
+  std::vector<model::VolumeReport> volume_reports;
   std::vector<NodeEvent> events;
   std::unique_ptr<Agent> agent;
 };

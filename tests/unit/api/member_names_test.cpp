@@ -61,14 +61,14 @@ TEST_CASE("the keys of labels, options and sysctls stay as they are") {
 TEST_CASE("unimplemented features are rejected in any spelling") {
   for (const char* text :
        {R"({"endpointspec":{"ports":[{"protocol":"Sctp"}]}})",
-        R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"cluster"}]}}})",
+        R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"type":"image"}]}}})",
         R"({"tasktemplate":{"ContainerSpec":{"mounts":[{"imageoptions":{"x":1}}]}}})"}) {
     INFO(text);
     CHECK(refusal(text).starts_with("not implemented yet: "));
   }
   CHECK(parse_swarm_init(R"({"spec":{"caconfig":{"signingcacert":"x"}}})").error().message ==
         "not implemented yet: Spec.CAConfig.SigningCACert");
-  CHECK(parse_volume_create(R"({"clustervolumespec":{}})").error().kind ==
+  CHECK(parse_volume_create(R"({"clustervolumespec":{"secrets":[{}]}})").error().kind ==
         ErrorKind::unimplemented);
 }
 

@@ -161,14 +161,14 @@ TEST_CASE("unimplemented mount types and options are rejected by name") {
     CHECK(spec.error().kind == ErrorKind::unimplemented);
     return spec.error().message;
   };
-  CHECK(refused(R"({"Type":"cluster","Source":"x","Target":"/x"})") ==
-        "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster");
+  CHECK(refused(R"({"Type":"image","Source":"x","Target":"/x"})") ==
+        "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type image");
   CHECK(refused(R"({"Type":"volume","Target":"/x","VolumeOptions":{"Later":"a"}})") ==
         "not implemented yet: VolumeOptions.Later");
   CHECK(refused(R"({"Type":"bind","Source":"/x","Target":"/x",
       "BindOptions":{"Propagation":"rprivate","Later":false}})") == "accepted");
-  CHECK(refused(R"({"Type":"Cluster","Source":"x","Target":"/x"})") ==
-        "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type cluster");
+  CHECK(refused(R"({"Type":"Image","Source":"x","Target":"/x"})") ==
+        "not implemented yet: TaskTemplate.ContainerSpec.Mounts: type image");
 }
 
 TEST_CASE("a subpath stays inside a named volume") {
@@ -261,9 +261,24 @@ TEST_CASE("volume inspect, list and create documents match Docker's") {
   CHECK(docker_json::parse_volume_create(docker_json::value_text(*asked)) == *asked);
   CHECK(docker_json::parse_volume_create("{}"));
   CHECK(docker_json::parse_volume_create(R"({"Name":7})").error().kind == ErrorKind::invalid);
-  const auto cluster = docker_json::parse_volume_create(R"({"ClusterVolumeSpec":{}})");
-  REQUIRE_FALSE(cluster);
-  CHECK(cluster.error().message == "not implemented yet: ClusterVolumeSpec");
+}
+
+TEST_CASE("a cluster volume is read as Docker's client sends it") {
+  const auto asked = docker_json::parse_volume_create(
+      R"({"Name":"data","Driver":"rbd","ClusterVolumeSpec":{"Group":"g","Availability":"pause",
+      "AccessMode":{"Scope":"multi","Sharing":"onewriter","BlockVolume":{}},
+      "AccessibilityRequirements":{},"CapacityRange":{"RequiredBytes":1,"LimitBytes":2}}})");
+  const model::ClusterVolumeSpec spec{"data",
+                                      "rbd",
+                                      {},
+                                      {},
+                                      "g",
+                                      model::VolumeScope::multi,
+                                      model::VolumeSharing::onewriter,
+                                      model::NodeAvailability::pause,
+                                      1,
+                                      2};
+  CHECK(asked.value().cluster == spec);
 }
 
 TEST_CASE("mount order doesn't change the template, since the docker CLI sorts mounts") {

@@ -66,8 +66,9 @@ TEST_CASE("an invalid volume request is rejected before it reaches the agent") {
   CHECK(refused(R"({"Driver":{}})") == "400 Driver: expected a string, got object");
   CHECK(refused(R"({"DriverOpts":["a"]})") == "400 DriverOpts: expected an object, got array");
   CHECK(refused(R"({"Labels":{"a":1}})") == "400 Labels.a: expected a string, got number");
-  CHECK(refused(R"({"Name":"x","ClusterVolumeSpec":{"Group":"g"}})") ==
-        "501 not implemented yet: ClusterVolumeSpec");
+  CHECK(
+      refused(R"({"Name":"x","ClusterVolumeSpec":{"AccessMode":{"Scope":"few"}}})") ==
+      "400 ClusterVolumeSpec.AccessMode.Scope: unknown value 'few', expected one of single, multi");
   CHECK(world.volumes.calls.empty());
   CHECK(
       world.ask("POST", "/volumes/create", R"({"Labels":null,"ClusterVolumeSpec":null})").status ==

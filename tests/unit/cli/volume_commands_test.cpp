@@ -29,18 +29,26 @@ TEST_CASE("an invalid volume create is rejected before contacting the daemon") {
   CHECK(daemon.asked().empty());
 }
 
-TEST_CASE("every docker option for cluster volumes is recognised and rejected by name") {
+TEST_CASE("any option of cluster volumes makes one") {
   FakeDaemon daemon;
-  for (const std::string option :
-       {"availability", "group", "limit-bytes", "required-bytes", "scope", "secret", "sharing",
-        "topology-preferred", "topology-required", "type"}) {
-    CHECK(run_skep(daemon, "volume create --" + option + " a=b --" + option + " c=d data") ==
-          "not implemented yet: cluster volumes (--" + option + ")\nexit 1\n");
-  }
-  CHECK(run_skep(daemon, "volume ls --cluster") ==
-        "not implemented yet: cluster volumes (--cluster)\nexit 1\n");
-  CHECK(run_skep(daemon, "volume update --availability drain data") ==
-        "not implemented yet: cluster volumes (volume update)\nexit 1\n");
+  daemon.answer("POST /volumes/create", 201, R"({"Name":"data"})");
+  CHECK(run_skep(daemon, "volume create -d rbd --required-bytes 1k --sharing all data") ==
+        "data\n");
+  CHECK(daemon.asked() ==
+        Words{R"(POST /volumes/create {"Name":"data","Driver":"rbd","DriverOpts":{},"Labels":{},)"
+              R"("ClusterVolumeSpec":{"CapacityRange":{"RequiredBytes":1024},)"
+              R"("AccessMode":{"Sharing":"all"}}})"});
+}
+
+TEST_CASE("what cluster volumes lack, or an unconfirmed release, never reaches the daemon") {
+  FakeDaemon daemon;
+  for (const std::string option : {"secret", "topology-preferred", "topology-required", "type"})
+    CHECK(
+        run_skep(daemon, "volume create --" + option + " a=b data").starts_with("not implemented"));
+  CHECK(run_skep(daemon, "volume create --limit-bytes much data").starts_with("--limit-bytes: "));
+  CHECK(run_skep(daemon, "volume update data") ==
+        "give --availability or --required-bytes\nexit 1\n");
+  CHECK(run_skep(daemon, "volume release data").ends_with("and add --force\nexit 1\n"));
   CHECK(daemon.asked().empty());
 }
 

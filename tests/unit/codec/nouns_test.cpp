@@ -129,6 +129,54 @@ TEST_CASE("the samples leave no field of a message unset") {
   sample_is_full<proto::Config>(samples::config());
 }
 
+TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refused") {
+  using namespace skep::model;
+  const VolumeTrouble trouble{"down", 2, true};
+  const VolumeAttachment attachment{{{3, 4}},
+                                    "a",
+                                    samples::node().description.cluster_drivers[0],
+                                    AttachmentState::fenced,
+                                    5,
+                                    "{}",
+                                    6,
+                                    {{{{7, 8}}, VolumeUse::owns, UserState::leaving}},
+                                    "busy",
+                                    trouble,
+                                    1};
+  const ClusterVolumeSpec spec{"data",
+                               "rbd",
+                               {{"size", "1G"}},
+                               {{"tier", "gold"}},
+                               "g",
+                               VolumeScope::multi,
+                               VolumeSharing::all,
+                               NodeAvailability::drain,
+                               1,
+                               2};
+  const ClusterVolume volume{{{1, 2}},
+                             samples::task().meta,
+                             spec,
+                             StorageState::ready,
+                             "1",
+                             6,
+                             trouble,
+                             {{3, 4}},
+                             5,
+                             {attachment},
+                             {{"monday", {9}, StorageState::ready, trouble}},
+                             {"db.1:/data"}};
+  survives<proto::ClusterVolume>(volume);
+  sample_is_full<proto::ClusterVolume>(volume);
+  const VolumeHold hold{{{1, 2}}, volume.meta, {"data"}, {{3, 4}}, "a move",
+                        true,     true,        {9},      volume.id};
+  survives<proto::VolumeHold>(hold);
+  sample_is_full<proto::VolumeHold>(hold);
+  proto::ClusterVolume message;
+  codec::encode(volume, &message);
+  message.mutable_attachments(0)->set_state(99);
+  CHECK(codec::decode(message).error().message == "volume: attachments: unknown value 99");
+}
+
 TEST_CASE("a volume claim round-trips, also before its first move") {
   model::VolumeClaim claim{{{1, 2}}, samples::task().meta, "db", 1, "data", {{3, 4}}, "b", "a",
                            {{5, 6}}};

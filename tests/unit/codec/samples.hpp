@@ -69,6 +69,8 @@ inline model::Node node() {
   n.description.shares_port = true;
   n.description.clear_tunnel = model::TunnelState::probed;
   n.description.encrypted_tunnel = model::TunnelState::cut_off;
+  n.description.cluster_drivers = {
+      {"rbd", "volume-rbd", "10.0.0.1", true, model::VolumeFence::node}};
   n.status = {
       model::NodeState::disconnected, "heartbeat failure", "10.0.0.7", {1'700'000'000}, {9}};
   n.role = model::NodeRole::manager;
@@ -205,6 +207,7 @@ inline model::Task task() {
   t.outgoing = true;
   t.is_restart = true;
   t.lost_node = true;
+  t.volumes = {{{{1, 2}}, "data", 1}};
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
   t.status.nonlocal_volumes = {"share"};

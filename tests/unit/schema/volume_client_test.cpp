@@ -16,6 +16,22 @@ using skep::test::Recording;
 
 }  // namespace
 
+TEST_CASE("the steps of a cluster volume match the schemas") {
+  using namespace skep::model;
+  Recording driver;
+  VolumeDriver volumes(driver.plugin());
+  const NodeId node{{1, 2}};
+  const ClusterVolume volume{.spec = {"data", "rbd"}, .epoch = 1, .attachments = {{node}}};
+  for (uint32_t number = 0; VolumeAction(number) <= VolumeAction::unfence; ++number) {
+    const VolumeStep step{{}, VolumeAction(number), node, 1, 1024, {}, "monday"};
+    if (step.action != VolumeAction::confirm_unmount) driver.ok(volumes.perform(volume, step));
+  }
+  const std::set<std::string> seen = driver.check();
+  for (const std::string operation :
+       {"attach", "detach", "stage", "unstage", "unfence", "remove_snapshot"})
+    CHECK(seen.contains("skep.volume/1 " + operation));
+}
+
 TEST_CASE("the daemon's volume requests match the schemas") {
   Recording driver;
   VolumeDriver volumes(driver.plugin());

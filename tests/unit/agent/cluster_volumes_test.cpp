@@ -1,0 +1,137 @@
+// A node's part in cluster volumes. The test plays the managers, and edits the rows by hand.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "tests/unit/agent/volumes_world.hpp"
+
+namespace skep::agent::test {
+namespace {
+
+using model::AttachmentState;
+using model::TaskState;
+using model::VolumeAction;
+
+// A task that has been granted the volume "data", once send() is called.
+struct GrantedTask {
+  GrantedTask() {
+    world.nfs.cluster = {.single_node = true, .fence = model::VolumeFence::node};
+    task.task.volumes = {{rows[0].id, "data", 0}};
+    own().users = {{task.task.id, model::VolumeUse::writes, model::UserState::granted}};
+    world.start_agent();
+  }
+  model::VolumeAttachment& own() { return rows[0].attachments[0]; }
+  void send() {
+    AssignmentSet set{0, {task}, self};
+    for (const auto& row : rows) set.volumes[row.id] = std::make_shared<model::ClusterVolume>(row);
+    world.agent->assign(set);
+  }
+  void start() {
+    send();
+    REQUIRE(world.is(task, TaskState::running));
+  }
+  bool has_reported(size_t count) {
+    return world.until([&] { return world.volume_reports.size() >= count; });
+  }
+  bool shows(const std::string& error) {
+    return world.until([&] { return world.last(task).error == error; });
+  }
+
+  World world;
+  model::NodeId self{{1, 1}};
+  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  std::vector<model::ClusterVolume> rows = {
+      {.id = {{2, 2}},
+       .spec = {"data", "nfs"},
+       .state = model::StorageState::ready,
+       .attachments = {{.node = self, .state = AttachmentState::attached}}}};
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(GrantedTask, "a task shows what it waits for, and starts with its grant") {
+  own().users[0].state = model::UserState::waiting;
+  own().obstacle = "fencing node2";
+  send();
+  REQUIRE(shows("waiting for volume data: fencing node2"));
+  CHECK(world.nfs.steps.empty());
+  own().users[0].state = model::UserState::granted;
+  start();
+  CHECK(volumes(world).list().empty());
+  CHECK(remove(world, "data", /*force=*/true).error().kind == ErrorKind::conflict);
+  CHECK(create(world, {"other", "nfs"}).error().kind == ErrorKind::conflict);
+}
+
+TEST_CASE_METHOD(GrantedTask, "a grant is void without a session, and after a restart") {
+  send();
+  world.agent->set_managed(false);
+  REQUIRE(shows("waiting for a manager to hand out volume data"));
+  world.stop_agent();
+  world.start_agent();
+  CHECK(create(world, {"plain"}));  // the drivers are restored by now
+  CHECK(world.nfs.steps.empty());
+  start();
+}
+
+TEST_CASE_METHOD(GrantedTask, "an unmount is confirmed only once the container has stopped") {
+  start();
+  own().users[0].state = model::UserState::leaving;
+  task.task.desired = TaskState::shutdown;
+  world.runtime.stop_hangs = true;
+  send();
+  CHECK(create(world, {"plain"}));  // takes many turns of the loop
+  CHECK(world.volume_reports.empty());
+  world.runtime.stop_hangs = false;
+  world.runtime.changed.notify();
+  REQUIRE(has_reported(1));
+  CHECK(world.volume_reports[0].step.action == VolumeAction::confirm_unmount);
+}
+
+TEST_CASE_METHOD(GrantedTask, "a fenced node kills the container and flushes nothing") {
+  start();
+  own().state = AttachmentState::fenced;
+  task.task.desired = TaskState::shutdown;
+  send();
+  REQUIRE(has_reported(1));
+  CHECK(world.runtime.stop_signal == "SIGKILL");
+  CHECK(world.nfs.steps.back() == VolumeAction::discard);
+  CHECK_FALSE(volumes(world).find("data"));
+}
+
+TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is reported") {
+  own().state = AttachmentState::unfencing;
+  send();
+  REQUIRE(has_reported(1));
+  world.agent->set_managed(false);
+  send();
+  REQUIRE(has_reported(2));
+  CHECK(world.nfs.steps == std::vector{VolumeAction::unfence});
+}
+
+TEST_CASE_METHOD(GrantedTask, "a volume that hangs holds up no other") {
+  rows.push_back({.id = {{1, 1}}, .spec = {"stuck", "nfs"}, .controller = self});
+  world.nfs.hangs_before = {"step stuck"};
+  own().state = AttachmentState::staging;
+  send();
+  REQUIRE(has_reported(1));
+  CHECK(world.nfs.steps.size() == 2);
+  CHECK(world.volume_reports[0].step.volume == rows[0].id);
+}
+
+TEST_CASE_METHOD(GrantedTask, "a cluster volume never hides a local one of its name") {
+  REQUIRE(create(world, {"data"}));
+  own().state = AttachmentState::staging;
+  send();
+  REQUIRE(has_reported(1));
+  CHECK(world.volume_reports[0].outcome == model::StepOutcome::failed);
+  CHECK(volumes(world).find("data").value().driver == "local");
+}
+
+TEST_CASE_METHOD(GrantedTask, "a node that leaves flushes its volumes only if it had a session") {
+  start();
+  const bool managed = GENERATE(false, true);
+  world.agent->set_managed(managed);
+  REQUIRE(world.run(world.agent->remove_all(std::chrono::seconds(10))));
+  CHECK(world.nfs.steps.back() == (managed ? VolumeAction::unstage : VolumeAction::discard));
+}
+
+}  // namespace skep::agent::test
