@@ -56,6 +56,26 @@ void Faults::plan_next() {
   });
 }
 
+void Faults::silence_holders() {
+  const Time time = machines_.now() + machines_.draw(2s, 25s);
+  if (time >= end_) return;
+  at(time, [this] {
+    silence_holders();
+    std::vector<size_t> hosts;
+    checks_.rows().each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+      for (const model::VolumeAttachment& one : volume->attachments) {
+        if (host_of(one.node) != 0 || managers_ > 1) hosts.push_back(host_of(one.node));
+      }
+    });
+    if (hosts.empty()) return;
+    const size_t host = hosts[random_.below(hosts.size())];
+    const bool stalls = !hit_[host] && random_.per_mille(500);
+    const Time until = std::min(machines_.now() + machines_.draw(3s, 20s), end_);
+    machines_.note(What::fault, host, stalls ? "stall, with a volume" : "no link, with a volume");
+    stalls ? stall(host, until) : isolate(host, until);
+  });
+}
+
 void Faults::start_at(size_t host, Time time) {
   hit_[host] = true;
   at(time, [this, host] {

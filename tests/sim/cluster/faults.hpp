@@ -16,6 +16,8 @@ class Faults {
 
   // Causes faults from now on. All are over at `end`, but for a skepd that is still stopping.
   void begin(Time end);
+  // After begin(): also stalls or cuts off nodes that have cluster volumes, often beyond their grace.
+  void silence_holders();
 
  private:
   // A fault lasts until the given time.

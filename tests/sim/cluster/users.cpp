@@ -48,7 +48,7 @@ void set_replicas(model::ServiceSpec& spec, uint64_t replicas) {
 
 }  // namespace
 
-Users::Users(Machines& machines, Nodes& nodes, Checks& checks, uint64_t volumes_per_mille)
+Users::Users(Machines& machines, Nodes& nodes, Checks& checks, bool has_volumes)
     : machines_(machines),
       random_(machines.random()),
       nodes_(nodes),
@@ -57,7 +57,7 @@ Users::Users(Machines& machines, Nodes& nodes, Checks& checks, uint64_t volumes_
       services_max_(random_.between(1, 3)),
       bad_images_(one_of<uint64_t>(random_, {0, 150, 400})),
       node_changes_(one_of<uint64_t>(random_, {0, 100, 300})),
-      has_volumes_(random_.per_mille(volumes_per_mille)) {}
+      has_volumes_(has_volumes) {}
 
 void Users::begin(Time end) {
   for (uint64_t i = 1; i <= services_max_; ++i) {

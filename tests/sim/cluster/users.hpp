@@ -14,7 +14,7 @@ namespace skep::sim::cluster {
 class Users {
  public:
   // The references outlive this object.
-  Users(Machines& machines, Nodes& nodes, Checks& checks, uint64_t volumes_per_mille);
+  Users(Machines& machines, Nodes& nodes, Checks& checks, bool has_volumes);
 
   // Makes changes at random times from now until `end`.
   void begin(Time end);

@@ -41,10 +41,13 @@ World::World(const RunOptions& options, TraceRing& ring, uint64_t volumes)
     : options_(options),
       random_(options.seed),
       trace_(ring, options.print_trace),
+      has_volumes_(random_.per_mille(volumes)),
       managers_(draw_managers(random_)),
-      machines_(managers_ + random_.below(managers_ == 1 ? 5 : 3), random_, trace_),
+      machines_(
+          std::max<size_t>(managers_ + random_.below(managers_ == 1 ? 5 : 3), has_volumes_ ? 3 : 1),
+          random_, trace_),
       checks_(machines_),
-      users_(machines_, nodes_, checks_, volumes),
+      users_(machines_, nodes_, checks_, has_volumes_),
       faults_(machines_, nodes_, checks_, managers_) {
   spdlog::default_logger()->sinks() = {std::make_shared<TraceSink>(checks_)};
   for (size_t host = 0; host < machines_.count(); ++host) {
@@ -65,6 +68,7 @@ RunResult World::run() {
   const Time end = machines_.now() + manager::kTick * options_.ticks;
   users_.begin(end);
   faults_.begin(end);
+  if (has_volumes_) faults_.silence_holders();
   run_until(end);
   checks_.storage().end_faults();
   if (!checks_.failure()) machines_.note(What::phase, {}, "the faults end");

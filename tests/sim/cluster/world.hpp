@@ -28,6 +28,7 @@ class World {
   const RunOptions options_;
   Random random_;
   Trace trace_;
+  bool has_volumes_;
   size_t managers_;
   Machines machines_;
   Checks checks_;
