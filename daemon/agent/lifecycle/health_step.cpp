@@ -109,18 +109,22 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
   };
   const base::MonoTime start = moment(started_at);
   base::MonoTime last = state.log.empty() ? start : moment(state.log.back().ended_at);
+  const auto is_paused = [&] {
+    const auto row = node.table.get(container.config.id);
+    return row && row->state == ContainerState::paused;
+  };
   co_await prober.kill_probe();
   while (true) {
     const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
     co_await async::sleep_for(due - base::mono_time());
     const model::Nanoseconds age = base::mono_time() - start;
-    if (const auto row = node.table.get(container.config.id);
-        row && row->state == ContainerState::paused) {
+    if (is_paused()) {
       last = base::mono_time();
       continue;
     }
     Result<health::Probe> probe = co_await prober.probe(check.timeout);
     last = base::mono_time();
+    if (is_paused()) continue;  // the probe was frozen too
     if (probe) {
       hide_secrets(container, &probe->output);
       set_health(container, health::after_probe(check, state, std::move(*probe), age));
