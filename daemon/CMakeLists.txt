@@ -1,6 +1,6 @@
 # skepd: the adapters around the core, one folder for each module.
 set(SKEP_HEADERS daemon)
-foreach(module base storage transport drivers dns ports agent netcheck manager membership api)
+foreach(module base storage transport drivers dns ports archive agent netcheck manager membership api)
   add_subdirectory(${module})
 endforeach()
 
@@ -10,4 +10,4 @@ target_compile_definitions(skepd PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD})
 skep_warnings(skepd)
 # skepd starts these from its own folder.
-add_dependencies(skepd skep-dns skep-plugin-host skep-ports skep-socket)
+add_dependencies(skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket)

@@ -44,6 +44,7 @@ LAYERS = [
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
+    (r"daemon/archive/", r"core/(?!model/)|daemon/(?!archive/)", "skep-archive knows only a folder and a stream"),
     (r"daemon/ports/", r"core/(?!model/)|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),
@@ -85,8 +86,8 @@ FORBIDDEN_CODE = [
     (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples|abi)/",
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
-    # Storage has its own seam to the file system, for tests that lose unsynced writes.
-    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system)\.cpp",
+    # Storage has its own seam to the file system, for tests that lose unsynced writes. Staging is inside a volume.
+    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system|archive/staging)\.cpp",
      "make folders with base::make_folder, which states their mode"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"\basio::detached\b", r"daemon/", None, "it drops exceptions: use async::spawn"),

@@ -213,7 +213,7 @@ def main():
     users = [User(number, "upgrade", USER_PAUSE_MAX_S) for number in range(3)]
     for user in users:
         user.start()
-    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
+    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd", "skep-archive", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
     new = subprocess.run([f"{sys.argv[1]}/bin/skepd", "--version"], text=True, check=True,
                          stdout=subprocess.PIPE).stdout.split()[-1]
     for node in MANAGERS:
