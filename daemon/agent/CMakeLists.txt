@@ -17,6 +17,7 @@ skep_library(skep_agent
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
+    copies/archive_process.cpp copies/node_copies.cpp volumes/node_volumes_copies.cpp
     images/image_config.cpp images/image_collector.cpp images/node_images.cpp images/task_images.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
@@ -28,7 +29,7 @@ skep_library(skep_agent
     networks/overlay_guests.cpp networks/plain_networks.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
     skep_volume_queues Boost::headers Threads::Threads
-  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite ZLIB::ZLIB ${SKEP_RE2})
+  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
 
 add_subdirectory(session)

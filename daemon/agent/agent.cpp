@@ -17,6 +17,7 @@
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/node_containers.hpp"
+#include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
 #include "daemon/agent/images/node_images.hpp"
@@ -94,7 +95,7 @@ class Agent::Core {
   std::vector<TaskReport> reports() const;
   const AgentOptions& options() const { return options_; }
   NodeResources resources() {
-    return {*containers_, *images_, *volumes_, *networks_, events_, *plain_, *access_};
+    return {*containers_, *images_, *volumes_, *networks_, events_, *plain_, *access_, *copies_};
   }
   NodeVolumes& volumes() { return *volumes_; }
   TaskNetworks& networks() { return *networks_; }
@@ -154,6 +155,7 @@ class Agent::Core {
   std::optional<ImageCollector> collector_;
   std::optional<NodePlainContainers> plain_;
   std::optional<NodeAccess> access_;
+  std::optional<NodeCopies> copies_;
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
@@ -173,7 +175,7 @@ class Agent::Core {
 };
 
 asio::awaitable<Status> Agent::Core::start() {
-  static constexpr std::array kDataFolders = {"/containers", "/logs"};
+  static constexpr std::array kDataFolders = {"/containers", "/copies", "/logs"};
   static constexpr std::array kRunFolders = {"/balancers", "/exec", "/images", "/netns"};
   SKEP_CO_TRY(remove_folder(options_.run_dir + "/images"));  // FIFOs of interrupted transfers
   // At every start, because versions up to 0.4 left them open.
@@ -217,9 +219,11 @@ asio::awaitable<Status> Agent::Core::start() {
                  std::move(plain));
   for (const StoredTask& task : tasks) add_task(task, /*adopted=*/true);
   co_await restore();
+  SKEP_CO_TRY(copies_.emplace(node, *plain_).load());
   group_.start(restore_volumes(holders_of(owned_)));
   for (const auto& [id, task] : tasks_) group_.start(run(id));
   plain_->begin();
+  copies_->begin();
   group_.start(flush_when_asked());
   group_.start(follow_health());
   group_.start(sweep_forever());
@@ -520,6 +524,7 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
       std::set<std::string> ids = strays_.value();
       for (const auto& [id, container] : owned_) ids.insert(id);
       ids.insert(access_->holders().begin(), access_->holders().end());
+      ids.merge(copies_->holders());
       return ids;
     };
     bool complete = true;

@@ -6,6 +6,7 @@
 
 #include "daemon/agent/containers/container_access.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/copies/volume_copies.hpp"
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/node_events.hpp"
@@ -22,6 +23,7 @@ struct NodeResources {
   NodeEvents& events;
   PlainContainers& plain;
   ContainerAccess& access;
+  VolumeCopies& copies;
 };
 
 }  // namespace skep::agent

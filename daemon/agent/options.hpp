@@ -37,6 +37,7 @@ struct AgentOptions {
   std::string api_socket;
   std::string read_api_socket;  // with the label skep.api=read
   std::string local_volumes;
+  std::string archive_program;      // the path of skep-archive
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.

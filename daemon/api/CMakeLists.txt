@@ -13,7 +13,7 @@ skep_library(skep_api
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
     http/stream.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
-    engine/plain_containers.cpp
+    engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads

@@ -38,6 +38,7 @@ struct Context {
   const Options& options;
   agent::PlainContainers& plain;
   agent::ContainerAccess& access;
+  agent::VolumeCopies& copies;
   ImageLookups image_lookups{};
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
@@ -84,6 +85,8 @@ std::span<const Route> service_stats_routes();
 std::span<const Route> exec_routes();
 std::span<const Route> attach_routes();
 std::span<const Route> archive_routes();
+std::span<const Route> volume_copy_routes();
+std::span<const Route> volume_hold_routes();
 std::span<const Route> image_routes();
 std::span<const Route> image_transfer_routes();
 std::span<const Route> disk_usage_routes();

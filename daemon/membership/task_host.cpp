@@ -173,6 +173,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.api_socket = config_.api_socket;
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
+  options.archive_program = sibling_program("skep-archive");
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;
   options.pull_from_managers = events_.pull_from_managers;

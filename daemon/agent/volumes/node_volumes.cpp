@@ -364,6 +364,7 @@ std::string NodeVolumes::name_of(const std::string& container, const model::Moun
 
 asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string container,
                                                               model::Mount mount) {
+  SKEP_CO_TRY(co_await admit(container, mount));
   const std::string name = name_of(container, mount);
   const async::NameLocks::Held lock = co_await locks_.hold(name);
   StoredVolume row;

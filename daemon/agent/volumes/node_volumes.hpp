@@ -115,6 +115,12 @@ class NodeVolumes final : public Volumes {
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
   boost::asio::awaitable<void> unstage_strays(model::VolumeAction how);
 
+  // Until unreserve(), publishing this volume to another holder fails as busy.
+  void reserve(const std::string& name, const std::string& holder) { reserved_[name] = holder; }
+  void unreserve(const std::string& name) { reserved_.erase(name); }
+  // Replaces a volume's labels, and waits for the disk.
+  boost::asio::awaitable<Status> relabel(std::string name, model::Labels labels);
+
   // Completes unfinished operations.
   boost::asio::awaitable<void> settle();
   // Releases volumes held by containers that `existing` doesn't return. Returns false if it skipped
@@ -164,6 +170,9 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Status> ready(Driver& driver, std::string name);
   // Waits a limited time until every driver has listed its volumes once. Errors: unavailable.
   boost::asio::awaitable<Status> await_inventories();
+
+  // Enforces reserve(). A spare copy loses its label, unless the mount is a copy's, without a target.
+  boost::asio::awaitable<Status> admit(std::string holder, model::Mount mount);
 
   boost::asio::awaitable<void> restore(Driver& driver);
   boost::asio::awaitable<Status> restore_first(Driver& driver);
@@ -219,7 +228,8 @@ class NodeVolumes final : public Volumes {
   async::CoroutineGroup& background_;
   async::NameLocks locks_;
   Rows rows_;
-  std::set<std::string> unwritten_;  // rows that are stale in agent.db
+  std::map<std::string, std::string> reserved_;  // the holder of each such volume
+  std::set<std::string> unwritten_;              // rows that are stale in agent.db
   // (volume, container) pairs of holders that haven't received the volume yet, so no event has been
   // published.
   std::set<std::pair<std::string, std::string>> arriving_;

@@ -223,7 +223,8 @@ Dispatcher::Dispatcher() {
         cluster_volume_routes(),  volume_routes(),        snapshot_routes(),
         plugin_routes(),          docker_plugin_routes(), user_routes(),
         plain_container_routes(), held_image_routes(),    image_transfer_routes(),
-        disk_usage_routes(),      absent_routes()}) {
+        disk_usage_routes(),      volume_copy_routes(),   volume_hold_routes(),
+        absent_routes()}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

@@ -48,8 +48,8 @@ struct ApiServer::Impl {
         options(std::move(given)),
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
-        context{io,      control, node.containers, node.images, node.volumes, node.networks,
-                drivers, events,  reads,           options,     node.plain,   node.access} {}
+        context{io,     control, node.containers, node.images, node.volumes, node.networks, drivers,
+                events, reads,   options,         node.plain,  node.access,  node.copies} {}
 
   struct Listener {
     Protocol::acceptor acceptor;

@@ -158,6 +158,12 @@ class FakeContainers final : public agent::Containers {
   const ApiWorld& world_;
 };
 
+class FakeCopies final : public agent::VolumeCopies {
+ public:
+  asio::awaitable<Status> run(agent::VolumeCopy) override { co_return fail(not_here()); }
+  asio::awaitable<Status> set_spare(std::string, bool) override { co_return fail(not_here()); }
+};
+
 class FakeAccess final : public agent::ContainerAccess {
  public:
   asio::awaitable<Result<std::unique_ptr<agent::ExecStreams>>> attach(std::string,
@@ -351,14 +357,15 @@ struct ApiWorld::Node {
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginEnvironment()))),
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
-        context{loop,     control, containers, images,  world.volumes, networks,
-                *drivers, log,     reads,      options, plain,         access} {}
+        context{loop, control, containers, images, world.volumes, networks, *drivers,
+                log,  reads,   options,    plain,  access,        copies} {}
 
   Options options = options_of_test();
   FakeControl control;
   FakeContainers containers;
   FakePlainContainers plain;
   FakeAccess access;
+  FakeCopies copies;
   FakeImages images;
   FakeNetworks networks;
   agent::NodeEvents events;

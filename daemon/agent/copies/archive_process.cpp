@@ -1,0 +1,143 @@
+// The program's messages hold file names, which containers choose. So they are made printable.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/copies/archive_process.hpp"
+
+#include <signal.h>
+#include <spawn.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+
+#include <array>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <boost/asio/posix/stream_descriptor.hpp>
+#include <boost/asio/read.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <boost/asio/write.hpp>
+#include <cstring>
+
+#include "core/model/printable.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr std::chrono::seconds kArchiveExitWait{10};
+constexpr int kArchiveSocketBytes = 1 << 20;  // lets the program work while the loop is busy
+
+asio::awaitable<Status> unless_silent(asio::awaitable<Status> work, std::chrono::minutes limit,
+                                      const char* who = "its storage") {
+  using asio::experimental::awaitable_operators::operator||;
+  asio::steady_timer deadline(co_await asio::this_coro::executor, limit);
+  auto first = co_await (std::move(work) || deadline.async_wait(asio::use_awaitable));
+  if (first.index() == 0) co_return std::get<0>(std::move(first));
+  co_return fail(ErrorKind::deadline, std::string(who) + " hasn't responded for " +
+                                          std::to_string(limit.count()) + " minutes");
+}
+
+asio::awaitable<void> reap_archive(Descriptor process, pid_t pid) {
+  asio::posix::stream_descriptor exit(co_await asio::this_coro::executor, process.release());
+  while (waitpid(pid, nullptr, WNOHANG) == 0)
+    co_await exit.async_wait(asio::posix::descriptor_base::wait_read, asio::use_awaitable);
+}
+
+}  // namespace
+
+Status ArchiveProcess::start(std::vector<std::string> words) {
+  const auto failure = [&](int code) {
+    return fail(ErrorKind::internal, "can't start " + words[0] + ": " + std::strerror(code));
+  };
+  int ends[2];
+  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return failure(errno);
+  for (const int end : ends)  // a failure costs only speed
+    setsockopt(end, SOL_SOCKET, SO_SNDBUFFORCE, &kArchiveSocketBytes, sizeof kArchiveSocketBytes);
+  socket_.assign(asio::local::stream_protocol(), ends[0]);
+  const Descriptor theirs(ends[1]);
+  std::vector<char*> argv;
+  for (std::string& word : words) argv.push_back(word.data());
+  argv.push_back(nullptr);
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, theirs.get(), STDIN_FILENO);
+  posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
+  pid_t pid = 0;
+  const int code = posix_spawn(&pid, argv[0], &actions, nullptr, argv.data(), environ);
+  posix_spawn_file_actions_destroy(&actions);
+  if (code != 0) return failure(code);
+  process_ = Descriptor(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
+  Descriptor watched(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
+  if (!process_ || !watched) return failure(errno);
+  reaper_.start(reap_archive(std::move(watched), pid));
+  return {};
+}
+
+asio::awaitable<void> ArchiveProcess::end() {
+  if (process_) syscall(SYS_pidfd_send_signal, process_.get(), SIGKILL, nullptr, 0);
+  return reaper_.done_by(base::mono_time() + kArchiveExitWait);
+}
+
+asio::awaitable<Status> ArchiveProcess::receive() {
+  boost::system::error_code error;
+  auto token = asio::redirect_error(asio::use_awaitable, error);
+  co_await asio::async_read(socket_, asio::buffer(&head_, sizeof head_), token);
+  payload_.resize(error ? 0 : std::min(head_.size, archiver::kPayloadBytesMax));
+  if (!payload_.empty()) co_await asio::async_read(socket_, asio::buffer(payload_), token);
+  if (error) co_return fail(ErrorKind::internal, "skep-archive has ended unexpectedly");
+  if (head_.kind == archiver::Kind::failed) co_return fail(head_.error, model::printable(payload_));
+  co_return Status();
+}
+
+asio::awaitable<Status> ArchiveProcess::send(archiver::Kind kind, std::string payload) {
+  const archiver::Head head{.kind = kind, .size = static_cast<uint32_t>(payload.size())};
+  const std::array<asio::const_buffer, 2> parts = {asio::buffer(&head, sizeof head),
+                                                   asio::buffer(payload)};
+  boost::system::error_code error;
+  co_await asio::async_write(socket_, parts, asio::redirect_error(asio::use_awaitable, error));
+  while (error) SKEP_CO_TRY(co_await receive());  // its last message says why it has ended
+  co_return Status();
+}
+
+asio::awaitable<Result<archiver::Head>> ArchiveProcess::wait_for(archiver::Kind kind,
+                                                                 std::chrono::minutes limit) {
+  do {
+    SKEP_CO_TRY(co_await unless_silent(receive(), limit));
+  } while (head_.kind != kind);
+  co_return head_;
+}
+
+asio::awaitable<Status> ArchiveProcess::pass_on(const VolumeCopy& copy) {
+  const VolumeSize size{head_.bytes, head_.files};
+  bool taken = true;
+  if (head_.kind == archiver::Kind::data) taken = co_await copy.data(std::move(payload_));
+  if (head_.kind == archiver::Kind::progress) taken = co_await copy.progress(size);
+  if (head_.kind == archiver::Kind::warning)
+    taken = co_await copy.warning(model::printable(payload_));
+  co_return taken ? Status() : fail(ErrorKind::cancelled, "the client has left");
+}
+
+asio::awaitable<Status> ArchiveProcess::send_to(const VolumeCopy& copy) {
+  while (head_.kind != archiver::Kind::done) {
+    SKEP_CO_TRY(co_await unless_silent(receive(), kStepMax));
+    SKEP_CO_TRY(co_await unless_silent(pass_on(copy), kStepMax, "the client"));
+  }
+  co_return Status();
+}
+
+asio::awaitable<Status> ArchiveProcess::stage(const drivers::Source& source) {
+  for (bool more = true; more;) {
+    SKEP_CO_TRY_ASSIGN(std::optional<std::string> piece, co_await source());
+    more = piece.has_value();
+    asio::awaitable<Status> sending = send(archiver::Kind::data, std::move(piece).value_or(""));
+    SKEP_CO_TRY(co_await unless_silent(std::move(sending), kStepMax));
+  }
+  SKEP_CO_TRY(co_await wait_for(archiver::Kind::staged, kFlushMax));
+  co_return Status();
+}
+
+asio::awaitable<Status> ArchiveProcess::commit() {
+  SKEP_CO_TRY(co_await send(archiver::Kind::commit, ""));
+  SKEP_CO_TRY(co_await wait_for(archiver::Kind::done, kFlushMax));
+  co_return Status();
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,361 @@
+// A copy's steps come first, then its users, then its end.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/copies/node_copies.hpp"
+
+#include <algorithm>
+#include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "core/model/mounts.hpp"
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/storage/file_system.hpp"
+
+namespace skep::agent {
+
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(CopyRecord, volume, holder, of_cluster, created, staging, paused,
+                                   stopped)
+
+namespace {
+
+constexpr size_t kVolumeCopiesMax = 16;  // each is a process
+// For the volume's last copy, whose client may just have been interrupted.
+constexpr std::chrono::seconds kCopyTurnWait{10};
+// The client may hear of a hold before this node does.
+constexpr std::chrono::seconds kGrantWait{10};
+constexpr std::chrono::milliseconds kGrantPoll{200};
+constexpr int kPutRightAttempts = 12;  // for over a minute, which lets drivers start after a boot
+constexpr char kRecordSuffix[] = ".json";
+
+bool excludes_users(VolumeUsers users) {
+  return users != VolumeUsers::warn && users != VolumeUsers::refuse_plain;
+}
+
+// Why a copy can't begin while `user` runs, or null.
+const char* objection(VolumeUsers rule, const Container& user) {
+  switch (rule) {
+    case VolumeUsers::warn:
+    case VolumeUsers::pause:
+      break;
+    case VolumeUsers::refuse_plain:
+      return user.plain ? ", which is no task and can't move: stop it first" : nullptr;
+    case VolumeUsers::refuse:
+      return ": stop it first, as `restore --stop` does";
+    case VolumeUsers::stop:
+      if (!user.plain) return ", a task, which only a manager can stop: run this on a manager";
+      if (user.plain->spec.auto_remove) return ", which a stop would remove, because of its --rm";
+  }
+  return nullptr;
+}
+
+Status check_room(const VolumeSize& needs, const archiver::Head& room) {
+  const auto lacks = [](uint64_t wanted, uint64_t free, const char* unit) {
+    return fail(ErrorKind::exhausted, "there is no room for it: it needs " +
+                                          std::to_string(wanted) + unit + ", and " +
+                                          std::to_string(free) + " are free");
+  };
+  if (needs.bytes > room.bytes) return lacks((needs.bytes >> 20) + 1, room.bytes >> 20, " MiB");
+  if (needs.files > room.files) return lacks(needs.files, room.files, " inodes");
+  return {};
+}
+
+}  // namespace
+
+asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
+  const std::string name = copy.volume.name;
+  SKEP_CO_TRY(model::validate_volume_name(name));
+  SKEP_CO_TRY_ASSIGN(const std::string holder, copy.hold.empty() ? random_hex_id() : copy.hold);
+  const base::MonoTime limit = base::mono_time() + kCopyTurnWait;
+  while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
+    if (base::mono_time() >= limit)
+      co_return fail(ErrorKind::busy, "volume " + name + ": another copy is in progress");
+    co_await ended_.changed_within(limit - base::mono_time());
+  }
+  CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.hold.empty()};
+  if (excludes_users(copy.users)) node_.volumes.reserve(name, holder);
+  const bool reads =
+      copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
+  asio::awaitable<Status> work = reads ? read(copy, record) : write(copy, record);
+  const Status done = co_await async::catching(std::move(work));
+  const Status ended = co_await put_right(record);
+  if (ended) {
+    forget(name);
+  } else {
+    node_.background.start(put_right_later(record));
+  }
+  if (!done) co_return fail(done.error().within("volume " + name));
+  if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
+  co_return Status();
+}
+
+asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
+  if (copy.hold.empty()) SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
+  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
+  SKEP_CO_TRY(co_await hold_users(copy, record));
+  const model::WallTime since = node_.options.clock();
+  const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
+  ArchiveProcess process(node_.loop);
+  Status done = process.start({node_.options.archive_program, action, path, record.holder});
+  if (done) done = co_await copy.while_wanted(process.send_to(copy));
+  co_await process.end();
+  co_return done&& excludes_users(copy.users) ? check_unused(record.volume, since) : done;
+}
+
+asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& record) {
+  SKEP_CO_TRY_ASSIGN(const std::string path, co_await prepare_target(copy, record));
+  if (copy.action == VolumeCopy::Action::check && copy.users == VolumeUsers::stop)
+    co_return Status();
+  SKEP_CO_TRY(co_await hold_users(copy, record));
+  if (copy.action == VolumeCopy::Action::check) co_return Status();
+  const model::WallTime since = node_.options.clock();
+  record.staging = true;
+  SKEP_CO_TRY(co_await save(record));
+  const char* action = copy.is_move ? "verify" : "unpack";
+  ArchiveProcess process(node_.loop);
+  Status done = process.start({node_.options.archive_program, action, path, record.holder});
+  if (done) done = co_await copy.while_wanted(process.stage(copy.source));
+  if (done) done = check_unused(record.volume, since);
+  if (done && copy.is_move)
+    done = co_await node_.volumes.relabel(record.volume, copy.volume.labels);
+  if (done && !copy.is_move) done = co_await set_spare(record.volume, /*spare=*/false);
+  if (done) done = co_await process.commit();
+  co_await process.end();
+  if (done) record.created = record.staging = false;
+  co_return done;
+}
+
+asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy& copy,
+                                                                CopyRecord& record) {
+  bool may_replace = copy.replace;
+  if (copy.hold.empty()) {
+    record.created = !node_.volumes.find(record.volume);
+    if (record.created) SKEP_CO_TRY(co_await save(record));
+    SKEP_CO_TRY_ASSIGN(const Volume volume, co_await node_.volumes.create(copy.volume));
+    if (copy.is_move && volume.options != copy.volume.options)
+      co_return fail(ErrorKind::conflict, "it exists there with other options: remove that first");
+    may_replace = may_replace || (copy.is_move && volume.labels.contains(kSpareVolumeLabel));
+  }
+  SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::write));
+  SKEP_CO_TRY_ASSIGN(const archiver::Head room, co_await tidy(record, path));
+  if (room.has_data && !may_replace) {
+    co_return fail(ErrorKind::conflict, copy.is_move ? "it has data there: remove that volume first"
+                                                     : "it has data: use --replace to delete that");
+  }
+  SKEP_CO_TRY(check_room(copy.needs, room));
+  co_return path;
+}
+
+asio::awaitable<Result<std::string>> NodeCopies::mount(const CopyRecord& record, Access access) {
+  model::Mount wanted;
+  wanted.type = record.of_cluster ? model::MountType::cluster : model::MountType::volume;
+  wanted.source = record.volume;
+  wanted.read_only = access == Access::read;
+  const base::MonoTime limit = base::mono_time() + kGrantWait;
+  while (true) {
+    const Result<PublishedVolume> volume = co_await node_.volumes.publish(record.holder, wanted);
+    if (volume) co_return volume->path;
+    const bool may_come = record.of_cluster && volume.error().kind == ErrorKind::busy;
+    if (!may_come || base::mono_time() > limit) co_return fail(volume.error());
+    co_await async::sleep_for(kGrantPoll);
+  }
+}
+
+asio::awaitable<Result<archiver::Head>> NodeCopies::tidy(const CopyRecord& record,
+                                                         std::string path) {
+  ArchiveProcess process(node_.loop);
+  SKEP_CO_TRY(process.start({node_.options.archive_program, "tidy", path, record.holder}));
+  const Result<archiver::Head> room =
+      co_await process.wait_for(archiver::Kind::room, ArchiveProcess::kStepMax);
+  co_await process.end();
+  co_return room;
+}
+
+asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
+  SKEP_CO_TRY_ASSIGN(Volume found, node_.volumes.find(volume));
+  if (found.labels.erase(kSpareVolumeLabel) == 0 && !spare) co_return Status();
+  if (spare) {
+    SKEP_CO_TRY(check_unused(volume, node_.options.clock()));
+    found.labels[kSpareVolumeLabel] = "";
+  }
+  co_return co_await node_.volumes.relabel(volume, found.labels);
+}
+
+// --- the users
+
+std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
+    const std::string& volume) const {
+  std::vector<std::shared_ptr<const Container>> users = node_.table.list();
+  std::erase_if(users, [&](const auto& row) {
+    return std::ranges::count(row->mounts, volume, &ContainerMount::name) == 0;
+  });
+  return users;
+}
+
+asio::awaitable<Status> NodeCopies::hold_users(const VolumeCopy& copy, CopyRecord& record) {
+  std::set<std::string> ids;
+  std::string names;
+  for (const auto& user : users_of(record.volume)) {
+    const bool paused = user->state == ContainerState::paused;
+    if (!paused && user->state != ContainerState::running) continue;
+    if (const char* why = objection(copy.users, *user))
+      co_return fail(ErrorKind::conflict, "it is in use by " + user->name + why);
+    if (paused && copy.users != VolumeUsers::stop) continue;
+    ids.insert(user->id);
+    names += (names.empty() ? "" : ", ") + user->name;
+  }
+  if (ids.empty() || copy.users == VolumeUsers::refuse_plain) co_return Status();
+  if (copy.users == VolumeUsers::warn) {
+    co_await copy.warning("the volume is in use by " + names +
+                          ", so the backup may be inconsistent: use --stop or --pause");
+    co_return Status();
+  }
+  (copy.users == VolumeUsers::pause ? record.paused : record.stopped) = ids;
+  SKEP_CO_TRY(co_await save(record));
+  for (const std::string& id : record.paused) SKEP_CO_TRY(co_await set_paused(id, /*paused=*/true));
+  for (const std::string& id : record.stopped)
+    SKEP_CO_TRY(co_await set_stopped(id, /*stopped=*/true));
+  co_return Status();
+}
+
+Status NodeCopies::check_unused(const std::string& volume, model::WallTime since) const {
+  for (const auto& user : users_of(volume)) {
+    const bool ran = user->finished_at > since && user->finished_at <= node_.options.clock();
+    if (ran || user->state == ContainerState::running)
+      return fail(ErrorKind::conflict, user->name + " has used it during the copy");
+  }
+  return {};
+}
+
+// Both succeed for a container that has ended or is gone.
+asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
+  const Status done = co_await node_.runtime.pause(id, paused);
+  const std::shared_ptr<const Container> row = node_.table.get(id);
+  if (!row) co_return Status();
+  if (!done && done.error().kind != ErrorKind::precondition &&
+      done.error().kind != ErrorKind::not_found)
+    co_return fail(done.error().within(row->name));
+  if (done && row->state == (paused ? ContainerState::running : ContainerState::paused)) {
+    node_.table.change(id, [paused](Container& one) {
+      one.state = paused ? ContainerState::paused : ContainerState::running;
+    });
+    node_.table.publish(*row, paused ? "pause" : "unpause", {});
+  }
+  co_return Status();
+}
+
+asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
+  const Result<PlainContainer*> owner = plain_.owner(id);
+  if (!owner) co_return Status();
+  const std::string name = (*owner)->record().name;
+  asio::awaitable<Result<bool>> change = stopped ? (*owner)->stop({}) : (*owner)->start();
+  const Result<bool> done = co_await std::move(change);
+  co_return done ? Status() : fail(done.error().within("container " + name));
+}
+
+// --- the end
+
+asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
+  return node_.disk.run([record, path = folder_ + record.volume + kRecordSuffix] {
+    const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
+    if (record.created || record.staging || !record.paused.empty() || !record.stopped.empty())
+      return storage::replace_file(*files, path, nlohmann::json(record).dump());
+    return files->remove(path).and_then(
+        [&] { return files->sync_folder(storage::folder_of(path)); });
+  });
+}
+
+Status NodeCopies::load() {
+  SKEP_TRY_ASSIGN(const std::vector<std::string> names, storage::machine_files()->list(folder_));
+  for (const std::string& name : names) {
+    if (!name.ends_with(kRecordSuffix)) continue;
+    try {
+      const auto record = nlohmann::json::parse(std::ifstream(folder_ + name)).get<CopyRecord>();
+      node_.volumes.reserve(record.volume, record.holder);
+      records_[record.volume] = record;
+    } catch (const nlohmann::json::exception& damaged) {
+      base::log_error("agent", folder_ + name + ": " + damaged.what());
+    }
+  }
+  return {};
+}
+
+void NodeCopies::begin() {
+  for (auto at = records_.begin(); at != records_.end();)  // each erases its own record
+    node_.background.start(put_right_later(at++->second));
+}
+
+asio::awaitable<Status> NodeCopies::put_right(CopyRecord& record) {
+  SKEP_CO_TRY(co_await put_files_right(record));
+  node_.volumes.unreserve(record.volume);
+  SKEP_CO_TRY(co_await resume_users(record));  // before the release, which would empty a tmpfs
+  SKEP_CO_TRY(co_await node_.volumes.release(record.holder));
+  co_return co_await save(record);
+}
+
+asio::awaitable<Status> NodeCopies::put_files_right(CopyRecord& record) {
+  const Result<Volume> volume = node_.volumes.find(record.volume);
+  // Once its hold has ended, a cluster volume can't be mounted again.
+  const bool reachable = volume && (!record.of_cluster || volume->holders.contains(record.holder));
+  if ((record.staging || record.created) && reachable) {
+    std::string path = volume->path;
+    if (!record.of_cluster) {
+      SKEP_CO_TRY_ASSIGN(path, co_await mount(record, Access::write));
+    }
+    SKEP_CO_TRY_ASSIGN(const archiver::Head room, co_await tidy(record, path));
+    if (record.created && !room.has_data) {
+      SKEP_CO_TRY(co_await node_.volumes.release(record.holder));
+      SKEP_CO_TRY(co_await node_.volumes.remove(record.volume, /*force=*/false));
+    }
+  }
+  record.staging = record.created = false;
+  co_return Status();
+}
+
+// One that fails doesn't hold up the others.
+asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
+  Status all;
+  for (std::set<std::string>* ids : {&record.paused, &record.stopped}) {
+    for (const std::string& id : std::set(*ids)) {
+      asio::awaitable<Status> resuming = ids == &record.paused ? set_paused(id, /*paused=*/false)
+                                                               : set_stopped(id, /*stopped=*/false);
+      const Status resumed = co_await std::move(resuming);
+      if (resumed) ids->erase(id);
+      if (!resumed) all = resumed;
+    }
+  }
+  co_return all;
+}
+
+asio::awaitable<void> NodeCopies::put_right_later(CopyRecord& record) {
+  std::chrono::milliseconds delay = node_.options.retry_first;
+  Status done = co_await put_right(record);
+  // Nobody else can resume a task, so that is never given up.
+  for (int attempt = 1; !done && (attempt < kPutRightAttempts || !record.paused.empty());
+       ++attempt) {
+    co_await async::sleep_for(delay);
+    delay = std::min(delay * 2, node_.options.retry_max);
+    done = co_await put_right(record);
+  }
+  if (!done) {
+    base::log_error("agent", "can't clean up after a copy of volume " + record.volume +
+                                 " until skepd's next start: " + done.error().message);
+  }
+  forget(record.volume);
+}
+
+void NodeCopies::forget(std::string volume) {
+  node_.volumes.unreserve(volume);
+  records_.erase(volume);
+  ended_.notify();
+}
+
+std::set<std::string> NodeCopies::holders() const {
+  std::set<std::string> all;
+  for (const auto& [volume, record] : records_) all.insert(record.holder);
+  return all;
+}
+
+}  // namespace skep::agent

@@ -1,0 +1,112 @@
+// skep's own endpoints for the data of this node's volumes, below /skep/v1/volumes/NAME.
+//
+//   POST   /backup?users=&hold=     the archive, in frames
+//   POST   /measure?users=          the same without the archive
+//   POST   /restore?users=&hold=&replace=&move=&bytes=&files=     the body is the archive
+//   POST   /check                   fails as a restore with the same query would at its beginning
+//   POST   /spare, DELETE /spare    marks it as a spare copy, or no longer
+//
+// agent::VolumeCopy explains the queries. `move` is the JSON with which the volume is created.
+// Frames are those of a container's output, so that a late error has a message too. Stream 1 is the
+// archive. Stream 2 has lines: {"Bytes", "Files"} read so far, or {"Warning"}.
+//
+// All need the role admin: an archive can hold anybody's data, devices and set-user-ID programs.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "daemon/api/context.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/http/framing.hpp"
+#include "daemon/api/json_text.hpp"
+
+namespace skep::api {
+namespace {
+
+using CopyAction = agent::VolumeCopy::Action;
+
+// What all copies have in common.
+Result<agent::VolumeCopy> asked_copy(CopyAction action, const Request& request,
+                                     Exchange& exchange) {
+  using enum agent::VolumeUsers;
+  std::map<std::string_view, agent::VolumeUsers> rules = {{"refuse", refuse}, {"stop", stop}};
+  if (action == CopyAction::measure || action == CopyAction::backup)
+    rules.insert({{"warn", warn}, {"refuse-plain", refuse_plain}, {"pause", pause}});
+  const auto rule = rules.find(request.query_value("users"));
+  if (rule == rules.end()) return fail(ErrorKind::invalid, "query users: unknown or missing");
+  agent::VolumeCopy copy;
+  copy.action = action;
+  copy.volume.name = request.parameter("name");
+  copy.users = rule->second;
+  copy.hold = request.query_value("hold");
+  if (!copy.hold.empty() && !model::TaskId::parse(copy.hold))
+    return fail(ErrorKind::invalid, "query hold: not an id");
+  copy.while_wanted = [&exchange](asio::awaitable<Status> work) {
+    return while_connected(exchange, std::move(work));
+  };
+  return copy;
+}
+
+template <CopyAction Action>
+asio::awaitable<Result<Response>> read_volume(Context& context, const Request& request,
+                                              Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, asked_copy(Action, request, exchange));
+  const auto note = [&exchange](const nlohmann::json& line) {
+    return exchange.write(framed(/*is_stderr=*/true, json_line(line)));
+  };
+  copy.data = [&](std::string piece) { return exchange.write(framed(/*is_stderr=*/false, piece)); };
+  copy.warning = [&](std::string text) { return note({{"Warning", text}}); };
+  copy.progress = [&](agent::VolumeSize size) {
+    return note({{"Bytes", size.bytes}, {"Files", size.files}});
+  };
+  // The request's own line comes at its end, which the client can put off.
+  if (Action == CopyAction::backup) audit(request, "copies from volume " + copy.volume.name);
+  if (!co_await exchange.begin_stream(200, kMultiplexed)) co_return Response::sent();
+  const Status done = co_await context.copies.run(std::move(copy));
+  if (done) co_return Response::sent();
+  co_await exchange.write(error_frame(done.error().message));
+  co_return fail(done.error());
+}
+
+template <CopyAction Action>
+asio::awaitable<Result<Response>> write_volume(Context& context, const Request& request,
+                                               Exchange& exchange) {
+  SKEP_CO_TRY_ASSIGN(agent::VolumeCopy copy, asked_copy(Action, request, exchange));
+  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> bytes, request.query_number("bytes"));
+  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> files, request.query_number("files"));
+  copy.needs = {static_cast<uint64_t>(bytes.value_or(0)), static_cast<uint64_t>(files.value_or(0))};
+  copy.replace = request.query_flag("replace");
+  copy.is_move = !request.query_value("move").empty();
+  if (copy.is_move) {
+    SKEP_CO_TRY_ASSIGN(const docker_json::VolumeCreate like,
+                       docker_json::parse_volume_create(request.query_value("move")));
+    copy.volume = {copy.volume.name, like.driver, like.options, like.labels};
+    copy.volume.labels[agent::kSpareVolumeLabel] = "";
+  }
+  copy.source = [&exchange] { return exchange.read_body(); };
+  SKEP_CO_TRY(co_await context.copies.run(std::move(copy)));
+  co_return Response::empty(204);
+}
+
+asio::awaitable<Result<Response>> mark_spare(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(
+      co_await context.copies.set_spare(request.parameter("name"), request.method == "POST"));
+  co_return Response::empty(204);
+}
+
+}  // namespace
+
+std::span<const Route> volume_copy_routes() {
+  static const Route routes[] = {
+      {"POST", "/skep/v1/volumes/{name}/backup", &read_volume<CopyAction::backup>, Role::admin},
+      {"POST", "/skep/v1/volumes/{name}/measure", &read_volume<CopyAction::measure>, Role::admin},
+      {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
+       Fresh::no, kStreamedBody},
+      {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
+      {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
+      {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,145 @@
+// skep's own endpoints for holds (core/planner/volume_holds.hpp), below /skep/v1.
+//
+//   POST   /volume-holds?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
+//   POST   /volume-holds/ID/keep         renews it while the client stays connected, and then ends it
+//   GET    /volume-holds/ID              {"Node", "Obstacle"}; the copy may begin without an obstacle
+//   DELETE /volume-holds/ID?moved-to=    fails if it has expired
+//   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must hold and copy
+//
+// Nodes go by their ids. With `lost` in place of `from`, a move is from the node that is down or removed
+// and on which a slot has the volume. The value of `lost` is its host name, or empty for any.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/volume_holds.hpp"
+
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "core/store/volumes.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::api {
+namespace {
+
+// Several renewals may fail, as in an election.
+constexpr model::Nanoseconds kHoldRenewal = planner::kHoldLease / 6;
+
+// None if the query lacks it.
+Result<model::NodeId> queried_node(const Request& request, const std::string& name) {
+  const std::string_view text = request.query_value(name);
+  if (text.empty()) return model::NodeId();
+  if (const auto id = model::NodeId::parse(text)) return *id;
+  return fail(ErrorKind::invalid, "query " + name + ": not the id of a node");
+}
+
+Result<model::VolumeHold> named_hold(const Context& context, const Request& request) {
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  const auto id = model::VolumeHoldId::parse(request.parameter("id"));
+  if (const store::Row<model::VolumeHold> hold = id ? store->get(*id) : nullptr) return *hold;
+  return fail(ErrorKind::not_found, "the hold on the volume has expired");
+}
+
+asio::awaitable<Result<Response>> create_hold(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  manager::HoldVolumes write;
+  for (const auto& [name, value] : request.query) {
+    if (name == "volume") write.hold.volumes.push_back(value);
+  }
+  SKEP_CO_TRY_ASSIGN(write.hold.node, queried_node(request, "node"));
+  write.hold.purpose = request.query_value("purpose");
+  write.hold.stops_users = request.query_flag("stop");
+  write.hold.writes = request.query_flag("write");
+  SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(write));
+  co_return Response::json(R"({"ID":")" + id + "\"}", 201)
+      .about("volume", std::string(request.query_value("volume")));
+}
+
+asio::awaitable<void> renew_hold(Context& context, manager::HoldVolumes write) {
+  while (true) {
+    co_await async::sleep_for(kHoldRenewal);
+    const Result<std::string> renewed = co_await context.control.write(write);
+    if (!renewed && renewed.error().kind == ErrorKind::not_found) co_return;
+    if (!renewed) base::log_warning("api", "a hold isn't renewed: " + renewed.error().message);
+  }
+}
+
+asio::awaitable<Result<Response>> keep_hold(Context& context, const Request& request,
+                                            Exchange& exchange) {
+  manager::HoldVolumes renewal;
+  SKEP_CO_TRY_ASSIGN(renewal.hold, named_hold(context, request));
+  if (co_await exchange.begin_stream(200, "text/plain"))
+    co_await exchange.until_gone(renew_hold(context, renewal));
+  const manager::EndHold end{renewal.hold.id, model::NodeId()};
+  if (named_hold(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
+  co_return Response::sent();
+}
+
+asio::awaitable<Result<Response>> inspect_hold(Context& context, const Request& request,
+                                               Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  if (store::is_silent(*store, hold.node))
+    co_return fail(ErrorKind::unavailable, "the volume's node is down");
+  nlohmann::json json;
+  json["Node"] = hold.node.str();
+  json["Obstacle"] = planner::hold_obstacle(*store, hold);
+  co_return Response::json(json_text(json));
+}
+
+asio::awaitable<Result<Response>> delete_hold(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const model::VolumeHold hold, named_hold(context, request));
+  SKEP_CO_TRY_ASSIGN(const model::NodeId moved_to, queried_node(request, "moved-to"));
+  const manager::EndHold end{hold.id, moved_to};
+  SKEP_CO_TRY(co_await context.control.write(end));
+  co_return Response::empty(204).about("moved-to", moved_to ? moved_to.str() : "");
+}
+
+Result<model::NodeId> lost_home(const store::View& store, const std::string& volume,
+                                std::string_view hostname) {
+  std::set<model::NodeId> homes;
+  store.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
+    if (claim->volume == volume && store::is_silent(store, claim->node) &&
+        (hostname.empty() || hostname == claim->hostname)) {
+      homes.insert(claim->node);
+    }
+  });
+  if (homes.size() == 1) return *homes.begin();
+  return fail(ErrorKind::conflict,
+              homes.empty()
+                  ? "no service has volume " + volume + " on a node that is down or removed"
+                  : "several lost nodes had volume " + volume + ": name one with --node");
+}
+
+asio::awaitable<Result<Response>> plan_move(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(model::NodeId from, queried_node(request, "from"));
+  SKEP_CO_TRY_ASSIGN(const model::NodeId to, queried_node(request, "to"));
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  nlohmann::json json;
+  const auto plan = [&]() -> Status {
+    const std::string& name = request.parameter("name");
+    SKEP_TRY_ASSIGN(from, from ? from : lost_home(*store, name, request.query_value("lost")));
+    SKEP_TRY_ASSIGN(json["Volumes"], planner::volumes_to_move(*store, name, from, to));
+    json["From"] = from.str();
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(plan));
+  co_return Response::json(json_text(json));
+}
+
+}  // namespace
+
+std::span<const Route> volume_hold_routes() {
+  static const Route routes[] = {
+      {"POST", "/skep/v1/volume-holds", &create_hold, Role::admin},
+      {"POST", "/skep/v1/volume-holds/{id}/keep", &keep_hold, Role::admin, Fresh::required},
+      {"GET", "/skep/v1/volume-holds/{id}", &inspect_hold, Role::admin, Fresh::preferred},
+      {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
+      {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
