@@ -21,7 +21,8 @@ namespace {
 
 constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its final zero
 constexpr size_t kKeptBodyBytesMax =
-    256 * 1024 * 1024;  // `ls` of the biggest cluster is below this
+    256 * 1024 * 1024;                           // `ls` of the biggest cluster is below this
+constexpr long kStreamBufferBytes = 256 * 1024;  // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
 constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
 
@@ -235,6 +236,7 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &exchange);
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, kConnectTimeoutMs);
   curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, static_cast<long>(options.timeout.count()));
+  if (sink) curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, kStreamBufferBytes);
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
   curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http");

@@ -25,6 +25,8 @@ void add_file_commands(Command root, const Session& session);     // config ...,
 void add_user_commands(Command root, const Session& session);     // user ...
 void add_event_commands(Command root, const Session& session);    // events
 void add_inspect_commands(Command root, const Session& session);  // inspect
+void add_volume_copy_commands(const Command& group,
+                              const Session& session);  // backup, restore, move
 // Adds an "inspect" that searches only one kind of object, e.g. "image".
 void add_inspect_of(Command parent, std::string_view kind, const Session& session);
 // These are available at the root and, as in docker, under "container" and "image" too.

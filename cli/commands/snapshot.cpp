@@ -1,22 +1,19 @@
 // `skep snapshot`: saves the whole cluster to a file, and restores a cluster from one.
 //
 // The file contains the cluster's root key, so it is encrypted with a passphrase unless --plain is
-// given. It is written under a temporary name and renamed once it is fully on disk, so a partial
-// file never appears. The passphrase comes from a prompt or a file, never from an argument, which
-// other users could see.
+// given. A partial file never appears. The passphrase comes from a prompt or a file, never from an
+// argument, which other users could see.
 // SPDX-License-Identifier: Apache-2.0
-#include <fcntl.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <fstream>
 #include <iostream>
 #include <nlohmann/json.hpp>
 #include <sstream>
 
 #include "cli/commands/commands.hpp"
+#include "cli/output/new_file.hpp"
 #include "cli/output/terminal.hpp"
 
 namespace skep::cli {
@@ -32,10 +29,6 @@ struct SecretOptions {
   std::optional<std::string> passphrase_file;
   bool plain = false;
 };
-
-tl::unexpected<Error> failure(const std::string& path) {
-  return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
-}
 
 // --- the passphrase ------------------------------------------------------------------------
 
@@ -92,63 +85,6 @@ Result<std::optional<std::string>> new_passphrase(const SecretOptions& options) 
 }
 
 // --- save ----------------------------------------------------------------------------------
-
-// A file being written. It is deleted unless keep() is called.
-class NewFile {
- public:
-  static Result<NewFile> create(const std::string& path) {
-    NewFile made;
-    made.path_ = path;
-    made.temporary_ = path + ".new";
-    // Always create the file ourselves: an existing one would keep its owner and mode.
-    if (::unlink(made.temporary_.c_str()) != 0 && errno != ENOENT) return failure(made.temporary_);
-    made.file_ =
-        ::open(made.temporary_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (made.file_ < 0) return failure(made.temporary_);
-    return made;
-  }
-  NewFile(NewFile&& other) noexcept
-      : path_(std::move(other.path_)),
-        temporary_(std::move(other.temporary_)),
-        file_(std::exchange(other.file_, -1)) {}
-  NewFile& operator=(NewFile&&) = delete;
-  ~NewFile() {
-    if (file_ < 0) return;
-    ::close(file_);
-    ::unlink(temporary_.c_str());
-  }
-
-  Status write(std::string_view bytes) {
-    while (!bytes.empty()) {
-      const ssize_t written = ::write(file_, bytes.data(), bytes.size());
-      if (written < 0 && errno == EINTR) continue;
-      if (written < 0) return failure(temporary_);
-      bytes.remove_prefix(static_cast<size_t>(written));
-    }
-    return {};
-  }
-
-  Status keep() {
-    if (::fsync(file_) != 0) return failure(temporary_);
-    if (::rename(temporary_.c_str(), path_.c_str()) != 0) return failure(path_);
-    ::close(std::exchange(file_, -1));
-    const size_t slash = path_.rfind('/');
-    const std::string folder = slash == std::string::npos ? "." : path_.substr(0, slash + 1);
-    const int directory = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0) return failure(folder);
-    const bool synced = ::fsync(directory) == 0;
-    const int why = errno;
-    ::close(directory);
-    errno = why;
-    return synced ? Status() : failure(folder);
-  }
-
- private:
-  NewFile() = default;
-  std::string path_;
-  std::string temporary_;
-  int file_ = -1;
-};
 
 Result<int> save(const SecretOptions& options, const std::string& path, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());

@@ -307,6 +307,7 @@ void add_prune(const Command& group, const Session& session) {
 
 void add_volume_commands(Command root, const Session& session) {
   const Command group = root.group("volume", "Manage volumes");
+  add_volume_copy_commands(group, session);
   add_create(group, session);
   add_inspect_of(group, "volume", session);
   add_volume_list(group, session);

@@ -1,0 +1,178 @@
+// A worker may lie, so whatever it says is bounded and made printable.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/client/volume_data.hpp"
+
+#include <algorithm>
+#include <cstdio>
+#include <future>
+#include <nlohmann/json.hpp>
+#include <thread>
+
+#include "cli/client/framed_stream.hpp"
+#include "cli/clock.hpp"
+#include "core/model/printable.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr size_t kNodesSearchedAtOnce = 16;  // each takes a thread and a tunnel
+constexpr size_t kArchiveTailBytes = 32;     // more than the digest that follows the last block
+constexpr size_t kNoteBytesMax = 1 << 20;
+constexpr char kHoldsPath[] = "/skep/v1/volume-holds";
+constexpr std::chrono::milliseconds kHoldPoll{50};
+constexpr std::chrono::minutes kHoldWaitMax{15};  // allows for a slow shutdown
+
+void warn_of(const std::string& text) {
+  std::fprintf(stderr, "WARNING: %s\n", model::printable(text).c_str());
+}
+
+// Fills in the kind and the settings. Any thread.
+Result<VolumeSite> examined(VolumeSite site) {
+  using enum VolumeSite::Kind;
+  const Result<Json> volume = site.daemon.get("/volumes/" + url_escape(site.name));
+  if (!volume && volume.error().kind == ErrorKind::not_found) return site;
+  if (!volume) return fail(volume.error().kind, model::printable(volume.error().message));
+  const Json& options = value_at(*volume, "/Options");
+  const Json& labels = value_at(*volume, "/Labels");
+  const std::string driver = text_at(*volume, "/Driver");
+  site.kind = labels.contains("skep.spare-copy") ? spare : local;
+  if (driver != "local" || options.contains("device")) site.kind = shared;
+  if (value_at(*volume, "/ClusterVolume").is_object()) site.kind = cluster;
+  site.on_many_nodes = (site.kind == shared && !site.node.empty()) ||
+                       text_at(*volume, "/ClusterVolume/Spec/AccessMode/Scope") == "multi";
+  site.has_quota = options.contains("size");
+  site.settings = compact({{"Driver", driver}, {"DriverOpts", options}, {"Labels", labels}});
+  return site;
+}
+
+VolumeSite site_of(const Daemon& manager, const Json& node, const std::string& name) {
+  const std::string id = text_at(node, "/ID");
+  return {manager.on_node(id), id, text_at(node, "/Description/Hostname"), name};
+}
+
+Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes) {
+  std::vector<VolumeSite> found;
+  std::string hostnames;
+  std::string doubt;  // why it may exist although it wasn't found
+  for (auto next = nodes.begin(); next != nodes.end();) {
+    std::vector<std::future<Result<VolumeSite>>> batch;
+    for (; next != nodes.end() && batch.size() < kNodesSearchedAtOnce; ++next) {
+      if (text_at(*next, "/Status/Message") == "node left the cluster") continue;
+      batch.push_back(
+          std::async(std::launch::async, &examined, site_of(own.daemon, *next, own.name)));
+    }
+    for (auto& answer : batch) {
+      const Result<VolumeSite> site = answer.get();
+      if (!site) {
+        warn_of(site.error().message);
+        doubt = "may be on a node that doesn't answer";
+      } else if (site->kind == VolumeSite::Kind::spare) {
+        doubt = "has only a spare copy from a move, on " + site->hostname;
+      } else if (site->exists()) {
+        hostnames += (found.empty() ? "" : ", ") + site->hostname;
+        found.push_back(*site);
+      }
+    }
+  }
+  if (found.size() == 1) return found[0].node == own.node ? own : found[0];
+  if (found.empty() && doubt.empty()) return own;
+  return fail(ErrorKind::conflict, "volume " + own.name + " " +
+                                       (found.empty() ? doubt : "is on " + hostnames) +
+                                       ": choose a node with --node");
+}
+
+}  // namespace
+
+std::string VolumeSite::path(const std::string& action) const {
+  return "/skep/v1/volumes/" + url_escape(name) + "/" + action;
+}
+
+Status VolumeSite::exists() const {
+  return kind == Kind::missing ? fail(ErrorKind::not_found, "no such volume: " + name) : Status();
+}
+
+Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
+                             const std::string& name) {
+  SKEP_TRY_ASSIGN(const Json row, manager.get("/nodes/" + url_escape(node)));
+  return examined(site_of(manager, row, name));
+}
+
+Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
+                               const std::string& name) {
+  SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
+  const bool is_manager = flag_at(info, "/Swarm/ControlAvailable");
+  const VolumeSite here{daemon, is_manager ? text_at(info, "/Swarm/NodeID") : "",
+                        text_at(info, "/Name"), name};
+  SKEP_TRY_ASSIGN(const VolumeSite own, examined(here));
+  if (own.kind == VolumeSite::Kind::cluster) {
+    if (!node) return own;
+    return fail(ErrorKind::invalid, name + " is a cluster volume: leave out --node");
+  }
+  if (node == own.hostname) return own;  // also without a leader
+  if (node) return volume_on(daemon, *node, name);
+  if (!is_manager) return own;
+  SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
+  return search_nodes(own, nodes);
+}
+
+Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {
+  std::string query = "?node=" + wish.node + "&purpose=" + url_escape(wish.purpose);
+  for (const std::string& name : wish.volumes) query += "&volume=" + url_escape(name);
+  if (wish.stops_users) query += "&stop=1";
+  if (wish.writes) query += "&write=1";
+  SKEP_TRY_ASSIGN(const Json made, manager.post(kHoldsPath + query));
+  const std::string id = text_at(made, "/ID");
+  SKEP_TRY_ASSIGN(
+      HijackedConnection keeper,
+      HijackedConnection::open(manager.client().address(), kHoldsPath + ("/" + id) + "/keep", ""));
+  return VolumeHold(manager, id, std::move(keeper));
+}
+
+Result<std::string> VolumeHold::wait() const {
+  std::string shown;
+  for (const model::WallTime since = now(); now() - since < kHoldWaitMax;
+       std::this_thread::sleep_for(kHoldPoll)) {
+    SKEP_TRY_ASSIGN(const Json hold, manager_.get(kHoldsPath + ("/" + id_)));
+    const std::string obstacle = model::printable(text_at(hold, "/Obstacle"));
+    if (obstacle.empty()) return text_at(hold, "/Node");
+    if (std::exchange(shown, obstacle) != obstacle) std::fprintf(stderr, "%s\n", shown.c_str());
+  }
+  return fail(ErrorKind::deadline, "gave up after 15 minutes: " + shown);
+}
+
+Status VolumeHold::end(const std::string& moved_to) const {
+  SKEP_TRY(manager_.del(kHoldsPath + ("/" + id_) + "?moved-to=" + moved_to));
+  return {};
+}
+
+Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
+                               const std::function<Status(std::string_view)>& write,
+                               const std::function<void(uint64_t)>& progress) {
+  VolumeRead read;
+  std::string line;
+  const FramedStream::Sink take = [&](OutputStream stream, std::string_view bytes) {
+    (stream == OutputStream::standard_output ? read.tail : line) += bytes;
+    if (!line.ends_with('\n') && line.size() < kNoteBytesMax) return;
+    const Json note = Json::parse(std::exchange(line, ""), nullptr, /*allow_exceptions=*/false);
+    if (note.contains("Warning")) return warn_of(text_at(note, "/Warning"));
+    read.bytes = static_cast<uint64_t>(integer_at(note, "/Bytes"));
+    read.files = static_cast<uint64_t>(integer_at(note, "/Files"));
+    progress(read.bytes);
+  };
+  FramedStream frames;
+  Status taken;
+  const Status received =
+      site.daemon.download(site.path(action), Json::object(), [&](std::string_view chunk) {
+        taken = frames.feed(chunk, take);
+        const size_t ready = read.tail.size() - std::min(read.tail.size(), kArchiveTailBytes);
+        if (taken) taken = write(std::string_view(read.tail).substr(0, ready));
+        read.tail.erase(0, ready);
+        return taken.has_value();
+      });
+  if (received && taken) return read;
+  const Error error =
+      taken ? received.error().within("reading from " + site.hostname) : taken.error();
+  return fail(error.kind, model::printable(error.message));
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,91 @@
+// What `volume backup`, `restore` and `move` share: finding a volume, holding it, and reading it.
+//
+// daemon/api/skep/volume_copies.cpp and volume_holds.cpp describe the requests. All calls block, and
+// print their warnings to standard error.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "cli/client/daemon.hpp"
+#include "cli/client/hijacked_connection.hpp"
+
+namespace skep::cli {
+
+// A node, and what it has under one volume name.
+struct VolumeSite {
+  enum class Kind : uint8_t {
+    missing,
+    spare,  // a copy that a move has left behind
+    local,
+    shared,   // a plugin's, or a mount
+    cluster,  // the site is the manager, until a hold has chosen a node
+  };
+  Daemon daemon;
+  std::string node;  // its id; empty if the client doesn't talk to a manager
+  std::string hostname;
+  std::string name;
+  Kind kind = Kind::missing;
+  bool on_many_nodes = false;  // containers of several nodes may use its data at once
+  bool has_quota = false;
+  std::string settings{};  // the JSON that creates such a volume
+
+  // "/skep/v1/volumes/NAME/ACTION"
+  std::string path(const std::string& action) const;
+  // Fails with a sentence if it is missing.
+  Status exists() const;
+};
+
+// Looks on `node`, a name or an id.
+Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
+                             const std::string& name);
+// Looks on `node`, or else on all nodes that `daemon` reaches, and then ignores spare copies. If none
+// has it, the site is the daemon's own node. Errors: conflict if the user must name the node.
+Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
+                               const std::string& name);
+
+// A hold that lasts as long as this object: the manager ends it when its connection closes.
+class VolumeHold {
+ public:
+  struct Wish {
+    std::vector<std::string> volumes;
+    std::string node;     // empty for a cluster volume
+    std::string purpose;  // "a backup"
+    bool stops_users = false;
+    bool writes = false;
+  };
+  static Result<VolumeHold> take(const Daemon& manager, const Wish& wish);
+
+  const std::string& id() const { return id_; }
+  // Waits until the tasks have stopped and the volume is attached. Returns the id of its node.
+  Result<std::string> wait() const;
+  // With a node's id, the tasks start there. Fails if the hold didn't last until now.
+  Status end(const std::string& moved_to = "") const;
+
+ private:
+  VolumeHold(Daemon manager, std::string id, HijackedConnection keeper)
+      : manager_(std::move(manager)), id_(std::move(id)), keeper_(std::move(keeper)) {}
+
+  Daemon manager_;
+  std::string id_;
+  HijackedConnection keeper_;
+};
+
+struct VolumeRead {
+  uint64_t bytes = 0;  // that the files take on their disk
+  uint64_t files = 0;
+  // The archive's last bytes. Without them every reader finds it truncated, so the caller writes them
+  // only when nothing can fail any more.
+  std::string tail;
+};
+
+// Asks for `action`, which is "backup?..." or "measure?...". `write` gets the archive without its
+// tail, and `progress` the bytes of the files so far.
+Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action,
+                               const std::function<Status(std::string_view)>& write,
+                               const std::function<void(uint64_t)>& progress);
+
+}  // namespace skep::cli

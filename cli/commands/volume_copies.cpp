@@ -1,0 +1,310 @@
+// `skep volume backup`, `restore` and `move`. See docs/backups.md.
+//
+// A move pipes a backup into a restore, under a hold. The target keeps its copy marked as spare. Ending
+// the hold is the commit: it sends the tasks to the target. Then the mark passes to the old copy. So
+// wherever a move stops, no data is deleted, and the next move may overwrite what this one has left.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <signal.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <future>
+#include <nlohmann/json.hpp>
+
+#include "cli/client/volume_data.hpp"
+#include "cli/clock.hpp"
+#include "cli/commands/commands.hpp"
+#include "cli/output/new_file.hpp"
+#include "cli/output/terminal.hpp"
+#include "cli/values.hpp"
+#include "core/model/printable.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr int kMovePipeBytes = 1 << 20;
+
+struct CopyOptions {
+  std::optional<std::string> node;
+  bool stop = false;
+  bool pause = false;
+  bool replace = false;
+  bool no_copy = false;
+};
+
+// One line on standard error, if that is a terminal. The next output overwrites it.
+class CopyBar {
+ public:
+  // Without a total, it only counts.
+  CopyBar(std::string name, uint64_t total) : name_(std::move(name)), total_(total) {}
+  ~CopyBar() { draw(""); }
+
+  void operator()(uint64_t bytes) {
+    if (now() - drawn_at_ < std::chrono::milliseconds(100)) return;
+    drawn_at_ = now();
+    if (total_ == 0) return say(format_decimal_bytes(bytes));
+    constexpr uint64_t kWidth = 30;
+    const size_t done = std::min(kWidth, bytes * kWidth / total_);
+    say("[" + std::string(done, '=') + ">" + std::string(kWidth - done, ' ') + "] " +
+        format_decimal_bytes(bytes) + "/" + format_decimal_bytes(total_));
+  }
+  void say(const std::string& text) const { draw(name_ + ": " + text); }
+
+ private:
+  static void draw(const std::string& line) {
+    if (is_terminal(STDERR_FILENO)) std::fprintf(stderr, "\x1b[2K%s\r", line.c_str());
+  }
+
+  std::string name_;
+  uint64_t total_;
+  model::WallTime drawn_at_;
+};
+
+// --- backup and restore
+
+// Takes the hold that a copy needs, if any. For a cluster volume, also turns `site` into the hold's
+// node, and adds the hold to `query`.
+Result<std::optional<VolumeHold>> hold_for_copy(const Daemon& daemon, VolumeHold::Wish wish,
+                                                VolumeSite& site, std::string& query) {
+  const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
+  if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
+  wish.volumes = {site.name};
+  if (!of_cluster) wish.node = site.node;
+  SKEP_TRY_ASSIGN(VolumeHold hold, VolumeHold::take(daemon, wish));
+  SKEP_TRY_ASSIGN(const std::string node, hold.wait());
+  if (of_cluster) {
+    SKEP_TRY_ASSIGN(site, volume_on(daemon, node, site.name));
+    query += "&hold=" + hold.id();
+  }
+  return std::optional(std::move(hold));
+}
+
+void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
+  if (!site.on_many_nodes || (site.kind == VolumeSite::Kind::cluster && options.stop)) return;
+  std::fprintf(stderr, "WARNING: containers on other nodes may use the data of %s meanwhile\n",
+               site.name.c_str());
+}
+
+Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
+  const std::string& path = words[1];
+  if (options.stop && options.pause)
+    return fail(ErrorKind::invalid, "--stop and --pause exclude each other");
+  if (path == "-" && is_terminal(STDOUT_FILENO))
+    return fail(ErrorKind::invalid, "standard output is a terminal: name a file, or redirect it");
+  std::optional<NewFile> file;
+  if (path != "-") {
+    SKEP_TRY_ASSIGN(NewFile made, NewFile::create(path));
+    file.emplace(std::move(made));
+  }
+  const auto write = [&](std::string_view bytes) {
+    return file ? file->write(bytes) : write_fully(STDOUT_FILENO, bytes, "standard output");
+  };
+  SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, words[0]));
+  SKEP_TRY(site.exists());
+  if (site.kind == VolumeSite::Kind::spare)
+    std::fputs("WARNING: this is a spare copy that a move has left behind\n", stderr);
+  warn_of_other_nodes(site, options);
+  std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
+  const VolumeHold::Wish wish{.purpose = "a backup", .stops_users = options.stop};
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
+  SKEP_TRY_ASSIGN(const VolumeRead read,
+                  read_volume(site, "backup?" + query, write, CopyBar(site.name, 0)));
+  if (hold) SKEP_TRY(hold->end());
+  SKEP_TRY(write(read.tail));
+  if (!file) return 0;
+  SKEP_TRY(file->keep());
+  std::printf("Saved volume %s of %s to %s (%s before compression).\n", site.name.c_str(),
+              site.hostname.c_str(), path.c_str(), format_decimal_bytes(read.bytes).c_str());
+  return 0;
+}
+
+Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
+  const std::string& path = words[1];
+  const Descriptor file(path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY));
+  if (!file || ::read(file.get(), nullptr, 0) != 0)  // which fails for a folder
+    return fail(ErrorKind::invalid, path + ": " + std::strerror(errno));
+  if (is_terminal(file.get()))
+    return fail(ErrorKind::invalid, "standard input is a terminal: name a file, or redirect it");
+  SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, words[0]));
+  std::string query = options.stop ? "users=stop" : "users=refuse";
+  if (options.replace) query += "&replace=1";
+  if (site.kind != VolumeSite::Kind::cluster) {
+    warn_of_other_nodes(site, options);
+    if (options.stop) SKEP_TRY(site.daemon.post(site.path("check?" + query)));
+  }
+  const VolumeHold::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
+  SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
+  std::printf("Restored volume %s on %s.\n", site.name.c_str(), site.hostname.c_str());
+  if (hold) SKEP_TRY(hold->end());
+  return 0;
+}
+
+// --- move
+
+// One of a move's volumes.
+struct MovingVolume {
+  VolumeSite from;
+  VolumeSite to;
+  uint64_t bytes = 0;
+
+  std::string query() const { return "?users=refuse&move=" + url_escape(from.settings); }
+  Error at_target(const Error& error) const {
+    return {error.kind, "can't move to " + to.hostname + ": " + model::printable(error.message)};
+  }
+};
+
+Status check_movable(const VolumeSite& site) {
+  if (site.kind != VolumeSite::Kind::shared && site.kind != VolumeSite::Kind::cluster)
+    return site.exists();
+  return fail(ErrorKind::invalid,
+              "volume " + site.name + " isn't a local volume, and only those are moved");
+}
+
+// Asks the manager what must be held. `from` is that part of the query.
+Result<VolumeHold::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
+                                      const VolumeSite& to) {
+  SKEP_TRY_ASSIGN(const Json plan, daemon.get(to.path("move?" + from + "&to=" + to.node)));
+  VolumeHold::Wish wish{
+      .node = text_at(plan, "/From"), .purpose = "a move to " + to.hostname, .stops_users = true};
+  for (const Json& name : array_at(plan, "/Volumes")) wish.volumes.push_back(text_at(name, ""));
+  return wish;
+}
+
+// Finds every reason to refuse that is known before the tasks are stopped.
+Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeHold::Wish& wish,
+                                             VolumeSite to) {
+  std::vector<MovingVolume> volumes;
+  VolumeRead all;
+  for (const std::string& name : wish.volumes) {
+    SKEP_TRY_ASSIGN(const VolumeSite from, volume_on(daemon, wish.node, name));
+    SKEP_TRY(check_movable(from));
+    const auto no_archive = [](std::string_view) { return Status(); };
+    SKEP_TRY_ASSIGN(const VolumeRead size,
+                    read_volume(from, "measure?users=refuse-plain", no_archive, CopyBar(name, 0)));
+    all.bytes += size.bytes;
+    all.files += size.files;
+    to.name = name;
+    volumes.push_back({from, to, size.bytes});
+    // Under a quota, the free space is only that volume's.
+    const VolumeRead& needs = from.has_quota ? size : all;
+    const Result<Json> fits = to.daemon.post(to.path("check" + volumes.back().query()) +
+                                             "&bytes=" + std::to_string(needs.bytes) +
+                                             "&files=" + std::to_string(needs.files));
+    if (!fits) return fail(volumes.back().at_target(fits.error()));
+  }
+  return volumes;
+}
+
+Status copy_to_target(const MovingVolume& volume) {
+  int ends[2];
+  if (::pipe2(ends, O_CLOEXEC) != 0) return fail(ErrorKind::internal, std::strerror(errno));
+  ::fcntl(ends[1], F_SETPIPE_SZ, kMovePipeBytes);  // a failure costs only speed
+  ::signal(SIGPIPE, SIG_IGN);
+  std::future<Result<Json>> upload = std::async(std::launch::async, [&] {
+    const Descriptor reader(ends[0]);
+    return volume.to.daemon.upload_file(volume.to.path("restore" + volume.query()), reader.get());
+  });
+  Descriptor writer(ends[1]);
+  Status piped;
+  const auto write = [&](std::string_view bytes) {
+    return piped = write_fully(ends[1], bytes, volume.to.hostname);
+  };
+  CopyBar bar(volume.from.name, volume.bytes);
+  const Status sent = read_volume(volume.from, "backup?users=refuse", write, std::ref(bar))
+                          .and_then([&](const VolumeRead& read) { return write(read.tail); });
+  writer.reset();
+  if (sent) bar.say("verifying");
+  const Result<Json> stored = upload.get();
+  const bool source_failed = !sent && piped;
+  return stored || source_failed ? sent : fail(volume.at_target(stored.error()));
+}
+
+// For volumes that were restored on the target, because their node is lost.
+Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, const VolumeSite& to) {
+  SKEP_TRY_ASSIGN(const VolumeHold::Wish wish,
+                  wish_to_move(daemon, "lost=" + url_escape(lost), to));
+  for (const std::string& name : wish.volumes) {
+    SKEP_TRY_ASSIGN(const VolumeSite site, volume_on(daemon, to.node, name));
+    if (!site.exists())
+      return fail(ErrorKind::conflict,
+                  to.hostname + " has no volume " + name + ": restore it there first");
+    if (site.kind == VolumeSite::Kind::spare)
+      std::fprintf(stderr, "WARNING: %s is a spare copy there, as old as its last move\n",
+                   name.c_str());
+  }
+  SKEP_TRY_ASSIGN(const VolumeHold hold, VolumeHold::take(daemon, wish));
+  SKEP_TRY(hold.end(to.node));
+  for (const std::string& name : wish.volumes)
+    std::printf("The tasks of volume %s now use the one on %s.\n", name.c_str(),
+                to.hostname.c_str());
+  return 0;
+}
+
+Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
+  SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, words[1], words[0]));
+  if (options.no_copy) return move_without_copy(daemon, options.node.value_or(""), to);
+  SKEP_TRY_ASSIGN(const VolumeSite from, find_volume(daemon, options.node, to.name));
+  SKEP_TRY(check_movable(from));
+  if (from.node == to.node) {
+    std::printf("Volume %s is already on %s.\n", to.name.c_str(), to.hostname.c_str());
+    return 0;
+  }
+  SKEP_TRY_ASSIGN(const VolumeHold::Wish wish, wish_to_move(daemon, "from=" + from.node, to));
+  SKEP_TRY_ASSIGN(const std::vector<MovingVolume> volumes, check_move(daemon, wish, to));
+  SKEP_TRY_ASSIGN(const VolumeHold hold, VolumeHold::take(daemon, wish));
+  SKEP_TRY(hold.wait());
+  for (const MovingVolume& volume : volumes) {
+    const Status copied = copy_to_target(volume);
+    if (!copied)
+      return fail(copied.error().kind, copied.error().message + "; it stays on " + from.hostname);
+  }
+  if (const Status moved = hold.end(to.node); !moved)
+    return fail(
+        moved.error().within("both nodes have the data, and `service ps` shows which is used"));
+  for (const MovingVolume& volume : volumes) {
+    std::printf("Moved volume %s to %s (%s). A spare copy stays on %s.\n", volume.to.name.c_str(),
+                to.hostname.c_str(), format_decimal_bytes(volume.bytes).c_str(),
+                from.hostname.c_str());
+    // In this order, so that one copy is never marked.
+    Result<Json> marked = to.daemon.del(volume.to.path("spare"));
+    if (marked) marked = from.daemon.post(volume.from.path("spare"));
+    if (!marked)
+      return fail(
+          marked.error().within("the move is done, but the old copy isn't marked as spare"));
+  }
+  return 0;
+}
+
+}  // namespace
+
+void add_volume_copy_commands(const Command& group, const Session& session) {
+  CopyOptions& options = group.own<CopyOptions>();
+  const auto add = [&](const char* name, const char* usage, auto action, const char* about) {
+    const Command command = group.command(name, about, {.usage = usage, .min = 2, .max = 2});
+    command.text("--node", options.node, "string",
+                 "The volume's node (default: the one that has it)");
+    command.run([&options, &session, action](const Words& words) -> Result<int> {
+      if (!options.node) options.node = session.node;
+      SKEP_TRY_ASSIGN(const Daemon daemon, Daemon::open(session.host));
+      return action(daemon, options, words);
+    });
+    return command;
+  };
+  const Command backup =
+      add("backup", "VOLUME FILE|-", &back_up_volume, "Save a volume as a tar archive with zstd");
+  backup.flag("--stop", options.stop, "Stop the containers that use it, and start them afterwards");
+  backup.flag("--pause", options.pause, "Pause the containers that use it meanwhile");
+  const Command restore =
+      add("restore", "VOLUME FILE|-", &restore_volume, "Fill a volume from a backup");
+  restore.flag("--stop", options.stop,
+               "Stop the containers that use it, and start them afterwards");
+  restore.flag("--replace", options.replace, "Delete the data that it has");
+  add("move", "VOLUME NODE", &move_volume, "Move a local volume and its tasks to another node")
+      .flag("--no-copy", options.no_copy, "Its node is lost: use the volume that NODE has");
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,76 @@
+// A link can't replace a file, so a nameless file gets the temporary name first.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/output/new_file.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+
+namespace skep::cli {
+namespace {
+
+// The disk starts on each such amount, so that keep() has little left to wait for.
+constexpr size_t kFlushBytes = 8 << 20;
+
+tl::unexpected<Error> file_failure(const std::string& path) {
+  return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
+}
+
+}  // namespace
+
+Status write_fully(int file, std::string_view bytes, const std::string& name) {
+  while (!bytes.empty()) {
+    const ssize_t written = TEMP_FAILURE_RETRY(::write(file, bytes.data(), bytes.size()));
+    if (written < 0) return file_failure(name);
+    bytes.remove_prefix(static_cast<size_t>(written));
+  }
+  return {};
+}
+
+NewFile::NewFile(const std::string& path)
+    : path_(path), folder_(path.substr(0, path.rfind('/') + 1) + "."), temporary_(path + ".new") {}
+
+Result<NewFile> NewFile::create(const std::string& path) {
+  // The rename would replace a device, or a link such as /dev/stdout.
+  if (struct stat old{}; ::lstat(path.c_str(), &old) == 0 && !S_ISREG(old.st_mode))
+    return fail(ErrorKind::invalid, path + " exists, and is no regular file");
+  NewFile made(path);
+  const char* temporary = made.temporary_.c_str();
+  // Always create the file ourselves: an existing one would keep its owner and mode.
+  if (::unlink(temporary) != 0 && errno != ENOENT) return file_failure(temporary);
+  made.file_ = Descriptor(::open(made.folder_.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, 0600));
+  made.has_name_ = !made.file_;
+  if (made.has_name_)
+    made.file_ = Descriptor(::open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (!made.file_) return file_failure(path);
+  return made;
+}
+
+NewFile::~NewFile() {
+  if (file_) ::unlink(temporary_.c_str());
+}
+
+Status NewFile::write(std::string_view bytes) {
+  if ((unflushed_ += bytes.size()) > kFlushBytes) {
+    unflushed_ = 0;
+    ::sync_file_range(file_.get(), 0, 0, SYNC_FILE_RANGE_WRITE);  // fsync() reports any error
+  }
+  return write_fully(file_.get(), bytes, path_);
+}
+
+Status NewFile::keep() {
+  if (::fsync(file_.get()) != 0) return file_failure(path_);
+  const std::string own = "/proc/self/fd/" + std::to_string(file_.get());
+  if (!has_name_ &&
+      ::linkat(AT_FDCWD, own.c_str(), AT_FDCWD, temporary_.c_str(), AT_SYMLINK_FOLLOW) != 0)
+    return file_failure(temporary_);
+  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return file_failure(path_);
+  file_.reset();
+  const Descriptor folder(::open(folder_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  return folder && ::fsync(folder.get()) == 0 ? Status() : file_failure(folder_);
+}
+
+}  // namespace skep::cli

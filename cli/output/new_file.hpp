@@ -1,0 +1,42 @@
+// A file that appears only when it is complete and on the disk, for its owner alone.
+//
+// Until then it has no name, so even a killed program leaves nothing. On a file system that can't do
+// that, such as NFS, its name is PATH.new. Calls block; errors name the file.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::cli {
+
+class NewFile {
+ public:
+  // Errors: invalid if `path` exists and is no regular file.
+  static Result<NewFile> create(const std::string& path);
+  NewFile(NewFile&&) noexcept = default;
+  // Deletes it, unless keep() has succeeded.
+  ~NewFile();
+
+  Status write(std::string_view bytes);
+  // Replaces any file at the path.
+  Status keep();
+
+ private:
+  explicit NewFile(const std::string& path);
+
+  std::string path_;
+  std::string folder_;
+  std::string temporary_;
+  Descriptor file_;
+  bool has_name_ = false;
+  size_t unflushed_ = 0;  // bytes
+};
+
+// Writes all bytes to a descriptor, which an error calls `name`.
+Status write_fully(int file, std::string_view bytes, const std::string& name);
+
+}  // namespace skep::cli

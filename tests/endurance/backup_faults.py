@@ -1,0 +1,166 @@
+"""Interrupts backups, restores and moves on three managers. The client talks to node 1.
+
+A copy is caught in its middle by not reading its output, or by stopping its client.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+from playground import PREFIX, engine, folder, playground, wait_until
+from traffic import IMAGES, converged, differs, expect, skep, wait_for_nodes
+from volume_files import (ARCHIVE, contents, ends, new_volume, path_of, play, refused, runs_on, serve, start, users_become)
+
+CURES = {"kill": "start", "crash": "start", "cut": "heal"}
+
+
+def filled_volume(name, node, megabytes):
+    root = new_volume(name, node)
+    (root / "file").write_bytes(os.urandom(megabytes << 20))
+    return root
+
+
+def volumes_folder(node):
+    return Path(folder(node), "data/plugins/volume-local/volumes")
+
+
+def staging_of(volume, node):
+    """Waits until a restore has begun to write, and returns its staging folder."""
+    found = lambda: list(volumes_folder(node).glob(f"{volume}/_data/.skep-restore-*/new/file"))
+    wait_until(60, "a staging folder", lambda: not found() and "there is none")
+    return found()[0].parents[1]
+
+
+def recover(fault, node):
+    playground(CURES[fault], node)
+    wait_for_nodes()
+    for other in (1, 2, 3):
+        wait_until(90, "the end of all copies", lambda: os.listdir(f"{folder(other)}/data/copies"))
+
+
+def users_come_back_after_a_lost_link_or_daemon():
+    filled_volume("busy", 2, 32)
+    serve("busy", 2, "busy")
+    skep(f"run -d --name plain -v busy:/busy {IMAGES[0]}", node=2)
+    for flag, fault in (("--pause", "kill"), ("--stop", "kill"), ("--pause", "cut")):
+        backup = start(f"volume backup {flag} busy -")
+        first = os.read(backup.stdout.fileno(), 1)
+        playground(fault, 2)
+        if fault == "cut":
+            users_become("busy", 2, ["running"] * 2)
+        ARCHIVE.write_bytes(first + ends(backup, 1, f"reading from {PREFIX}2"))
+        recover(fault, 2)
+        users_become("busy", 2, ["running"] * 2)
+        refused(f"volume restore half {ARCHIVE}", "truncated")
+    skep("rm -f plain", node=2)
+    skep("service rm busy")
+
+
+def a_power_cut_leaves_all_old_files_or_all_new_ones():
+    root = filled_volume("whole", 2, 4)
+    archive = ends(start("volume backup whole -"), 0)
+    for name in ("a", "b"):
+        (root / name).touch()
+    # The swap is too quick to be hit, so its first renames are made by hand.
+    for moved, committed, wanted in (([], False, "a b file"), (["a"], False, "a b file"), (["a", "b", "file"], True, "file")):
+        restore = start("volume restore --replace whole -", stdin=subprocess.PIPE)
+        restore.stdin.write(archive[:-100])
+        staging = staging_of("whole", 2)
+        playground("crash", 2)
+        ends(restore, 1)
+        for name in moved:
+            (root / name).rename(staging / "old" / name)
+        if committed:
+            (staging / "new").rename(staging / "ready")
+        recover("crash", 2)
+        expect("the files", sorted(os.listdir(root)), wanted.split())
+
+
+def a_folder_that_turns_into_a_link_leads_nowhere():
+    root, secret = new_volume("tricky", 1), new_volume("secret", 1)
+    (root / "folder").mkdir()
+    for number in range(32):
+        (root / "folder" / str(number)).write_bytes(os.urandom(1 << 20))
+        (secret / str(number)).write_text("of another volume")
+    backup = start("volume backup tricky -")
+    first = os.read(backup.stdout.fileno(), 1)
+    (root / "folder").rename(root / "aside")
+    (root / "folder").symlink_to(secret)
+    tar = subprocess.check_output(["zstd", "-d"], input=first + ends(backup, 0, "files changed during the copy"))
+    expect("foreign files in the archive", tar.count(b"of another volume"), 0)
+
+
+def caught_move(volume, node):
+    move = start(f"volume move {volume} {PREFIX}{node}")
+    staging = staging_of(volume, node)
+    move.send_signal(signal.SIGSTOP)
+    return move, staging
+
+
+def an_interrupted_move_leaves_the_old_copy_as_the_volume():
+    before = contents(filled_volume("data", 2, 250))
+    serve("db", 2, "data")
+    # All three managers die in turn, so one of them was the leader.
+    for fault, node in (("client", 0), ("disk", 0), ("kill", 1), ("crash", 2), ("crash", 3), ("cut", 3)):
+        print(f"  {fault} {node or ''}", flush=True)
+        move, staging = caught_move("data", 3)
+        if fault == "client":
+            move.kill()
+        elif fault == "disk":
+            wait_until(10, "the first block", lambda: (staging / "new/file").stat().st_size == 0)
+            with open(staging / "new/file", "r+b") as file:
+                file.write(bytes(16))
+        else:
+            playground(fault, node)
+        move.send_signal(signal.SIGCONT)
+        ends(move, *{"client": [-signal.SIGKILL], "disk": [1, "differs from the original"]}.get(fault, [1, f"stays on {PREFIX}2"]))
+        if node:
+            recover(fault, node)
+        runs_on("db", 2)
+        wait_until(60, "the partial copy's removal", lambda: differs(engine(3).call("GET", "/volumes/data")[0], 404))
+    skep(f"volume move data {PREFIX}3")
+    runs_on("db", 3)
+    expect("the files", contents(path_of("data", 3)), before)
+    skep("service rm db")
+
+
+def a_target_without_room_is_refused_before_anything_stops():
+    filled_volume("large", 2, 4)
+    task = serve("large", 2, "large")
+    playground("exec", 3, "--", "mount", "-t", "tmpfs", "-o", "size=1m,mode=700", "small", volumes_folder(3))
+    refused(f"volume move large {PREFIX}3", "no room for it: it needs 5 MiB, and 0 are free")
+    playground("exec", 3, "--", "umount", "-l", volumes_folder(3))
+    expect("the task", converged("large")[0].id, task.id)
+    skep("service rm large")
+
+
+def a_replica_starts_from_its_backup_when_its_node_is_lost():
+    filled_volume("last", 3, 1)
+    serve("last", 3, "last")
+    skep(f"volume backup --pause last {ARCHIVE}")
+    refused(f"volume move --no-copy last {PREFIX}2", "on a node that is down or removed")
+    playground("crash", 3)
+    wait_until(60, "node 3 down", lambda: differs(skep(f"node inspect -f {{{{.Status.State}}}} {PREFIX}3", check=False), "down\n"))
+    refused(f"volume move --no-copy last {PREFIX}2", "restore it there first")
+    refused(f"volume restore last {ARCHIVE}", "choose a node")
+    skep(f"volume restore --node {PREFIX}2 last {ARCHIVE}")
+    skep(f"volume move --no-copy last {PREFIX}2")
+    runs_on("last", 2)
+    expect("its files", skep("exec last.1 ls /last"), "file\n")
+
+
+def a_node_outside_any_swarm_backs_up_and_restores():
+    skep("swarm leave --force", node=2)
+    before = contents(filled_volume("alone", 2, 1))
+    skep(f"volume backup --stop alone {ARCHIVE}", node=2)
+    skep(f"volume restore --stop again {ARCHIVE}", node=2)
+    expect("the files", contents(path_of("again", 2)), before)
+
+
+wait_for_nodes()
+play(users_come_back_after_a_lost_link_or_daemon, a_power_cut_leaves_all_old_files_or_all_new_ones,
+     a_folder_that_turns_into_a_link_leads_nowhere, an_interrupted_move_leaves_the_old_copy_as_the_volume,
+     a_target_without_room_is_refused_before_anything_stops, a_replica_starts_from_its_backup_when_its_node_is_lost,
+     a_node_outside_any_swarm_backs_up_and_restores)
