@@ -1,0 +1,121 @@
+"""Compares `skep volume backup` and `move` with `tar | zstd` over plain TCP on the same link.
+
+The volume is on node 2. A backup goes to node 1, the manager, and a move to node 3. Both sides sync what they write.
+Only skep encrypts, passes a move through the manager, and reads it back. The runs alternate, with the source in the
+page cache. Without a limit on the link, the processors decide, and all nodes share them.
+
+Memory is sampled in a run of its own: the peaks of skep-archive and of the client, and the growth of skepd.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import random
+import re
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from group import DIR, ROOT, SKEP, call, inside, playground, sock, up, wait_until_idle
+
+sys.path.append(f"{ROOT}/tests/integration")
+import traffic  # noqa: E402
+
+NODES = (1, 2, 3)
+OUTPUT = Path(DIR, "output")
+RATES = (None, "1gbit")
+
+
+def fill(root):
+    """Like a database: 30 files of 16 MiB and 2000 of 16 KiB, which compress to about a half."""
+    generator = random.Random(1)
+    for number, size in enumerate([16 << 20] * 30 + [16 << 10] * 2000):
+        rows = (b"%016d, a row with some text that repeats itself in each one" % row + generator.randbytes(60)
+                for row in range(size // 120))
+        (root / str(number)).write_bytes(b"".join(rows)[:size])
+
+
+def by_hand(source, node, receiver):
+    with traffic.inside(traffic.namespace_of(node)):
+        listener = socket.create_server((traffic.address_of(node), 0))
+    with listener, traffic.inside(traffic.namespace_of(2)), socket.create_connection(listener.getsockname()) as near:
+        sender = subprocess.Popen(["bash", "-o", "pipefail", "-c", "tar -c --xattrs --acls -S . | zstd"], cwd=source, stdout=near)
+        far, _ = listener.accept()
+    with far:
+        subprocess.run(["bash", "-o", "pipefail", "-c", receiver], cwd=OUTPUT, stdin=far, check=True)
+    finish(sender)
+
+
+def start(command):
+    return subprocess.Popen([SKEP, "-H", f"unix://{sock(1)}", "volume", *command.split(), "--node", "node2"],
+                            stdout=subprocess.DEVNULL)
+
+
+def finish(process):
+    if process.wait() != 0:
+        sys.exit(f"bench: {process.args} failed")
+
+
+def clean_up():
+    call(3, "DELETE", "/volumes/data?force=1")
+    call(2, "DELETE", "/skep/v1/volumes/data/spare")
+    shutil.rmtree(OUTPUT, ignore_errors=True)
+    OUTPUT.mkdir()
+    wait_until_idle(5)
+    subprocess.run(["sync", "-f", OUTPUT], check=True)
+
+
+def seconds(work):
+    clean_up()
+    begun = time.monotonic()
+    work()
+    return time.monotonic() - begun
+
+
+def megabytes(pid, field):
+    found = re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return int(found[1]) * 1024 / 1e6 if found else 0
+
+
+def peak_memory(command):
+    """The megabytes on each node."""
+    clean_up()
+    daemons = {node: re.search(r"^skepd (\d+)", playground("pids", node), re.M)[1] for node in NODES}
+    before = {node: megabytes(pid, "VmRSS") for node, pid in daemons.items()}
+    grown, program = dict.fromkeys(NODES, 0), dict.fromkeys(NODES, 0)
+    client = start(command)
+    while client.poll() is None:
+        program[1] = max(program[1], megabytes(client.pid, "VmHWM"))
+        for node, daemon in daemons.items():
+            grown[node] = max(grown[node], megabytes(daemon, "VmRSS") - before[node])
+            for pid in subprocess.run(["pgrep", "-P", daemon, "skep-archive"], text=True, capture_output=True).stdout.split():
+                with contextlib.suppress(OSError):  # it has just ended
+                    program[node] = max(program[node], megabytes(pid, "VmHWM"))
+    finish(client)
+    return ", ".join(f"node {node}: {program[node]:.0f} + {grown[node]:.0f}" for node in NODES)
+
+
+def measure_copies(rounds):
+    cases = (("backup", f"backup data {OUTPUT}/file", 1, "cat >file && sync file"),
+             ("move", "move data node3", 3, "zstd -d | tar -x --xattrs --acls && sync -f ."))
+    try:
+        up(len(NODES), 1)
+        source = Path(call(2, "POST", "/volumes/create", {"Name": "data"})["Mountpoint"])
+        fill(source)
+        for name, command, *_ in cases:
+            print(f"{name}, MB for the program + skepd (goal: under 50): {peak_memory(command)}", flush=True)
+        for rate in RATES:
+            for node in NODES if rate else ():
+                inside(node, "tc qdisc replace dev eth0 root handle 1: htb default 1 && "
+                             f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
+            for name, command, *target in cases:
+                pairs = [(seconds(lambda: by_hand(source, *target)), seconds(lambda: finish(start(command)))) for _ in range(rounds)]
+                tar, skep = map(statistics.median, zip(*pairs))
+                print(f"{name} of 511 MiB, link {rate or 'unlimited'}, medians of {rounds}: tar | zstd {tar:.2f} s, skep {skep:.2f} s, "
+                      f"speed {tar / skep:.2f} (goal: 0.8)", flush=True)
+    finally:
+        shutil.rmtree(OUTPUT, ignore_errors=True)
+        playground("down")
