@@ -2,7 +2,7 @@
 
 # Whole nodes. The slow clock lengthens every deadline alike: the test's, the playground's and skepd's own.
 # On a busy host one processor is faster than two, which wait for each other.
-foreach(name walkthrough swap apparmor attacks flood host_ports nat encryption remote_volumes)
+foreach(name walkthrough swap apparmor attacks flood host_ports nat encryption remote_volumes rbd)
   add_test(NAME vm_${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run --slow 5 --cpus 1 --mem 3072
     --timeout 2300 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
   set_tests_properties(vm_${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 2400 ENVIRONMENT "SKEP=$<TARGET_FILE:skep>")
