@@ -19,5 +19,6 @@ if [ ! -s "$PGDATA/PG_VERSION" ]; then
     [ ! -e "$script" ] || psql --set=ON_ERROR_STOP=1 --file="$script"
   done
   pg_ctl --wait stop
+  initdb --sync-only  # or a power cut tears the lines that were appended above
 fi
 exec "$@"
