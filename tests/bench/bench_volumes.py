@@ -7,8 +7,9 @@ import argparse
 
 from group import machine, need_root
 from volume_copies import measure_copies
+from volume_failover import measure_failover
 
-PARTS = {"copies": measure_copies}
+PARTS = {"copies": measure_copies, "failover": measure_failover}
 
 parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
 parser.add_argument("--rounds", type=int, default=5)
