@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The steps of the walkthrough that need a balancer, with lb-ipvs on every node, behind a FORWARD policy of DROP.
-# Needs a kernel with IPVS.
+# Needs a kernel with IPVS. The steps with volumes are left out: they need no balancer, and Ceph is slow in the guest.
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/../integration/lib.sh"
 source "$tree/tests/integration/firewalls.sh"
