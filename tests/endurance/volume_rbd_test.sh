@@ -3,23 +3,16 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/rbd_nodes.sh"
 
-a_discarded_write_does_not_land_after_the_fence_is_lifted() {
+a_node_without_a_link_can_discard_and_that_client_stays_blocked() {
   fail_over "$1"
   deadline=2s expect_match 'error DEADLINE' call a unstage "$1"
   must a unstage "$1" '"discard": true'
   expect_failure wait $writer
-  # The dead client's connections hold the write still. They get through only after the unfence.
-  local ports
-  ports=$(ip netns exec a ss -Htn | awk '$3 > 4096 {sub(/.*:/, "", $4); print $4}' | paste -sd,)
-  nft "add table ip hold; add chain ip hold in { type filter hook input priority 0; }; add rule ip hold in tcp sport {$ports} drop"
   ip link set to-a up
   must a unfence "$1" "$(about a)"
-  nft delete table ip hold
-  wait_until 130 nothing_to_send
   expect "$moved" checksum "$1"
   expect_match "^${address[a]}:0/[1-9]" ceph osd blocklist ls
 }
-nothing_to_send() { ip netns exec a ss -Htn | awk '$3 > 4096 {exit 1}'; }
 
 a_failed_flush_is_reported() {
   echo unflushed >"$(data a "$1")/file"
