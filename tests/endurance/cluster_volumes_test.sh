@@ -33,6 +33,7 @@ within() {
 }
 save() { within "$1" "echo $2 | dd of=/data/file conv=fsync 2>/dev/null"; }
 holds() { expect "$2" within "$1" 'cat /data/file'; }
+device_of() { within "$1" 'sed -n "s|^/dev/\(loop[0-9]*\) /data .*|\1|p" /proc/mounts'; }
 fences() { on 1 ceph osd blocklist ls 2>/dev/null | sed -n 's|:0/0 .*||p'; }
 mappings() { playground pids "$1" | sed -n /rbd-fuse/p; }
 availability() { type 1 node update --availability "$2" "$prefix$1" >/dev/null; }
@@ -226,6 +227,18 @@ scene_a_fenced_node_returns_without_its_late_writes() {
   availability $new active
 }
 
+# Regression: the read hung, so its container outlived SIGKILL, and the node never lifted its fence.
+scene_a_read_on_a_fenced_node_fails() {
+  local device
+  start_db
+  device=/dev/$(device_of db)
+  on "$old" ip route add blackhole 10.77.0.11
+  runs_on db $new
+  refuses 'Input/output error' timeout -s KILL 20 dd if="$device" of=/dev/null bs=4k skip=5000 count=1
+  on "$old" ip route delete blackhole 10.77.0.11
+  moves_back
+}
+
 scene_a_fenced_node_is_removed_and_joins_again() {
   start_db
   playground pause "$old"
@@ -311,7 +324,7 @@ remove_everything() {
 down_leaves_nothing() {
   local device sequence processes
   start_db
-  device=/sys/block/$(within db 'sed -n "s|^/dev/\(loop[0-9]*\) /data .*|\1|p" /proc/mounts')
+  device=/sys/block/$(device_of db)
   sequence=$(<"$device/diskseq")  # changes when the device is released; another test may then take it
   playground cut "$old"
   type "$old" exec -d "$(type "$old" ps -q)" dd if=/etc/hostname of=/data/file conv=fsync
