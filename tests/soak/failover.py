@@ -162,7 +162,7 @@ def deploy(node):
         set_availability(one, "active" if one == node else "pause")
     skep("volume create --driver rbd --scope single --sharing none --required-bytes 256M ledger")
     skep("service create -d --name db --network host --label skep.node-loss-grace=1s --restart-delay 1s "
-         "-e POSTGRES_PASSWORD=unused --mount type=cluster,source=ledger,target=/var/lib/postgresql/data "
+         "-e POSTGRES_PASSWORD=unused -e PGDATABASE=postgres --mount type=cluster,source=ledger,target=/var/lib/postgresql/data "
          "postgres postgres -c hba_file=/etc/hba.conf -c max_wal_size=64MB -c min_wal_size=32MB")
 
 
