@@ -132,7 +132,10 @@ void Faults::isolate(size_t host, Time until) {
     healthy += !checks_.excused(other) && !hit_[other] && checks_.rows().node(node_id(other));
   }
   const Time length = until - machines_.now();
-  const bool noticed = healthy == nodes_.size() - 1 && healthy >= 2 && length > 4s && length < 8s;
+  // Nodes take seconds to connect again, so a cut soon after another prolongs the same silence.
+  const bool is_new = machines_.now() > isolated_until_ + 5s;
+  const bool noticed =
+      is_new && healthy == nodes_.size() - 1 && healthy >= 2 && length > 4s && length < 8s;
   for (size_t other = 0; other < nodes_.size(); ++other) {
     if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
   }

@@ -31,11 +31,13 @@ bool has_room(const store::View& view, const model::ServiceSpec& spec) {
   return nodes * (limit == 0 ? kReplicasMax : limit) >= slots_wanted(view, spec);
 }
 
-// Whether a task waits for the local volume of a node that was removed.
+// Whether a task waits for the local volume of a node that was removed, or that a constraint excludes.
 bool has_lost_its_data(const store::View& view, const model::Service& service) {
   bool lost = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    lost |= task->status.error.find("it has left the cluster") != std::string::npos;
+    const std::string& error = task->status.error;
+    for (const char* why : {"it has left the cluster", "constraints not satisfied"})
+      lost |= error.starts_with("waiting for") && error.find(why) != std::string::npos;
   });
   return lost;
 }
