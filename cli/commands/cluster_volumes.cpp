@@ -103,8 +103,10 @@ Result<Json> cluster_volume_spec(const ClusterVolumeOptions& values) {
   for (const auto& [name, value] : values) {
     if (!value) continue;
     if (spec.is_null()) spec = Json::object();
+    if (name == "--type" && value == "block")
+      return fail(ErrorKind::unimplemented, "not implemented yet: volumes of --type block");
     if (name == "--type" && value != "mount")
-      return fail(ErrorKind::unimplemented, "not implemented yet: volumes of --type " + *value);
+      return fail(ErrorKind::invalid, "--type: unknown value '" + *value + "', expected mount");
     for (const SpecOption& option : kVolumeSpecOptions) {
       if (option.name != name) continue;
       Json& member = spec[Json::json_pointer(option.pointer)] = *value;
