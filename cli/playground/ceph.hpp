@@ -18,7 +18,7 @@ Status check_ceph();
 // Starts an empty store unless one is running, and waits until it is usable. Requires: the bridge.
 Status start_ceph(const Layout& layout);
 
-// Kills the store's processes and waits for their end. Succeeds if there are none.
+// Kills the store's processes and waits for their end. Succeeds if no process runs.
 Status stop_ceph(const Layout& layout);
 
 }  // namespace skep::cli::playground

@@ -251,7 +251,7 @@ struct NodeDescription {
   bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
   std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
-  std::vector<ClusterDriver> cluster_drivers{};  // also those missing in `plugins` for now
+  std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
   bool operator==(const NodeDescription&) const = default;
 };
 

@@ -1,5 +1,5 @@
 // One walk over the files, which measures them, computes their digest, or also writes them as a tar in
-// the pax format. Sockets are left out: tar has none, and their servers make them anew.
+// the pax format. Sockets are left out: tar can't hold them, and servers recreate them.
 //
 // The digest is a sum of one hash for each name. So it depends neither on the order in a folder nor on
 // where a file has holes, which both differ between file systems. It detects accidents, not forgery.

@@ -29,7 +29,7 @@ class Mapping {
   virtual void refresh(const std::string& device) = 0;
   // Ends the client, if any. BUSY while the device is open, or mounted in any mount namespace.
   virtual void unmap() = 0;
-  // Ends the client, if any, without a flush. Whoever still uses the device gets I/O errors.
+  // Ends the client, if any, without a flush. A process that still uses it gets I/O errors.
   virtual void sever() = 0;
 };
 

@@ -27,7 +27,7 @@ class VolumeQueues {
     std::function<boost::asio::awaitable<model::VolumeReport>(VolumeRow, model::VolumeStep)>
         perform;
     std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report;
-    // Whether this user, or any if it is none, has the volume mounted. Call wake() when that ends.
+    // Whether the user has the volume mounted; no id means any user. Call wake() after an unmount.
     std::function<bool(const model::ClusterVolume&, model::TaskId)> is_mounted;
   };
 

@@ -189,7 +189,7 @@ Status grows(Run& run) {
                     fmt::format("at least {} bytes", wanted), described(grown), grown));
   for (const int64_t bytes : {wanted, wanted - kMoreBytes})
     SKEP_TRY(run.same(grown, use.call("expand", {{"capacity_bytes", bytes}})));
-  run.when("it was staged anew");
+  run.when("it was staged again");
   SKEP_TRY(run.ok(use.unpublish("c1", {})));
   SKEP_TRY(use.check_unmounted());
   SKEP_TRY(run.ok(use.publish("c1", {})));
@@ -223,7 +223,7 @@ std::vector<Case> volume_cluster_cases() {
        {kClusterRule},
        controller_changes},
       {"volume.cluster.stage-unknown",
-       "a lost volume isn't made anew",
+       "a lost volume isn't recreated",
        {kStageRule},
        stage_creates_nothing},
       {"volume.cluster.unstage",
