@@ -152,8 +152,12 @@ class VolumePass {
       for (const VolumeUser& rival : other.users) {
         if (!may_have_mounted(rival) || (!excludes && !conflicts(rival.use))) continue;
         blocks = true;
-        // The rival has returned with its node, or was slower to be placed.
-        if (store::live_task(view_, rival) && !other.is_revoked()) displaced.insert(user.id);
+        const store::Row<model::Task> task = store::live_task(view_, rival);
+        if (!task || other.is_revoked()) continue;
+        // A rival that stays has returned with its node, or was slower to be placed.
+        const bool gives_way =
+            excludes && !user.is_hold() && scheduler::is_due_to_leave(view_, *task);
+        displaced.insert(gives_way ? rival.id : user.id);
       }
       if (blocks) obstacle = take_from(other);
     }

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "core/model/constraint.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/store/volumes.hpp"
@@ -67,6 +68,7 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
       const std::string sharing(model::kVolumeSharings[static_cast<size_t>(spec.sharing)]);
       return wait_because(spec.name, in_use + ", and its sharing is " + sharing);
     }
+    if (is_due_to_leave(view, *other)) continue;
     const auto tied = wait_because(spec.name, in_use + ", and is for one node at a time");
     if (fit.only && fit.only != there.node) return tied;
     fit.only = there.node;
@@ -243,6 +245,15 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
   return draft_.get(volume.id);
 }
 
+bool is_due_to_leave(const store::View& view, const Task& task) {
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service || store::is_silent(view, task.node)) return false;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  if (!spec->task.placement) return false;
+  const auto constraints = model::parse_constraints(spec->task.placement->constraints);
+  return constraints && !model::matches_all(*constraints, *view.node(task.node));
+}
+
 bool enroll(store::Draft& draft, const Task& task) {
   for (const model::TaskVolume& chosen : task.volumes) {
     const store::Row<ClusterVolume> row = draft.get(chosen.id);
@@ -267,7 +278,8 @@ void hold_back_for_volumes(const store::View& view, Task& task, model::WallTime 
       for (const model::VolumeUser& user : there.users) {
         if (!is_apart && !model::uses_conflict(volume->spec.sharing, use, user.use)) continue;
         const store::Row<Task> other = store::live_task(view, user);
-        if (!other || other->desired != model::TaskState::running) continue;
+        if (!other || other->desired != model::TaskState::running || !in_one_slot(task, *other))
+          continue;
         task.desired = model::TaskState::ready;
         task.start_at = std::max(task.start_at, now);
         task.start_after = other->id;

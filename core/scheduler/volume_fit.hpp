@@ -46,6 +46,10 @@ class VolumeChooser {
   std::map<std::string, std::optional<model::ClusterDriver>> drivers_;  // by name; a cache
 };
 
+// Whether an update has ruled out the task's node. The task then gives way to one that needs its
+// volume elsewhere. Otherwise replicas that share a volume would all wait for each other.
+bool is_due_to_leave(const store::View& view, const model::Task& task);
+
 // Makes a placed task a user of its volumes. Returns false if one of them no longer exists.
 bool enroll(store::Draft& draft, const model::Task& task);
 
