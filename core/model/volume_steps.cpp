@@ -83,6 +83,7 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
     if (due.is_for_controller()) due.worker = volume.controller;
   };
   for (const VolumeAttachment& one : volume.attachments) {
+    if (volume.state == StorageState::creating) break;  // these steps need its handle
     const bool attached = one.state == AttachmentState::attached;
     for (const VolumeUser& user : one.users) {
       if (attached && user.state == UserState::leaving)

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "core/model/local_volumes.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/volume_fit.hpp"
@@ -235,6 +236,50 @@ class VolumePass {
   model::WallTime now_;
 };
 
+// The cluster volume that the task has in this mount without being its user, if there is one.
+store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const model::Task& task,
+                                                const model::ServiceSpec& spec,
+                                                const model::Mount& mount) {
+  if (mount.type != model::MountType::volume || !mount.volume || !mount.volume->driver)
+    return nullptr;
+  store::Row<ClusterVolume> volume = store::volume_named(
+      view, model::mount_text(mount.source, task, spec, view.node(task.node).get()));
+  if (!volume || std::ranges::count(task.volumes, volume->spec.name, &model::TaskVolume::name) > 0)
+    return nullptr;
+  const auto driver = store::cluster_driver(view, mount.volume->driver->name);
+  return driver && driver->name == volume->spec.driver ? volume : nullptr;
+}
+
+// A plugin's volume may be in use when it becomes a cluster volume. Each such node must release it
+// first, and can't be fenced, since its driver knows of no attachment. Returns the tasks to replace.
+std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
+                                              const std::set<model::VolumeId>& created,
+                                              model::WallTime now) {
+  std::set<model::TaskId> tasks;
+  std::set<std::pair<model::VolumeId, model::NodeId>> places;
+  if (created.empty()) return tasks;
+  draft.each_task([&](const store::Row<model::Task>& task) {
+    if (task->ended() || !draft.node(task->node)) return;
+    const store::Row<model::ServiceSpec> spec = draft.spec_of(*task);
+    for (const model::Mount& mount : spec->task.container.mounts) {
+      const store::Row<ClusterVolume> volume = mounted_without_grant(draft, *task, *spec, mount);
+      if (!volume || !created.contains(volume->id)) continue;
+      if (!volume->spec.is_for_one_node() && volume->spec.sharing == model::VolumeSharing::all)
+        continue;
+      tasks.insert(task->id);
+      places.emplace(volume->id, task->node);
+    }
+  });
+  for (const auto& [id, node] : places) {
+    ClusterVolume volume = *draft.get(id);
+    if (!attachment_of(volume, node))
+      volume.attachments.push_back({node, draft.node(node)->description.hostname});
+    model::enter(volume, *attachment_of(volume, node), AttachmentState::releasing, now);
+    draft.put(std::move(volume));
+  }
+  return tasks;
+}
+
 }  // namespace
 
 void Attachments::reset(const store::View& view) {
@@ -242,6 +287,7 @@ void Attachments::reset(const store::View& view) {
   due_.clear();
   controlled_.clear();
   returned_.clear();
+  created_.clear();
   view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
   view.each_task([&](const store::Row<model::Task>& task) { follow_task(view, {nullptr, task}); });
 }
@@ -250,6 +296,7 @@ void Attachments::follow(const store::View& view, const store::RowChange& change
   if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
     follow_task(view, *task);
   } else if (const auto* volume = std::get_if<store::Replaced<ClusterVolume>>(&change)) {
+    if (!volume->before) created_.insert(volume->after->id);
     follow_volume(*volume);
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     wake((node->after ? node->after : node->before)->id);
@@ -295,6 +342,8 @@ void Attachments::decide(store::Draft& draft, model::WallTime now) {
     if (const store::Row<model::Task> task = store::live_task(draft, {id}))
       orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
   };
+  for (const model::TaskId id : recall_earlier_mounts(draft, std::exchange(created_, {}), now))
+    displace(id);
   for (const model::TaskId id : std::exchange(returned_, {})) {
     const store::Row<model::Task> task = store::live_task(draft, {id});
     if (task && (!draft.node(task->node) || !scheduler::enroll(draft, *task))) displace(id);

@@ -2,6 +2,7 @@
 //
 // The invariant: a volume for one node has at most one attachment with access, and no two granted
 // users conflict. It holds whatever the scheduler has placed, and whatever the tasks' states say.
+// Only mounts from before the volume was the cluster's can be several, and no grant is made beside them.
 //
 // A silent node is fenced only when something else waits for the volume, and no task that the fence
 // would hit is still wanted. So the grace of core/planner/evictions.hpp applies. A fence that covers
@@ -40,6 +41,7 @@ class Attachments final : public Module {
   model::IdSource& ids_;
   ByNode by_node_;
   std::set<model::VolumeId> due_;
+  std::set<model::VolumeId> created_;
   std::set<model::VolumeId> controlled_;  // those that have work for a controller
   std::set<model::TaskId> returned_;      // wanted again, so they may be users no more
 };

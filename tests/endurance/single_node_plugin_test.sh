@@ -13,6 +13,7 @@ running_on() { tasks "$1" | awk '$2 == "Running" {print $1}' | xargs; }
 link_of() { echo "${home}1/$1.disks/$1/node"; }
 in_task() { at "$1" exec "$(at "$1" ps -q -f "name=$2" | sed -n 1p)" "${@:3}"; }
 calls() { grep -c "^$3 " "$home$1/$2/$2.calls" || true; }
+restart() { playground kill "$1" >/dev/null && playground start "$1" >/dev/null; }
 # start_plugin NODE NAME PREEMPT
 start_plugin() {
   mkdir -p "$home$1/$2" "${home}1/$2.disks"
@@ -69,7 +70,7 @@ a_refused_unmount_keeps_the_volume_on_its_node() {
   wait_until 60 expect "${node}2 ${node}2" running_on taking
 }
 
-a_lost_disk_is_not_made_anew() {
+a_lost_disk_is_not_made_again() {
   docker service scale -d waiting=0 >/dev/null
   wait_until 60 test ! -L "$(link_of waiting)"
   rm -r "${home}1/waiting.disks/waiting"
@@ -84,17 +85,36 @@ removing_a_volume_deletes_its_disk() {
   wait_until 60 expect "" ls "${home}1/taking.disks"
 }
 
+a_mount_from_before_the_setting_is_waited_for() {
+  docker service create -dq --no-resolve-image --name late --stop-signal KILL --label skep.node-loss-grace=10s \
+    --mount volume-driver=late,source=late,target=/data busybox:1.28.3 sleep 900 >/dev/null
+  wait_until 60 expect "${node}2" running_on late
+  for number in 1 2; do
+    sed -i '/^\[volume_drivers.late\]/,$s/^#//' "$home$number/skepd.toml"
+    restart $number
+  done
+  wait_until 60 docker node update --availability active "${node}1"
+  playground cut 2 >/dev/null
+  wait_until 60 expect_match 'volume release --force late' tasks late
+  expect 0 calls 1 late Mount
+  playground heal 2 >/dev/null
+  wait_until 60 expect "${node}1" running_on late
+  expect 1 calls 2 late Unmount
+}
+
 playground_up --nodes 2 >/dev/null
 eval "$(playground env 1)"
 for number in 1 2; do
   start_plugin $number taking true
   start_plugin $number waiting false
-  playground kill $number >/dev/null
-  playground start $number >/dev/null
+  start_plugin $number late true
+  sed -i '/^\[volume_drivers.late\]/,$s/^[sp]/#&/' "$home$number/skepd.toml"
+  restart $number
 done
 for scene in a_second_replica_is_placed_beside_the_first with_preempt_the_volume_follows \
   without_it_the_task_waits_for_the_operator a_node_that_returns_leaves_the_disks_alone \
-  a_refused_unmount_keeps_the_volume_on_its_node a_lost_disk_is_not_made_anew removing_a_volume_deletes_its_disk; do
+  a_refused_unmount_keeps_the_volume_on_its_node a_lost_disk_is_not_made_again removing_a_volume_deletes_its_disk \
+  a_mount_from_before_the_setting_is_waited_for; do
   echo "${scene//_/ }"
   $scene
 done

@@ -60,12 +60,14 @@ model::NodeId VolumeScript::node(std::istream& words) const {
 
 Status VolumeScript::add_drivers(store::Draft& draft, std::istream& words) {
   model::VolumeFence fence{};
-  read_enum(fence, next_word(words), {"none", "volume", "node"});
+  const std::string kind = next_word(words);
+  if (kind != "plain") read_enum(fence, kind, {"none", "volume", "node"});
   for (size_t index = 0; index < world_.nodes(); ++index) {
     model::Node row = *draft.node(world_.node(index));
     for (const std::string name : {"disk", "share"}) {
       row.description.plugins.push_back({"Volume", name});
-      row.description.cluster_drivers.push_back({name, name, "", name == "disk", fence});
+      if (kind != "plain")
+        row.description.cluster_drivers.push_back({name, name, "", name == "disk", fence});
     }
     draft.put(std::move(row));
   }

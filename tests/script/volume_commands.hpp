@@ -1,6 +1,7 @@
 // The commands of transcripts that concern cluster volumes and holds.
 //
 //   driver none|volume|node            all nodes get the drivers "disk" and "share", with that fence
+//   driver plain                       the same, but without cluster volumes
 //   volume create NAME KEY=VALUE...    keys: driver, group, scope, sharing, availability, bytes
 //   volume update NAME KEY=VALUE...
 //   volume rm|forget|release NAME      `forget` is `rm --force`

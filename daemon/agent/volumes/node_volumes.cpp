@@ -534,7 +534,7 @@ Status NodeVolumes::keep(StoredVolume row) {
   SKEP_TRY(db_.put(row));
   unwritten_.erase(row.name);
   const std::string name = row.name;
-  if (row.cluster) queues_.wake();
+  if (queues_.find(name)) queues_.wake();
   rows_.insert_or_assign(name, std::move(row));
   return {};
 }

@@ -71,7 +71,9 @@ asio::awaitable<void> NodeVolumes::refresh(Driver& driver) {
 VolumeQueues::Hooks NodeVolumes::queue_hooks() {
   const auto is_mounted = [this](const model::ClusterVolume& volume, model::TaskId user) {
     const auto at = rows_.find(volume.spec.name);
-    return at != rows_.end() && at->second.cluster &&
+    const Result<Driver*> owner = driver(volume.spec.driver);
+    return at != rows_.end() &&
+           (at->second.cluster || (owner && (*owner)->named.name == at->second.driver)) &&
            std::ranges::any_of(at->second.holders, [&](const std::string& holder) {
              return !user || stands_for(holder, user);
            });
@@ -105,7 +107,7 @@ asio::awaitable<Result<model::VolumeReport>> NodeVolumes::perform(
   const bool unstages =
       step.action == VolumeAction::unstage || step.action == VolumeAction::discard;
   const model::VolumeReport nothing{step};
-  if (is_taken && unstages) co_return nothing;
+  if (unstages && (is_taken || (at != rows_.end() && !is_ours))) co_return nothing;
   if (is_taken && step.action == VolumeAction::stage) {
     co_return fail(ErrorKind::busy,
                    "this node has a volume of its own with that name; remove that");
