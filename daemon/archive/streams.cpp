@@ -10,6 +10,8 @@
 namespace skep::archiver {
 namespace {
 
+// The volume's users wait meanwhile. At zstd's default of 3, compression is half of a move's work.
+constexpr int kLevel = 1;
 constexpr int kThreads = 2;
 constexpr int kJobBytes = 1 << 20;  // zstd buffers about ten jobs, by default of 8 MB each
 constexpr size_t kDigestFrameBytes = 16;
@@ -50,6 +52,7 @@ Result<std::string> receive_message(Kind wanted) {
 }
 
 Compressor::Compressor() {
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, kLevel);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
   // A library without threads refuses these two, and is only slower.
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_nbWorkers, kThreads);

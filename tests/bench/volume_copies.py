@@ -2,7 +2,8 @@
 
 The volume is on node 2. A backup goes to node 1, the manager, and a move to node 3. Both sides sync what they write.
 Only skep encrypts, passes a move through the manager, and reads it back. The runs alternate, with the source in the
-page cache. Without a limit on the link, the processors decide, and all nodes share them.
+page cache. Without a limit on the link, the processors decide, and all nodes share them. skep compresses at level 1,
+so that is measured beside zstd's default.
 
 Memory is sampled in a run of its own: the peaks of skep-archive and of the client, and the growth of skepd.
 
@@ -38,11 +39,12 @@ def fill(root):
         (root / str(number)).write_bytes(b"".join(rows)[:size])
 
 
-def by_hand(source, node, receiver):
+def by_hand(source, node, receiver, level=3):
     with traffic.inside(traffic.namespace_of(node)):
         listener = socket.create_server((traffic.address_of(node), 0))
     with listener, traffic.inside(traffic.namespace_of(2)), socket.create_connection(listener.getsockname()) as near:
-        sender = subprocess.Popen(["bash", "-o", "pipefail", "-c", "tar -c --xattrs --acls -S . | zstd"], cwd=source, stdout=near)
+        sender = subprocess.Popen(["bash", "-o", "pipefail", "-c", f"tar -c --xattrs --acls -S . | zstd -{level}"],
+                                  cwd=source, stdout=near)
         far, _ = listener.accept()
     with far:
         subprocess.run(["bash", "-o", "pipefail", "-c", receiver], cwd=OUTPUT, stdin=far, check=True)
@@ -112,10 +114,10 @@ def measure_copies(rounds):
                 inside(node, "tc qdisc replace dev eth0 root handle 1: htb default 1 && "
                              f"tc class replace dev eth0 parent 1: classid 1:1 htb rate {rate} burst 512k cburst 512k quantum 65536")
             for name, command, *target in cases:
-                pairs = [(seconds(lambda: by_hand(source, *target)), seconds(lambda: finish(start(command)))) for _ in range(rounds)]
-                tar, skep = map(statistics.median, zip(*pairs))
+                ways = (lambda: by_hand(source, *target), lambda: by_hand(source, *target, level=1), lambda: finish(start(command)))
+                tar, level_1, skep = map(statistics.median, zip(*([*map(seconds, ways)] for _ in range(rounds))))
                 print(f"{name} of 511 MiB, link {rate or 'unlimited'}, medians of {rounds}: tar | zstd {tar:.2f} s, skep {skep:.2f} s, "
-                      f"speed {tar / skep:.2f} (goal: 0.8)", flush=True)
+                      f"speed {tar / skep:.2f} (goal: 0.8), and {level_1 / skep:.2f} of zstd -1", flush=True)
     finally:
         shutil.rmtree(OUTPUT, ignore_errors=True)
         playground("down")
