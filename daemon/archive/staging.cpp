@@ -27,6 +27,12 @@ namespace skep::archiver {
 namespace {
 
 constexpr char kStagingPrefix[] = ".skep-restore-";
+constexpr size_t kCopyIdBytesMin = 25;
+
+bool is_staging(const std::string& name) {
+  return name.starts_with(kStagingPrefix) &&
+         name.size() >= sizeof kStagingPrefix - 1 + kCopyIdBytesMin;
+}
 
 Descriptor open_folder(const std::string& path) {
   return Descriptor(open(path.c_str(), O_DIRECTORY | O_NOFOLLOW));
@@ -114,11 +120,32 @@ Result<Descriptor> lock_folder(const std::string& staging) {
   return folder;
 }
 
+// After a failure it has another name, so that the next tidy() succeeds and the volume can be used.
+Status remove_staging(const std::string& staging) {
+  std::error_code error;
+  std::filesystem::remove_all(staging, error);
+  if (!error) return {};
+  const std::string garbage = staging + ".garbage";
+  SKEP_TRY(must(rename(staging.c_str(), garbage.c_str()), "removing " + staging));
+  return fail(ErrorKind::internal,
+              "its folder " + garbage + " can't be deleted: " + error.message());
+}
+
+// Frees the room of restores that ended in step 1 on another node. If one is still at work, it can't
+// commit without `old`.
+Status remove_abandoned() {
+  return each_name(open_folder("."), ".", [](const std::string& name) {
+    const bool is_abandoned =
+        is_staging(name) && open_folder(name + "/new") && rmdir((name + "/old").c_str()) == 0;
+    return is_abandoned ? remove_staging(name) : Status();
+  });
+}
+
 }  // namespace
 
 bool is_data(const std::string& name) {
   std::error_code unreadable;  // then it counts as data
-  return !name.starts_with(kStagingPrefix) &&
+  return !is_staging(name) &&
          !(name == "lost+found" && std::filesystem::is_empty(name, unreadable));
 }
 
@@ -126,6 +153,7 @@ Status replace_files(const std::string& id, const std::function<Status()>& fill)
   const std::string staging = kStagingPrefix + id;
   const std::string fresh = staging + "/new";
   const std::string old = staging + "/old";
+  SKEP_TRY(remove_abandoned());
   for (const std::string& folder : {staging, old, fresh})
     SKEP_TRY(must(mkdir(folder.c_str(), 0700), "making a folder in the volume"));
   SKEP_TRY_ASSIGN(const Descriptor lock, lock_folder(staging));
@@ -156,9 +184,9 @@ Status tidy(const std::string& id) {
   } else if (has_new && has_old) {
     SKEP_TRY(move_files(staging + "/old", ".", staging));
   }
-  std::error_code error;
-  std::filesystem::remove_all(staging, error);
-  if (error) return fail(ErrorKind::internal, "removing " + staging + ": " + error.message());
+  if (const Status removed = remove_staging(staging); !removed)
+    return fail(removed.error().within(committed ? "the new files are in place"
+                                                 : "the old files are in place"));
   SKEP_TRY(must(utimensat(AT_FDCWD, ".", times, 0), "setting the volume's time"));
   return sync_folder(".");
 }

@@ -136,6 +136,16 @@ def a_target_without_room_is_refused_before_anything_stops():
     skep("service rm large")
 
 
+def users_come_back_if_the_old_files_cannot_be_deleted():
+    root = filled_volume("deep", 2, 1)
+    skep(f"volume backup deep {ARCHIVE}")
+    skep(f"run -d --stop-timeout 0 -v deep:/deep {IMAGES[0]}", node=2)
+    (root / "folder/busy").mkdir(parents=True)
+    playground("exec", 2, "--", "mount", "-t", "tmpfs", "busy", root / "folder/busy")
+    refused(f"volume restore --stop --replace deep {ARCHIVE}", "the new files are in place: .* can't be deleted")
+    users_become("deep", 2, ["running"])
+
+
 def a_replica_starts_from_its_backup_when_its_node_is_lost():
     filled_volume("last", 3, 1)
     serve("last", 3, "last")
@@ -162,5 +172,6 @@ def a_node_outside_any_swarm_backs_up_and_restores():
 wait_for_nodes()
 play(users_come_back_after_a_lost_link_or_daemon, a_power_cut_leaves_all_old_files_or_all_new_ones,
      a_folder_that_turns_into_a_link_leads_nowhere, an_interrupted_move_leaves_the_old_copy_as_the_volume,
-     a_target_without_room_is_refused_before_anything_stops, a_replica_starts_from_its_backup_when_its_node_is_lost,
+     a_target_without_room_is_refused_before_anything_stops, users_come_back_if_the_old_files_cannot_be_deleted,
+     a_replica_starts_from_its_backup_when_its_node_is_lost,
      a_node_outside_any_swarm_backs_up_and_restores)

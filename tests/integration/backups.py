@@ -74,6 +74,18 @@ def a_bad_archive_leaves_the_volume_as_it_was():
     refused(f"volume move small {PREFIX}1", "isn't a local volume")
 
 
+def a_restore_takes_the_room_of_an_abandoned_one():
+    new_volume("tight", 2, "-o type=tmpfs -o device=tmpfs -o o=size=3m")
+    (new_volume("source", 2) / ".skep-restore-mine").write_bytes(os.urandom(2 << 20))
+    skep(f"volume backup source {ARCHIVE}")
+    skep(f"run -d --name tight --stop-timeout 0 -v tight:/tight {IMAGES[0]}", node=2)
+    left = f"/tight/.skep-restore-{'0' * 25}"
+    skep(f"exec tight mkdir -p {left}/old {left}/new", node=2)
+    skep(f"exec tight dd if=/dev/zero of={left}/new/file bs=1M count=2", node=2)
+    skep(f"volume restore --stop tight {ARCHIVE}")
+    expect("its files", skep("exec tight ls -A /tight", node=2), ".skep-restore-mine\n")
+
+
 def users_are_paused_or_stopped_and_come_back_even_if_the_client_is_killed():
     (new_volume("busy", 2) / "file").write_bytes(os.urandom(16 << 20))  # more than all buffers hold
     serve("busy", 2, "busy")
@@ -117,4 +129,5 @@ def a_replica_moves_with_all_its_volumes_and_back():
 
 wait_for_nodes()
 play(a_backup_keeps_everything_and_stock_tar_agrees, a_bad_archive_leaves_the_volume_as_it_was,
+     a_restore_takes_the_room_of_an_abandoned_one,
      users_are_paused_or_stopped_and_come_back_even_if_the_client_is_killed, a_replica_moves_with_all_its_volumes_and_back)
