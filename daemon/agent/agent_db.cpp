@@ -43,6 +43,17 @@ constexpr const char* kSchema =
 // Number of generations reserved per write.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
+// Two thousand writes, which a node with a full disk needs to stop its tasks and give up its volumes.
+constexpr off_t kReservedLogBytes = 8 << 20;
+
+// SQLite reuses its log and never shrinks it, so these blocks stay ours. A ballast file's would go to
+// the container that has filled the disk. The log has no locks that closing it could drop.
+void reserve_log_space(const std::string& path) {
+  const Descriptor log(::open((path + "-wal").c_str(), O_WRONLY | O_CLOEXEC));
+  if (log && ::fallocate(log.get(), FALLOC_FL_KEEP_SIZE, 0, kReservedLogBytes) == 0) return;
+  base::log_info("agent", path + " has no reserve for a full disk: " + std::strerror(errno));
+}
+
 template <class Message, class Value>
 std::string encoded(const Value& value) {
   Message message;
@@ -333,6 +344,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
   const Status ready = connection ? connection->execute(kSchema) : fail(connection.error());
   if (!ready) return fail(ErrorKind::internal, path + ": " + ready.error().message);
+  reserve_log_space(path);
   return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection)));
 }
 
