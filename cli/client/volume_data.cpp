@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <future>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <thread>
 
@@ -81,6 +82,24 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes) {
                                        ": choose a node with --node");
 }
 
+// Other nodes may have older data under the same name, so only the user may choose one of those.
+Result<VolumeSite> search_homes(const VolumeSite& own,
+                                const std::map<std::string, std::string>& homes) {
+  std::string where;
+  for (const auto& [node, hostname] : homes) where += (where.empty() ? "" : ", ") + hostname;
+  if (homes.size() == 1) {
+    Result<VolumeSite> site =
+        homes.contains(own.node) ? own : volume_on(own.daemon, homes.begin()->first, own.name);
+    // A move was interrupted just after its commit.
+    if (site && site->kind == VolumeSite::Kind::spare) site->kind = VolumeSite::Kind::local;
+    if (site) return site;
+    warn_of(site.error().message);
+    where += ", which doesn't answer";
+  }
+  return fail(ErrorKind::conflict,
+              "volume " + own.name + " is on " + where + ": choose a node with --node");
+}
+
 }  // namespace
 
 std::string VolumeSite::path(const std::string& action) const {
@@ -106,13 +125,22 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   SKEP_TRY_ASSIGN(const VolumeSite own, examined(here));
   if (own.kind == VolumeSite::Kind::cluster) {
     if (!node) return own;
+    SKEP_TRY_ASSIGN(const VolumeSite namesake, volume_on(daemon, *node, name));
+    if (namesake.kind == VolumeSite::Kind::local) return namesake;
     return fail(ErrorKind::invalid, name + " is a cluster volume: leave out --node");
   }
   if (node == own.hostname) return own;  // also without a leader
   if (node) return volume_on(daemon, *node, name);
   if (!is_manager) return own;
+  SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes?volume=" + url_escape(name)));
+  std::map<std::string, std::string> used, former;  // host names by node
+  for (const Json& home : homes)
+    (text_at(home, "/User").empty() ? former : used)[text_at(home, "/Node")] =
+        text_at(home, "/Hostname");
+  if (!used.empty()) return search_homes(own, used);
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
-  return search_nodes(own, nodes);
+  SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes));
+  return found.exists() || former.empty() ? found : search_homes(own, former);
 }
 
 Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {

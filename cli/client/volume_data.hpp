@@ -42,8 +42,9 @@ struct VolumeSite {
 // Looks on `node`, a name or an id.
 Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);
-// Looks on `node`, or else on all nodes that `daemon` reaches, and then ignores spare copies. If none
-// has it, the site is the daemon's own node. Errors: conflict if the user must name the node.
+// Looks on `node`, else where a service has it, else on all nodes, ignoring spare copies. If none has
+// it, the site is where a service last had it, or the daemon's own node.
+// Errors: conflict if the user must name the node.
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
                                const std::string& name);
 

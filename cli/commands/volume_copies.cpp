@@ -130,6 +130,7 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, con
     return fail(ErrorKind::invalid, "standard input is a terminal: name a file, or redirect it");
   SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, words[0]));
   std::string query = options.stop ? "users=stop" : "users=refuse";
+  const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";
   if (site.kind != VolumeSite::Kind::cluster) {
     warn_of_other_nodes(site, options);
@@ -138,7 +139,8 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, con
   const VolumeHold::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
   SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
   SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
-  std::printf("Restored volume %s on %s.\n", site.name.c_str(), site.hostname.c_str());
+  std::printf("Restored volume %s on %s%s.\n", site.name.c_str(), site.hostname.c_str(),
+              is_new ? ", as a new volume" : "");
   if (hold) SKEP_TRY(hold->end());
   return 0;
 }
@@ -249,6 +251,9 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
   if (options.no_copy) return move_without_copy(daemon, options.node.value_or(""), to);
   SKEP_TRY_ASSIGN(const VolumeSite from, find_volume(daemon, options.node, to.name));
   SKEP_TRY(check_movable(from));
+  if (from.kind == VolumeSite::Kind::spare)
+    return fail(ErrorKind::conflict,
+                "volume " + from.name + " on " + from.hostname + " is a spare copy, with old data");
   if (from.node == to.node) {
     std::printf("Volume %s is already on %s.\n", to.name.c_str(), to.hostname.c_str());
     return 0;

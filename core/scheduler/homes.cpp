@@ -14,16 +14,6 @@ bool has_left(const store::Row<model::Node>& node) {
   return !node || (node->status.state == model::NodeState::down && !node->status.down_since);
 }
 
-// A namesake that was a member already is another machine.
-store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
-  store::Row<model::Node> node = view.node(claim.node);
-  if (!has_left(node)) return node;
-  for (const store::Row<model::Node>& other : view.nodes_by_name(claim.hostname)) {
-    if (!has_left(other) && other->meta.created_at > claim.meta.updated_at) return other;
-  }
-  return node;
-}
-
 std::string obstacle_of(const Home& home, const std::string& refusal) {
   if (home.is_split()) return "volume " + home.apart->volume + " is on " + home.apart->hostname;
   if (has_left(home.node)) return "it has left the cluster";
@@ -34,6 +24,16 @@ std::string obstacle_of(const Home& home, const std::string& refusal) {
 }
 
 }  // namespace
+
+// A namesake that was a member already is another machine.
+store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
+  store::Row<model::Node> node = view.node(claim.node);
+  if (!has_left(node)) return node;
+  for (const store::Row<model::Node>& other : view.nodes_by_name(claim.hostname)) {
+    if (!has_left(other) && other->meta.created_at > claim.meta.updated_at) return other;
+  }
+  return node;
+}
 
 std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   Home home;

@@ -28,8 +28,11 @@ struct Home {
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
 };
 
-// Nullopt if the slot has never used any of this task's local volumes. A node that has joined under
-// the host name of one that left takes its place.
+// The claim's node; null if it was removed. One that has joined under the host name of one that left
+// takes its place.
+store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim);
+
+// Nullopt if the slot has never used any of this task's local volumes.
 std::optional<Home> home_of(const store::View& view, const model::Task& task);
 
 // Until when a task with the policy `move` waits for a home that refuses it. Zero: not at all.

@@ -7,8 +7,8 @@ import os
 import subprocess
 import tarfile
 
-from playground import PREFIX, engine
-from traffic import IMAGES, converged, expect, skep, wait_for_nodes
+from playground import PREFIX, engine, wait_until
+from traffic import IMAGES, converged, differs, expect, skep, wait_for_nodes
 from volume_files import (ARCHIVE, TAR, contents, described, ends, fill, new_volume, path_of, play, refused, runs_on, serve,
                           start, users_become)
 
@@ -125,6 +125,14 @@ def a_replica_moves_with_all_its_volumes_and_back():
     skep(f"volume move journal {PREFIX}2")
     runs_on("db", 2)
     expect("the files that came back", (skep("exec db.1 ls /journal"), (original / "empty").exists()), ("newer\n", False))
+
+    skep(f"node update --availability active {PREFIX}1")
+    refused(f"volume move --node {PREFIX}1 data {PREFIX}2", "is a spare copy")
+    skep(f"volume backup journal {ARCHIVE}")
+    skep("service scale -d db=0")
+    wait_until(30, "the volume's removal", lambda: differs(engine(2).call("DELETE", "/volumes/journal")[0], 204))
+    expect("the users", skep("volume ls --all-nodes -f name=data --format {{.Users}}"), "(spare copy)\ndb.1 (not running)\n")
+    expect("a restore's place", skep(f"volume restore journal {ARCHIVE}"), f"Restored volume journal on {PREFIX}2, as a new volume.\n")
 
 
 wait_for_nodes()

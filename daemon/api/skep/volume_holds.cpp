@@ -5,6 +5,8 @@
 //   GET    /volume-holds/ID              {"Node", "Obstacle"}; the copy may begin without an obstacle
 //   DELETE /volume-holds/ID?moved-to=    fails if it has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must hold and copy
+//   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: where slots have their
+//                                        local volumes. "User" is "db.1", or "" if no service mounts it now
 //
 // Nodes go by their ids. With `lost` in place of `from`, a move is from the node that is down or removed
 // and on which a slot has the volume. The value of `lost` is its host name, or empty for any.
@@ -14,6 +16,8 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "core/orchestrator/restart.hpp"
+#include "core/scheduler/homes.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
@@ -129,6 +133,36 @@ asio::awaitable<Result<Response>> plan_move(Context& context, const Request& req
   co_return Response::json(json_text(json));
 }
 
+nlohmann::json home_json(const store::View& store, const model::VolumeClaim& claim) {
+  std::vector<std::string> mounted;
+  if (const store::Row<model::Service> service = store.service_by_name(claim.service))
+    mounted = model::slot_volumes(orchestrator::make_task(*service, claim.slot, {}, {}),
+                                  *store.spec_of(*service));
+  const bool is_used = std::ranges::count(mounted, claim.volume) > 0;
+  const store::Row<model::Node> node = scheduler::node_of(store, claim);
+  return {{"Volume", claim.volume},
+          {"Node", (node ? node->id : claim.node).str()},
+          {"Hostname", claim.hostname},
+          {"User", is_used ? claim.service + "." + std::to_string(claim.slot) : ""}};
+}
+
+asio::awaitable<Result<Response>> list_homes(Context& context, const Request& request, Exchange&) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  std::string text;
+  const auto list = [&] {
+    const std::string_view name = request.query_value("volume");
+    nlohmann::json homes = nlohmann::json::array();
+    store->each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
+      if (name.empty() || name == claim->volume) homes.push_back(home_json(*store, *claim));
+    });
+    text = json_text(homes);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(list));
+  co_return Response::json(std::move(text));
+}
+
 }  // namespace
 
 std::span<const Route> volume_hold_routes() {
@@ -138,6 +172,7 @@ std::span<const Route> volume_hold_routes() {
       {"GET", "/skep/v1/volume-holds/{id}", &inspect_hold, Role::admin, Fresh::preferred},
       {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
       {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
+      {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
   };
   return routes;
 }
