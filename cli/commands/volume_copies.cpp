@@ -121,6 +121,14 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, con
   return 0;
 }
 
+// Fails as the restore would, before any user is stopped.
+Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold,
+                  hold_for_copy(daemon, {.purpose = "a restore"}, site, query));
+  SKEP_TRY(site.daemon.post(site.path("check?" + query)));
+  return hold ? hold->end() : Status();
+}
+
 Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
   const std::string& path = words[1];
   const Descriptor file(path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY));
@@ -132,10 +140,8 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, con
   std::string query = options.stop ? "users=stop" : "users=refuse";
   const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";
-  if (site.kind != VolumeSite::Kind::cluster) {
-    warn_of_other_nodes(site, options);
-    if (options.stop) SKEP_TRY(site.daemon.post(site.path("check?" + query)));
-  }
+  if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
+  if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
   const VolumeHold::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
   SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
   SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
@@ -183,6 +189,7 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeH
   VolumeRead all;
   for (const std::string& name : wish.volumes) {
     SKEP_TRY_ASSIGN(const VolumeSite from, volume_on(daemon, wish.node, name));
+    if (!from.exists()) continue;  // it was removed while its service had no task
     SKEP_TRY(check_movable(from));
     const auto no_archive = [](std::string_view) { return Status(); };
     SKEP_TRY_ASSIGN(const VolumeRead size,
@@ -225,6 +232,18 @@ Status copy_to_target(const MovingVolume& volume) {
   return stored || source_failed ? sent : fail(volume.at_target(stored.error()));
 }
 
+// Until a task mounts it, a finished copy is unused, so a prune may take it while the next is made.
+Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) {
+  for (const MovingVolume& volume : volumes) SKEP_TRY(copy_to_target(volume));
+  for (const MovingVolume& volume : volumes) {
+    SKEP_TRY_ASSIGN(const VolumeSite copy, volume_on(daemon, volume.to.node, volume.to.name));
+    if (copy.kind != VolumeSite::Kind::spare)
+      return fail(ErrorKind::conflict,
+                  "the copy of " + copy.name + " was removed or used meanwhile");
+  }
+  return {};
+}
+
 // For volumes that were restored on the target, because their node is lost.
 Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const VolumeHold::Wish wish,
@@ -262,11 +281,8 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
   SKEP_TRY_ASSIGN(const std::vector<MovingVolume> volumes, check_move(daemon, wish, to));
   SKEP_TRY_ASSIGN(const VolumeHold hold, VolumeHold::take(daemon, wish));
   SKEP_TRY(hold.wait());
-  for (const MovingVolume& volume : volumes) {
-    const Status copied = copy_to_target(volume);
-    if (!copied)
-      return fail(copied.error().kind, copied.error().message + "; it stays on " + from.hostname);
-  }
+  if (const Status copied = copy_all(daemon, volumes); !copied)
+    return fail(copied.error().kind, copied.error().message + "; it stays on " + from.hostname);
   if (const Status moved = hold.end(to.node); !moved)
     return fail(
         moved.error().within("both nodes have the data, and `service ps` shows which is used"));

@@ -126,6 +126,19 @@ def an_interrupted_move_leaves_the_old_copy_as_the_volume():
     skep("service rm db")
 
 
+def a_move_fails_if_a_finished_copy_is_removed():
+    filled_volume("second", 2, 100)
+    serve("pair", 2, "first", "second")
+    move = start(f"volume move first {PREFIX}3")
+    staging_of("second", 3)
+    move.send_signal(signal.SIGSTOP)
+    skep("volume rm first", node=3)
+    move.send_signal(signal.SIGCONT)
+    ends(move, 1, "the copy of first was removed")
+    runs_on("pair", 2)
+    skep("service rm pair")
+
+
 def a_target_without_room_is_refused_before_anything_stops():
     filled_volume("large", 2, 4)
     task = serve("large", 2, "large")
@@ -172,6 +185,7 @@ def a_node_outside_any_swarm_backs_up_and_restores():
 wait_for_nodes()
 play(users_come_back_after_a_lost_link_or_daemon, a_power_cut_leaves_all_old_files_or_all_new_ones,
      a_folder_that_turns_into_a_link_leads_nowhere, an_interrupted_move_leaves_the_old_copy_as_the_volume,
+     a_move_fails_if_a_finished_copy_is_removed,
      a_target_without_room_is_refused_before_anything_stops, users_come_back_if_the_old_files_cannot_be_deleted,
      a_replica_starts_from_its_backup_when_its_node_is_lost,
      a_node_outside_any_swarm_backs_up_and_restores)

@@ -71,7 +71,8 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   const base::MonoTime limit = base::mono_time() + kCopyTurnWait;
   while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
     if (base::mono_time() >= limit)
-      co_return fail(ErrorKind::busy, "volume " + name + ": another copy is in progress");
+      co_return fail(ErrorKind::busy,
+                     "volume " + name + ": another copy is in progress, or is being cleaned up");
     co_await ended_.changed_within(limit - base::mono_time());
   }
   CopyRecord& record = records_[name] = CopyRecord{name, holder, !copy.hold.empty()};
@@ -86,6 +87,7 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   } else {
     node_.background.start(put_right_later(record));
   }
+  if (!done && done.error().message.starts_with("volume " + name)) co_return done;
   if (!done) co_return fail(done.error().within("volume " + name));
   if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
   co_return Status();
