@@ -43,6 +43,10 @@ asio::awaitable<Result<Response>> create_volume(Context& context, const Request&
   if (const store::View* view = asked.cluster ? nullptr : context.control.store()) {
     const std::optional<model::ClusterDriver> driver = store::cluster_driver(*view, asked.driver);
     if (const auto known = store::volume_named(*view, asked.name)) {
+      // With `from=SNAPSHOT`, success would look like a volume that was set back.
+      if (!asked.options.empty() && asked.options != known->spec.options)
+        co_return fail(ErrorKind::conflict,
+                       "cluster volume " + asked.name + " exists with other options");
       if (asked.driver.empty() || (driver && driver->name == known->spec.driver))
         co_return co_await create_cluster_volume(context, known->spec);
       co_return fail(ErrorKind::conflict, "cluster volume " + asked.name + " already exists");
