@@ -70,8 +70,11 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
                      "), where volume " + home.claim->volume + " was last used";
   if (home.policy == model::VolumePolicy::move) return text;
-  if (home.node && home.node->status.state == model::NodeState::ready)
+  if (home.node && home.node->status.state == model::NodeState::ready) {
     text += "; to take the data along: skep volume move " + home.claim->volume + " NODE";
+  } else {
+    text += "; to start from a backup: skep volume restore, then move --no-copy";
+  }
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
          home.claim->service;
