@@ -207,10 +207,11 @@ class VolumePass {
         !model::can_use_driver(*node, volume_.spec.driver)) {
       return std::nullopt;
     }
-    return is_fenced(node->id) ? 2 : node->manager ? 0 : 1;
+    return is_fenced(node->id) ? 2 : node->role == model::NodeRole::manager ? 0 : 1;
   }
 
-  // Each failure passes the work on to the next node of the best rank.
+  // Each failure passes the work on to the next node. Workers get a turn too, since the storage may
+  // refuse all managers.
   void choose_controller() {
     size_t failures = 0;
     for (const model::DueStep& due : model::due_steps(volume_)) {
@@ -225,7 +226,11 @@ class VolumePass {
       if (const auto rank = rank_as_controller(node)) ranked[*rank].push_back(node->id);
     });
     if (ranked.empty()) return;
-    const std::vector<model::NodeId>& best = ranked.begin()->second;
+    std::vector<model::NodeId> best = ranked.begin()->second;
+    if (ranked.contains(0) && ranked.contains(1))
+      best.push_back(std::ranges::count(ranked[1], before) > 0
+                         ? before
+                         : ranked[1][failures / (best.size() + 1) % ranked[1].size()]);
     volume_.controller =
         std::ranges::count(best, before) > 0 ? before : best[failures % best.size()];
   }
