@@ -93,6 +93,20 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
   return {};
 }
 
+// A service whose task has a volume that a fence of the whole node would take too; else empty.
+std::string bystander_on(const store::View& view, model::NodeId node) {
+  std::string service;
+  view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+    for (const model::TaskVolume& chosen : task->volumes) {
+      const store::Row<ClusterVolume> volume = view.get(chosen.id);
+      const VolumeAttachment* one = volume ? attachment_of(*volume, node) : nullptr;
+      if (task->wanted() && one && one->driver.fence == model::VolumeFence::node)
+        service = task->service_name;
+    }
+  });
+  return service;
+}
+
 // The operator's word replaces the fence only where the driver has none, or it has failed.
 Status release_volume(const store::View& view, ClusterVolume& volume, model::WallTime now) {
   const uint64_t before = volume.epoch;
@@ -104,12 +118,19 @@ Status release_volume(const store::View& view, ClusterVolume& volume, model::Wal
     const bool is_given_up = std::ranges::none_of(one.users, [&](const auto& user) {
       return user.is_hold() || store::live_task(view, user);
     });
+    const bool is_silent = store::is_silent(view, one.node);
+    const std::string bystander = !is_silent && one.driver.fence == model::VolumeFence::node
+                                      ? bystander_on(view, one.node)
+                                      : "";
     if (one.state == AttachmentState::breaking || (one.is_revoked() && !has_failed)) {
       refusal =
           "it is being taken from " + one.hostname + (has_failed ? ": " : "") + one.trouble.error;
     } else if (one.is_revoked() || one.state == AttachmentState::detaching) {
       model::enter(volume, one, AttachmentState::breaking, now);
-    } else if (store::is_silent(view, one.node) || (is_given_up && (can_fence || has_failed))) {
+    } else if (is_given_up && !bystander.empty()) {
+      refusal = "a fence of " + one.hostname + " would also cut off service " + bystander +
+                "; drain that node first";
+    } else if (is_silent || (is_given_up && (can_fence || has_failed))) {
       model::enter(volume, one, can_fence ? AttachmentState::fencing : AttachmentState::breaking,
                    now);
     } else {
@@ -205,7 +226,12 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
                    model::WallTime now) {
   const store::Row<ClusterVolume> row = draft.get(report.step.volume);
   if (!row) return;
-  if (std::optional<ClusterVolume> after = model::after_report(*row, node, report, now)) {
+  // The fault may be the controller's, which the operator wouldn't guess.
+  model::VolumeReport named = report;
+  if (const auto worker = draft.node(node);
+      worker && report.outcome == model::StepOutcome::failed && node != report.step.node)
+    named.text += " (tried from " + worker->description.hostname + ")";
+  if (std::optional<ClusterVolume> after = model::after_report(*row, node, named, now)) {
     draft.put(std::move(*after));
   } else {
     draft.erase(row->id);
