@@ -165,6 +165,18 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
   return fail(ErrorKind::busy, "no volume of group " + group + " is free" + example);
 }
 
+// A stack file that only gets another driver would start its service on an empty disk.
+Status check_no_local_data(const store::View& view, const Task& task, const std::string& name) {
+  store::Row<model::VolumeClaim> found;
+  view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
+    if (claim->volume == name && claim->service == task.service_name) found = claim;
+  });
+  if (!found) return {};
+  return wait_because(name, "was a local volume on " + found->hostname +
+                                ", and a new driver doesn't bring its data along: "
+                                "give the new volume another name, and restore a backup into it");
+}
+
 // A task whose volume is another node's only avoids the held node.
 Status heed_holds(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
@@ -229,6 +241,7 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
   if (draft_.cluster()->feature_level < model::FeatureLevel::volumes)
     return wait_because(name, "needs skep 0.9 on all managers");
   SKEP_TRY(store::check_new_volume_name(draft_, name));
+  SKEP_TRY(check_no_local_data(draft_, task, name));
   ClusterVolume volume{.id = {{task.id.bits.high ^ model::claim_id(task, name).bits.low,
                                task.id.bits.low ^ static_cast<uint64_t>(now_.unix_ns)}},
                        .spec = {name, driver->name, options.driver->options, options.labels}};
@@ -276,7 +289,11 @@ void hold_back_for_volumes(const store::View& view, Task& task, model::WallTime 
     for (const VolumeAttachment& there : volume->attachments) {
       const bool is_apart = volume->spec.is_for_one_node() && there.node != task.node;
       for (const model::VolumeUser& user : there.users) {
-        if (!is_apart && !model::uses_conflict(volume->spec.sharing, use, user.use)) continue;
+        // A stack's volume has the sharing `all` without having asked for it.
+        const bool both_write =
+            volume->spec.is_for_one_node() && std::min(use, user.use) == VolumeUse::writes;
+        if (!is_apart && !both_write && !model::uses_conflict(volume->spec.sharing, use, user.use))
+          continue;
         const store::Row<Task> other = store::live_task(view, user);
         if (!other || other->desired != model::TaskState::running || !in_one_slot(task, *other))
           continue;

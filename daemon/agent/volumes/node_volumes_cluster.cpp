@@ -110,7 +110,8 @@ asio::awaitable<Result<model::VolumeReport>> NodeVolumes::perform(
   if (unstages && (is_taken || (at != rows_.end() && !is_ours))) co_return nothing;
   if (is_taken && step.action == VolumeAction::stage) {
     co_return fail(ErrorKind::busy,
-                   "this node has a volume of its own with that name; remove that");
+                   "this node has a volume of its own with that name; back that up and remove it, "
+                   "or use another name");
   }
   if (step.action == VolumeAction::stage && (!is_ours || at->second.handle != volume.handle)) {
     StoredVolume row{name,
