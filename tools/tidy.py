@@ -21,6 +21,7 @@ SWITCH_LINES_MAX = 200
 HEADER_WORDS_MIN = 3
 
 CPP = (".cpp", ".hpp", ".c", ".h")
+WEB = (".ts", ".tsx", ".css")
 HASH = (".sh", ".cmake", ".py", ".sed")  # and CMakeLists.txt, dev, .ci/run
 
 # The standard headers that core/ may use: everything except files, threads, clocks and terminals.
@@ -104,6 +105,15 @@ FORBIDDEN_CODE = [
     (r"\bstd::(thread|mutex|jthread|atomic|ifstream|ofstream|filesystem)\b", PURE, None, "core does no I/O"),
     (r"\b(WARN|SKIP|SUCCEED)\(", r"tests/", None, "a test that can't check calls skip() of tests/unit/skip.hpp"),
     (r"^\s*(throw|try)\b", PURE, r"core/(model/codec|raft/codec|store/.*codec)", "core has no exceptions"),
+]
+# (pattern, exceptions, message), for the page. Comments count too.
+FORBIDDEN_WEB = [
+    (r"[iI]nnerHTML|outerHTML|insertAdjacentHTML|document\.write|srcdoc|\beval\(", None,
+     "logs, labels and names are hostile: render them as text"),
+    (r"document\.cookie|localStorage", None, "the login is kept in sessionStorage only"),
+    (r"https?://", None, "the page loads nothing from elsewhere"),
+    (r"(: |\bas |<)any\b(?! \w)|@ts-(ignore|nocheck)", None, "give it a type"),
+    (r"\bfetch\(|new WebSocket", r"web/src/api/", "requests go through web/src/api"),
 ]
 FORBIDDEN_TEXT = [
     (re.compile(r"\b(TODO|FIXME)\b(?!\(#\d+\))"), "without an issue number"),
@@ -280,6 +290,14 @@ def check_words(path):
             report(path, source.count("\n", 0, found.start()) + 1, f"{found[0].strip()}: {why}")
 
 
+def check_web(path):
+    text = read(path)
+    for pattern, allowed, why in FORBIDDEN_WEB:
+        if not (allowed and re.match(allowed, path)):
+            for found in re.finditer(pattern, text):
+                report(path, text.count("\n", 0, found.start()) + 1, f"{found[0]}: {why}")
+
+
 # ---- units -----------------------------------------------------------------------------------------------
 
 # clang-format puts these at the start of a line. Only what two files could define differently is looked for.
@@ -346,7 +364,7 @@ def leading_comment(path):
     text = re.sub(r"\A#!.*\n", "", text)
     if path.endswith(".py"):
         found = re.match(r'\s*"""(.*?)"""', text, re.S)
-    elif path.endswith(CPP + (".proto",)):
+    elif path.endswith(CPP + WEB + (".proto",)):
         found = re.match(r"\s*((?://[^\n]*\n\s*?)+|/\*.*?\*/)", text, re.S)
     else:
         found = re.match(r"((?:#[^\n]*\n)+)", text)
@@ -457,7 +475,7 @@ def check_links(path):
             report(path, line, f"broken link: {found[1]}")
         elif anchor and full.endswith(".md") and anchor not in anchors(read(full)):
             report(path, line, f"no such heading: {found[1]}")
-    for found in re.finditer(r"`((?:core|daemon|cli|sdk|plugins|tests|docs|tools|cmake)/[\w./-]*)`", text):
+    for found in re.finditer(r"`((?:core|daemon|cli|sdk|plugins|tests|docs|tools|cmake|web)/[\w./-]*)`", text):
         if not os.path.exists(os.path.join(ROOT, found[1])):
             report(path, text.count("\n", 0, found.start()) + 1, f"no such path: {found[1]}")
 
@@ -480,7 +498,7 @@ def check_text(path):
 
 def is_source(path):
     name = os.path.basename(path)
-    return path.endswith(CPP + HASH + (".proto",)) or name == "CMakeLists.txt" or path in ("dev", ".ci/run")
+    return path.endswith(CPP + WEB + HASH + (".proto",)) or name == "CMakeLists.txt" or path in ("dev", ".ci/run")
 
 
 def check_file(path):
@@ -501,6 +519,10 @@ def check_file(path):
         check_functions(path)
     if path.startswith("tests/") and path.endswith(CPP + (".py",)) and path not in DEFINE_SKIP:
         check_skips(path)
+    if path.endswith(WEB):
+        check_web(path)
+    if path.endswith("package-lock.json") and '"resolved"' in read(path):
+        report(path, 1, "a lock file must not name a registry: see web/.npmrc")
     if path.endswith(".proto"):
         check_proto(path)
     if path.endswith(".md"):

@@ -1,0 +1,137 @@
+// What can be done to a service. An update sends back the whole inspected spec, so fields that the page doesn't know
+// stay as they are. The manager keeps the registry's login.
+// SPDX-License-Identifier: Apache-2.0
+import { call, messageOf } from "../api/client";
+import type { Service, ServiceSpec, TaskSpec } from "../api/types";
+import { count, imageName, shell } from "../format";
+import type { Action } from "./dialog";
+import { differences } from "./difference";
+
+type Maker = (service: Service) => Action<ServiceSpec>;
+type Distribution = { Descriptor: { digest: string }; Platforms?: { architecture: string; os: string }[] };
+
+const command = (...words: string[]) => shell("skep", "service", ...words);
+
+async function update({ ID }: Service, version: number, spec: ServiceSpec): Promise<string[]> {
+  const rounded = differences({}, spec).find(
+    ({ after }) => typeof after === "number" && after > Number.MAX_SAFE_INTEGER,
+  );
+  if (rounded) throw new Error(`a browser would round ${rounded.path.join(".")}, so use the command instead`);
+  return (
+    (await call<{ Warnings?: string[] }>("POST", `/services/${ID}/update?version=${version}`, spec)).Warnings ?? []
+  );
+}
+
+/** Pins the image to its digest and platforms, as the command does. */
+async function pinImage(template: TaskSpec) {
+  const container = template.ContainerSpec;
+  const found = await call<Distribution>("GET", `/distribution/${encodeURIComponent(container.Image)}/json`);
+  if (!container.Image.includes("@")) container.Image += `@${found.Descriptor.digest}`;
+  // Nodes call "arm" by other names, such as "armv7l".
+  const Platforms = found.Platforms?.map(({ architecture, os }) => ({
+    Architecture: architecture === "arm" ? "" : architecture,
+    OS: os,
+  }));
+  if (Platforms?.length) template.Placement = { ...template.Placement, Platforms };
+}
+
+function replacement(service: Service, { UpdateConfig }: ServiceSpec): string {
+  if (service.Mode.endsWith("job")) return "this runs the job again";
+  const parallelism = UpdateConfig ? UpdateConfig.Parallelism : 1;
+  return `this replaces ${count(service.Desired, "task")}, ${parallelism ? `${parallelism} at a time` : "all at once"}`;
+}
+
+const scale: Maker = (service) => ({
+  verb: "Scale",
+  field: { label: "Replicas", initial: String(service.Desired), type: "number" },
+  plan({ Spec }, value) {
+    if (!/^\d{1,9}$/.test(value)) return "enter a whole number, 0 or more";
+    const Replicas = Number(value);
+    const added = Replicas - Spec.Mode.Replicated!.Replicas;
+    if (added === 0) return "that is the present number. Enter another one";
+    const after = { ...Spec, Mode: { Replicated: { Replicas } } };
+    return {
+      after,
+      effect: `this ${added > 0 ? "starts" : "stops"} ${count(Math.abs(added), "task")}`,
+      command: command("scale", `${service.Name}=${Replicas}`),
+      run: (version) => update(service, version, after),
+    };
+  },
+});
+
+/** Images whose lookup has failed. The page has no registry's login, so a private image fails just as a typo does. */
+const doubted = new Set<string>();
+
+const changeImage: Maker = (service) => ({
+  verb: "Change image",
+  field: { label: "Image", initial: imageName(service.Image), type: "text" },
+  plan({ Spec }, image) {
+    if (!/^\w[\w.:/@-]*$/.test(image)) return "enter an image, such as nginx:1.27";
+    const after = structuredClone(Spec);
+    after.TaskTemplate.ContainerSpec.Image = /:[^/]*$/.test(image) ? image : `${image}:latest`;
+    return {
+      after,
+      effect:
+        (image === imageName(service.Image) ? "if the tag names another image by now, " : "") +
+        replacement(service, Spec),
+      command: command("update", "--image", image, service.Name),
+      async run(version) {
+        await pinImage(after.TaskTemplate).catch((error) => {
+          if (doubted.delete(image)) return;
+          doubted.add(image);
+          throw new Error(`the image can't be looked up: ${messageOf(error)}. Confirm again to use it anyway`);
+        });
+        return update(service, version, after);
+      },
+    };
+  },
+});
+
+const restart: Maker = (service) => ({
+  verb: "Restart",
+  plan({ Spec }) {
+    const after = structuredClone(Spec);
+    after.TaskTemplate.ForceUpdate = (Spec.TaskTemplate.ForceUpdate ?? 0) + 1;
+    return {
+      after,
+      effect: replacement(service, Spec),
+      command: command("update", "--force", service.Name),
+      run: (version) => update(service, version, after),
+    };
+  },
+});
+
+const rollBack: Maker = (service) => ({
+  verb: "Roll back",
+  plan({ Spec, PreviousSpec }) {
+    if (!PreviousSpec) return "there is no earlier version to go back to";
+    return {
+      after: PreviousSpec,
+      effect: "this undoes the last change",
+      command: command("rollback", service.Name),
+      async run(version) {
+        await call("POST", `/services/${service.ID}/update?version=${version}&rollback=previous`, Spec);
+      },
+    };
+  },
+});
+
+const remove: Maker = (service) => ({
+  verb: "Remove",
+  destroys: true,
+  plan: () => ({
+    effect: `this stops ${count(service.Running, "task")}, and removes the service and its logs for good. Named volumes stay`,
+    command: command("rm", service.Name),
+    async run() {
+      await call("DELETE", `/services/${service.ID}`);
+      location.hash = "#/services";
+    },
+  }),
+});
+
+/** Those that its mode allows. */
+export function serviceActions(service: Service): Action<ServiceSpec>[] {
+  return [...(service.Mode === "replicated" ? [scale] : []), changeImage, restart, rollBack, remove].map((make) =>
+    make(service),
+  );
+}

@@ -1,0 +1,87 @@
+// The login, and requests that carry it.
+//
+// The token is kept in sessionStorage, never in a cookie: a browser would send that to every published port of this
+// host. A new tab starts without it, and asks the open tabs of the same origin.
+// SPDX-License-Identifier: Apache-2.0
+import { redraw } from "./redraw";
+
+const ROLES = ["read", "deploy", "admin"] as const;
+export type Role = (typeof ROLES)[number];
+type Login = { Token: string; User: string; Role: Role };
+
+const REQUEST_MS_MAX = 60_000;
+const tabs = new BroadcastChannel("login");
+
+/** `notice` says why there is no login. */
+export const session: { login?: Login; notice?: string } = {};
+
+function setLogin(login?: Login, notice?: string) {
+  Object.assign(session, { login, notice });
+  if (login) sessionStorage.setItem("login", JSON.stringify(login));
+  else sessionStorage.removeItem("login");
+  redraw();
+}
+
+/** Logs in with the code in the address, or else as this tab or another one has before. */
+export async function logIn() {
+  tabs.onmessage = ({ data }: MessageEvent<Login | "wanted">) => {
+    if (data === "wanted" && session.login) tabs.postMessage(session.login);
+    if (data !== "wanted" && !session.login && !session.notice) setLogin(data);
+  };
+  const code = /^#code=(.*)/.exec(location.hash)?.[1];
+  if (code !== undefined) {
+    history.replaceState(null, "", "#/");
+    await call<Login>("POST", "/skep/v1/ui/login", { Code: code }).then(setLogin, (error) =>
+      setLogin(undefined, messageOf(error)),
+    );
+  } else if (!session.login) {
+    const kept = sessionStorage.getItem("login");
+    if (kept) setLogin(JSON.parse(kept));
+    else tabs.postMessage("wanted");
+  }
+}
+
+/** Forgets the token, even if the manager can't be told. */
+export async function logOut() {
+  const notice = await call("POST", "/skep/v1/ui/logout").then(
+    () => "you have logged out",
+    (error) => `this tab has logged out, but the login may still be valid: ${messageOf(error)}`,
+  );
+  setLogin(undefined, notice);
+}
+
+/** Why the user can't act in this role, if so. It only saves a request: the manager decides. */
+export function refusal(needed: Role): string | undefined {
+  const role = session.login?.Role ?? "read";
+  if (ROLES.indexOf(role) < ROLES.indexOf(needed))
+    return `this needs the role ${needed}, but you have the role ${role}`;
+}
+
+/** The text of whatever was thrown. */
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+/** The error in a failed answer. That of a proxy may not be JSON. */
+export function failure(status: number, body: string): Error {
+  return new Error(body.startsWith('{"message"') ? JSON.parse(body).message : `the server answered with ${status}`);
+}
+
+/** Sends a request. Rejects with a sentence for the user. */
+export async function call<T>(method: string, path: string, body?: unknown): Promise<T> {
+  const { login } = session;
+  const response = await fetch(path, {
+    method,
+    headers: { "Content-Type": "application/json", ...(login && { Authorization: `Bearer ${login.Token}` }) },
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(REQUEST_MS_MAX),
+  }).catch(() => Promise.reject(new Error("the manager doesn't answer")));
+  const text = await response.text();
+  if (response.ok) return JSON.parse(text || "null");
+  // A registry's refusal is a 401 too.
+  if (response.status === 401 && login === session.login && !path.startsWith("/distribution/")) {
+    setLogin(undefined, "your login has ended");
+  }
+  throw failure(response.status, text);
+}
+
+/** Docker's query parameter `filters`. */
+export const filters = (wanted: Record<string, string[]>) => `filters=${encodeURIComponent(JSON.stringify(wanted))}`;

@@ -1,0 +1,102 @@
+// What the API answers, as far as the page reads it. First the short rows of /skep/v1/watch, then Docker's objects.
+// SPDX-License-Identifier: Apache-2.0
+
+export type Level = "ok" | "warning" | "critical";
+export type Labels = Record<string, string>;
+
+export interface Node {
+  ID: string;
+  Name: string;
+  Role: "manager" | "worker";
+  State: "ready" | "down" | "unknown" | "disconnected";
+  Availability: "active" | "pause" | "drain";
+  Address: string;
+  NanoCPUs: number;
+  MemoryBytes: number;
+  Reachability?: string;
+  Version: number;
+}
+
+export interface Service {
+  ID: string;
+  Name: string;
+  Stack?: string;
+  Image: string;
+  Mode: "replicated" | "global" | "replicated-job" | "global-job";
+  Desired: number;
+  Running: number;
+  Completed?: number;
+  SpecVersion: number;
+  Ports?: string[];
+  Update?: { State: string; Message: string };
+}
+
+export interface Task {
+  ID: string;
+  Service: string;
+  Slot?: number;
+  Node?: string;
+  State: string;
+  Desired: string;
+  Outdated?: true;
+  Since: string;
+  Error?: string;
+}
+
+export interface Problem {
+  Level: Level;
+  Check: string;
+  Kind: "service" | "node" | "volume" | "cluster";
+  ID?: string;
+  Name?: string;
+  What: string;
+  Why?: string;
+  /** The task whose logs tell more. */
+  Task?: string;
+}
+
+export interface Status {
+  Level: Level;
+  Leader?: string;
+  Checks: { Name: string; Level: Level; Summary: string; Problems: number }[];
+  /** The worst ones only. `Checks` counts all. */
+  Problems: Problem[];
+}
+
+export interface TaskSpec {
+  ContainerSpec: {
+    Image: string;
+    Command?: string[];
+    Args?: string[];
+    Healthcheck?: { Test?: string[] };
+    Mounts?: { Type: string; Source?: string; Target: string }[];
+    Secrets?: { SecretName: string }[];
+    Configs?: { ConfigName: string }[];
+  };
+  Networks?: { Target: string }[];
+  Placement?: { Constraints?: string[]; Platforms?: { Architecture: string; OS: string }[] };
+  Resources?: Partial<Record<"Limits" | "Reservations", { NanoCPUs?: number; MemoryBytes?: number }>>;
+  ForceUpdate?: number;
+}
+
+export interface ServiceSpec {
+  Name: string;
+  Labels?: Labels;
+  TaskTemplate: TaskSpec;
+  Mode: { Replicated?: { Replicas: number } };
+  UpdateConfig?: { Parallelism?: number; Order?: string };
+}
+
+export interface NodeSpec {
+  Labels?: Labels;
+  Availability: Node["Availability"];
+}
+
+/** An object of the cluster's store, as `inspect` gives it. */
+export interface Inspected<Spec> {
+  ID: string;
+  Version: { Index: number };
+  CreatedAt: string;
+  Spec: Spec;
+  PreviousSpec?: Spec;
+}

@@ -1,0 +1,61 @@
+// Values as text for people.
+// SPDX-License-Identifier: Apache-2.0
+import { cluster } from "./api/cluster";
+
+/** Drops colour codes. Other control characters become visible, so that no text can hide or reorder its neighbours. */
+export function printable(text: string): string {
+  return text
+    .replace(/\x1b\[[\d;:]*m/g, "")
+    .replace(/[\x00-\x08\x0b-\x1f]/g, (control) => String.fromCharCode(0x2400 + control.charCodeAt(0)))
+    .replace(/[\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
+}
+
+/** A message of the API, with a capital and a full stop. A first word that looks like a name stays as it is. */
+export function sentence(text: string): string {
+  const capital = printable(text.trim()).replace(/^[a-z](?=[a-z']* )/, (letter) => letter.toUpperCase());
+  return /[.?!]$/.test(capital) ? capital : `${capital}.`;
+}
+
+/** "1 task", "2 tasks". */
+export const count = (number: number, noun: string) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+/** "1.5 GiB". */
+export function bytes(size: number): string {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(size, 1)) / 10));
+  return `${Number((size / 1024 ** power).toPrecision(3))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** "25 %", of one core. */
+export const percent = (nanoCpus: number) => `${Number((nanoCpus / 1e7).toFixed(2))} %`;
+
+/** "2 cores, 4 GiB". */
+export function resources({ NanoCPUs, MemoryBytes }: { NanoCPUs?: number; MemoryBytes?: number } = {}): string {
+  return [NanoCPUs && count(NanoCPUs / 1e9, "core"), MemoryBytes && bytes(MemoryBytes)].filter(Boolean).join(", ");
+}
+
+/** "5 min ago", by the manager's clock. */
+export function ago(time: string): string {
+  const minutes = Math.floor((Date.now() + cluster.clockOffsetMs - Date.parse(time)) / 60_000);
+  if (minutes < 1) return "just now";
+  if (minutes < 120) return `${minutes} min ago`;
+  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h ago` : `${Math.floor(minutes / 1440)} days ago`;
+}
+
+/** "14:05:09", in the browser's time zone. */
+export const clock = (time: string | number) => new Date(time).toTimeString().slice(0, 8);
+
+/** An image's name without its digest. */
+export const imageName = (image: string) => image.replace(/@.*/, "");
+
+/** A command that is safe to paste into a shell, whatever its words hold. */
+export function shell(...words: string[]): string {
+  const quoted = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+  return printable(words.map(quoted).join(" "));
+}
+
+/** Orders node2 before node10. */
+export const naturally = new Intl.Collator("en", { numeric: true }).compare;
+
+/** A sorted copy. */
+export const byName = <T extends { Name: string }>(rows: Iterable<T>) =>
+  [...rows].sort((a, b) => naturally(a.Name, b.Name));

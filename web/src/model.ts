@@ -1,0 +1,81 @@
+// What the page concludes from rows: names, states and colours. Whether something is a problem is the manager's
+// decision (core/status), so the page and `skep status` agree.
+// SPDX-License-Identifier: Apache-2.0
+import { cluster } from "./api/cluster";
+import type { Level, Node, Service, Task } from "./api/types";
+
+/** The colour of a state, and a class in the styles. */
+export type Tone = Level | "busy" | "idle";
+export type State = { tone: Tone; text: string };
+
+const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "orphaned"]);
+const HUES = [82, 165, 245, 305, 48, 125, 205, 350, 275]; // without the red of failures
+
+/** Whether it hasn't ended, as far as the managers know. */
+export const isLive = (task: Task) => !ENDED.has(task.State);
+
+/** Whether it is meant to run, now or soon. */
+export const isWanted = (task: Task) => isLive(task) && !["shutdown", "remove"].includes(task.Desired);
+
+/** Whether it is known to run, and is meant to. */
+export const runs = (task: Task) => taskState(task).tone === "ok";
+
+/** Tasks of a service that replace each other have the same slot. */
+export const slotOf = (task: Task) => String(task.Slot ?? nodeName(task.Node));
+
+/** Orders tasks by their last change. */
+export const newestFirst = (a: Task, b: Task) => Date.parse(b.Since) - Date.parse(a.Since);
+
+/** A removed node has only its id. */
+export const nodeName = (id = "") => cluster.nodes.get(id)?.Name || id.slice(0, 12);
+
+/** "web.2". */
+export const taskName = (task: Task) => `${cluster.services.get(task.Service)?.Name ?? "removed"}.${slotOf(task)}`;
+
+/** The problems of a service or a node, worst first. */
+export const problemsOf = (id: string) => cluster.status.Problems.filter((problem) => problem.ID === id);
+
+/** Whether an update or a rollback is under way. */
+export const isRolling = (service: Service) => ["updating", "rollback_started"].includes(service.Update?.State ?? "");
+
+/** The style that gives an element the colour with this number. */
+export const hue = (number: number) => ({ "--hue": HUES[number % HUES.length]! });
+
+const colours = new Map<string, number>();
+
+/** Colours are handed out in turn, so a few services never share one. Each keeps its own while the page is open. */
+export function colourOf(serviceId: string) {
+  if (!colours.has(serviceId)) {
+    for (const id of [...cluster.services.keys(), serviceId]) if (!colours.has(id)) colours.set(id, colours.size);
+  }
+  return hue(colours.get(serviceId)!);
+}
+
+/** The last report of a node that is down counts for nothing. */
+export function taskState(task: Task): State {
+  const text = task.State;
+  if (!isLive(task)) return { tone: text === "failed" || text === "rejected" ? "critical" : "idle", text };
+  if (cluster.nodes.get(task.Node ?? "")?.State === "down") return { tone: "idle", text: "lost" };
+  if (!isWanted(task)) return { tone: "idle", text: "stopping" };
+  return { tone: text === "running" ? "ok" : task.Error ? "warning" : "busy", text };
+}
+
+/** Its count of tasks, in the colour of its worst problem. */
+export function serviceState(service: Service): State {
+  const { Running, Desired, Completed = 0 } = service;
+  const level = problemsOf(service.ID)[0]?.Level;
+  if (service.Mode.endsWith("job"))
+    return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
+  const tone = isRolling(service) || Running !== Desired ? "busy" : Desired ? "ok" : "idle";
+  return { tone: level ?? tone, text: `${Running} of ${Desired}` };
+}
+
+/** State and availability in one word. */
+export function nodeState(node: Node): State {
+  if (node.State !== "ready") return { tone: node.State === "down" ? "critical" : "warning", text: node.State };
+  if (node.Availability === "active") return { tone: problemsOf(node.ID)[0]?.Level ?? "ok", text: "ready" };
+  return { tone: "idle", text: node.Availability === "drain" ? "drained" : "paused" };
+}
+
+/** "leader", "manager" or "worker". */
+export const roleOf = (node: Node) => (node.ID === cluster.status.Leader ? "leader" : node.Role);

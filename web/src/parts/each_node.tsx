@@ -1,0 +1,30 @@
+// For what only a node itself knows. The manager forwards the question, and a node that is down holds up no other.
+// SPDX-License-Identifier: Apache-2.0
+import type { ComponentType } from "preact";
+import { cluster } from "../api/cluster";
+import { useGet } from "../api/hooks";
+import type { Node } from "../api/types";
+import { byName } from "../format";
+import { NodeLink, Section } from "./basics";
+import { useFirst } from "./lists";
+
+const NODES_ASKED = 5; // leaves one of the browser's connections free
+
+/** Polls `path` at a node. */
+export const useNodeGet = <T,>(node: Node, path: string) =>
+  useGet<T>(`/skep/v1/nodes/${node.ID}/engine${path}`, { version: node.State, poll: true });
+
+/** A section for each node. */
+export function EachNode({ Part }: { Part: ComponentType<{ node: Node }> }) {
+  const [nodes, more] = useFirst(byName(cluster.nodes.values()), NODES_ASKED);
+  return (
+    <div class="aligned">
+      {nodes.map((node) => (
+        <Section key={node.ID} title={<NodeLink id={node.ID} />}>
+          <Part node={node} />
+        </Section>
+      ))}
+      {more}
+    </div>
+  );
+}

@@ -1,0 +1,42 @@
+// What is wrong and why, in the manager's words, with the last lines of the task that failed.
+// SPDX-License-Identifier: Apache-2.0
+import type { Problem } from "../api/types";
+import { printable, sentence } from "../format";
+import { href } from "./basics";
+import { useFirst } from "./lists";
+import { LastLines } from "./logs";
+
+const PROBLEMS_SHOWN = 6; // each may ask a node for a log
+
+function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
+  return { service: href("services", Name), node: href("nodes", ID), volume: href("volumes"), cluster: href("nodes") }[
+    Kind
+  ];
+}
+
+/** The API keeps Docker's wording, which scripts match. */
+const plainly = (why: string) => why.replace(/^task: non-zero exit \((\d+)\)/, "its program ended with exit code $1");
+
+/** Nothing if there are none. */
+export function Problems({ problems }: { problems: Problem[] }) {
+  const [shown, more] = useFirst(problems, PROBLEMS_SHOWN);
+  if (shown.length === 0) return null;
+  return (
+    <section class="card problems" aria-label="Problems">
+      {shown.map((problem) => (
+        <article key={`${problem.Check} ${problem.ID}`} class={problem.Level}>
+          <h3>
+            <a href={addressOf(problem)} title={problem.Level}>
+              {printable(problem.What)}
+            </a>
+          </h3>
+          <div>
+            {problem.Why && <p>{sentence(plainly(problem.Why))}</p>}
+            {problem.Task && <LastLines taskId={problem.Task} />}
+          </div>
+        </article>
+      ))}
+      {more}
+    </section>
+  );
+}

@@ -1,0 +1,107 @@
+// A shell in a task, on any node. It starts only on a click, so that no link can run something in a container.
+// SPDX-License-Identifier: Apache-2.0
+import { useRef, useState } from "preact/hooks";
+import { call, messageOf, refusal } from "../api/client";
+import { useAbortable } from "../api/hooks";
+import { stream } from "../api/stream";
+import type { Task } from "../api/types";
+import { naturally, sentence } from "../format";
+import { nodeName, runs, taskName } from "../model";
+import { Empty } from "./basics";
+
+const LIBRARY = "/ui/xterm.js";
+const SHELL = ["sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"];
+const INPUT_BYTES_MAX = 16_384; // of one message; the manager limits their size
+
+/** Resolves when the shell has ended. Its screen stays in `box` until the signal aborts. */
+async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, report: (error: unknown) => void) {
+  const xterm: typeof import("../xterm") = await import(LIBRARY);
+  const exec = {
+    Cmd: SHELL,
+    Env: ["TERM=xterm-256color"],
+    Tty: true,
+    AttachStdin: true,
+    AttachStdout: true,
+    AttachStderr: true,
+  };
+  const { Id } = await call<{ Id: string }>("POST", `/containers/${taskId}/exec`, exec);
+  if (signal.aborted) return;
+
+  const { fontFamily, color, backgroundColor } = getComputedStyle(box.parentElement!);
+  const terminal = new xterm.Terminal({
+    fontFamily,
+    fontSize: 13,
+    theme: { foreground: color, background: backgroundColor },
+    linkHandler: { activate() {} }, // a container's output opens no address
+  });
+  const fit = new xterm.FitAddon();
+  terminal.loadAddon(fit);
+  terminal.open(box);
+  terminal.attachCustomKeyEventHandler((event) => !(event.shiftKey && event.key === "Tab"));
+  signal.addEventListener("abort", () => terminal.dispose());
+  fit.fit();
+  const observer = new ResizeObserver(() => fit.fit());
+
+  function open(_: string, socket: WebSocket) {
+    terminal.onData((text) => {
+      const input = new TextEncoder().encode(text);
+      for (let at = 0; at < input.length; at += INPUT_BYTES_MAX) socket.send(input.subarray(at, at + INPUT_BYTES_MAX));
+    });
+    terminal.onResize(({ rows, cols }) => call("POST", `/exec/${Id}/resize?h=${rows}&w=${cols}`).catch(report));
+    observer.observe(box);
+    terminal.focus();
+    return (bytes: Uint8Array) => terminal.write(bytes);
+  }
+  const body = { Tty: true, ConsoleSize: [terminal.rows, terminal.cols] };
+  await stream(`/exec/${Id}/start`, { signal, body, open }).finally(() => observer.disconnect());
+  if (!signal.aborted) terminal.options.disableStdin = true;
+}
+
+/** Offers those of `tasks` that run. */
+export function Terminal({ tasks }: { tasks: Task[] }) {
+  const box = useRef<HTMLDivElement>(null);
+  const choice = useRef<HTMLSelectElement>(null);
+  const [shell, setShell] = useState<{ taskId: string }>();
+  const [note, setNote] = useState("");
+  useAbortable(
+    (signal) => {
+      if (!shell) return;
+      const report = (why: unknown) => void (signal.aborted || setNote(sentence(messageOf(why))));
+      report("Shift+Tab leaves the terminal");
+      runShell(shell.taskId, box.current!, signal, report).then(() => report("the shell has ended"), report);
+    },
+    [shell],
+  );
+  const running = tasks.filter(runs).sort((a, b) => naturally(taskName(a), taskName(b)));
+  const refused = refusal("deploy");
+  if (refused) return <Empty>{sentence(refused)} Ask an administrator for another link.</Empty>;
+  if (!shell && running.length === 0)
+    return <Empty>A terminal needs a running task. The summary says why there is none.</Empty>;
+  return (
+    <>
+      <link rel="stylesheet" href="/ui/xterm.css" />
+      <div class="controls toolbar">
+        <select ref={choice} aria-label="Task">
+          {running.map((task) => (
+            <option key={task.ID} value={task.ID}>
+              {taskName(task)} on {nodeName(task.Node)}
+            </option>
+          ))}
+        </select>
+        <button
+          class="primary"
+          disabled={running.length === 0}
+          onClick={() => setShell({ taskId: choice.current!.value })}
+        >
+          Open a shell
+        </button>
+        <span class="muted" role="status">
+          {note}
+        </span>
+      </div>
+      <div class="console screen shell">
+        <div ref={box} />
+      </div>
+    </>
+  );
+}

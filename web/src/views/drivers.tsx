@@ -1,0 +1,55 @@
+// Each node's drivers, and why one doesn't serve.
+// SPDX-License-Identifier: Apache-2.0
+import type { Node } from "../api/types";
+import { count, printable } from "../format";
+import { Badge, Empty, Heading, Loaded } from "../parts/basics";
+import { EachNode, useNodeGet } from "../parts/each_node";
+import { Table } from "../parts/lists";
+
+type Condition = { state: string; reason: string };
+type Driver = Condition & { name: string; version: string; interfaces: string[]; probe: Condition; restarts: number };
+
+function state(driver: Driver) {
+  if (driver.state !== "serving") return <Badge tone="critical" text={driver.state} />;
+  return <Badge tone={driver.probe.state === "ready" ? "ok" : "warning"} text={driver.probe.state.replace("_", " ")} />;
+}
+
+/** As `skep plugin ls` shows them. */
+export const NodeDrivers = ({ node }: { node: Node }) => (
+  <Loaded answer={useNodeGet<{ plugins: Driver[]; lb: { used: string | null } }>(node, "/skep/v1/plugins")}>
+    {({ plugins, lb }) => (
+      <Table
+        rows={plugins}
+        id={(driver) => driver.name}
+        empty={<Empty>This node has no drivers, so it can't run tasks. Name them in its skepd.toml.</Empty>}
+        columns={{
+          Driver: (driver) => (
+            <>
+              {driver.name} <small>{driver.version}</small>
+            </>
+          ),
+          State: state,
+          Provides: (driver) => <code>{driver.interfaces.join(", ")}</code>,
+          Details: ({ name, reason, probe, restarts }) =>
+            printable(
+              [
+                name === lb.used && "the balancer in use",
+                restarts && count(restarts, "restart"),
+                reason || probe.reason,
+              ]
+                .filter(Boolean)
+                .join("; "),
+            ),
+        }}
+      />
+    )}
+  </Loaded>
+);
+
+/** At #/drivers. */
+export const Drivers = () => (
+  <>
+    <Heading title="Drivers" about="They run each node's containers, networks and volumes." />
+    <EachNode Part={NodeDrivers} />
+  </>
+);

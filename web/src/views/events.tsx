@@ -1,0 +1,102 @@
+// What happened, and who did it: the cluster's events between the requests that managers have audited.
+//
+// It goes back as far as the managers' memory. The lasting record is in their logs (docs/access.md#audit).
+// SPDX-License-Identifier: Apache-2.0
+import { filters } from "../api/client";
+import { cluster } from "../api/cluster";
+import { useFeed, type Parser } from "../api/hooks";
+import { lineReader } from "../api/stream";
+import type { Labels } from "../api/types";
+import { clock, imageName, printable } from "../format";
+import { taskName } from "../model";
+import { Empty, Heading, Loaded } from "../parts/basics";
+import { Table, useSearch } from "../parts/lists";
+
+const TYPES = ["audit", "service", "node", "network", "volume", "secret", "config"];
+const VERBS: Labels = {
+  create: "created",
+  update: "updated",
+  remove: "removed",
+  destroy: "removed",
+  exec: "ran a command in",
+};
+const REQUESTS: Labels = {
+  "POST /swarm/init": "created the cluster",
+  "POST /skep/v1/ui/links": "made a link to this page",
+  "POST /skep/v1/ui/login": "logged in",
+};
+
+type Event = { Type: string; Action: string; Actor: { ID: string; Attributes: Labels }; timeNano: number };
+
+/** "replicas 2 → 3" for a pair of attributes, and "image web:2" for a single one. */
+function detailsOf(attributes: Labels): string {
+  const describe = ([key, value]: [string, string]) => {
+    const name = key.replace(/\.new$/, "");
+    const old = attributes[`${name}.old`];
+    return `${name} ${old ? `${imageName(old)} → ` : ""}${imageName(value)}`;
+  };
+  return Object.entries(attributes)
+    .filter(([key]) => !key.endsWith(".old"))
+    .map(describe)
+    .join(", ");
+}
+
+/** Puts the usual requests into words. Others stay as they were sent. */
+function requestEntry({ Action, Actor }: Event, names: Map<string, string | undefined>) {
+  const { user, status: _, service, rollback, ...rest } = Actor.Attributes;
+  const [, method, noun, last = ""] = /^(\w+) \/(\w+)s\/(?:[^/]+\/)?([^/]+)$/.exec(Action) ?? [];
+  const verb = rollback === "previous" ? "rolled back" : VERBS[method === "DELETE" ? "remove" : last];
+  const task = cluster.tasks.get(Actor.ID);
+  const name = service ?? (task ? taskName(task) : (names.get(Actor.ID) ?? Actor.ID));
+  return { who: user, what: verb ? `${verb} ${noun} ${name}` : (REQUESTS[Action] ?? Action), details: detailsOf(rest) };
+}
+
+function changeEntry({ Type, Action, Actor }: Event) {
+  const { name, ...rest } = Actor.Attributes;
+  return { who: "", what: `${Type} ${name || Actor.ID} was ${VERBS[Action]}`, details: detailsOf(rest) };
+}
+
+/** Newest first, and without the mounts and connections of containers. */
+function entriesOf(events: Event[]) {
+  const changes = events.filter(({ Type, Action }) => Type !== "audit" && VERBS[Action]);
+  const names = new Map(changes.map(({ Actor }) => [Actor.ID, Actor.Attributes.name])); // of removed objects too
+  return [...changes, ...events.filter(({ Type }) => Type === "audit")]
+    .sort((a, b) => b.timeNano - a.timeNano)
+    .map((event) => ({
+      time: event.timeNano / 1e6,
+      ...(event.Type === "audit" ? requestEntry(event, names) : changeEntry(event)),
+    }));
+}
+
+const parseEvents: Parser<Event> = (add) => lineReader((line) => add(JSON.parse(line)));
+
+/** At #/events. */
+export function Events() {
+  const { field, matches } = useSearch("Search events");
+  return (
+    <>
+      <Heading title="Events" about="Recent changes of the cluster, and who asked for them.">
+        {field}
+      </Heading>
+      <Loaded answer={useFeed(`/events?since=1&${filters({ type: TYPES })}`, parseEvents, { endless: true })}>
+        {(events) => (
+          <Table
+            rows={entriesOf(events).filter(({ who = "", what, details }) => matches(`${who} ${what} ${details}`))}
+            id={({ time, what }) => time + what}
+            empty={<Empty>No such events yet. New ones appear here as they happen.</Empty>}
+            columns={{
+              Time: ({ time }) => (
+                <time>
+                  {new Date(time).toDateString().slice(4, 10)}, {clock(time)}
+                </time>
+              ),
+              Who: ({ who }) => who && <strong>{printable(who)}</strong>,
+              What: ({ what }) => printable(what),
+              Details: ({ details }) => <span class="muted">{printable(details)}</span>,
+            }}
+          />
+        )}
+      </Loaded>
+    </>
+  );
+}

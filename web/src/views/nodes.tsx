@@ -1,0 +1,120 @@
+// The list of nodes, and one node with what runs and lies on it.
+// SPDX-License-Identifier: Apache-2.0
+import { Actions } from "../actions/dialog";
+import { nodeActions } from "../actions/node";
+import { cluster, tasksOf } from "../api/cluster";
+import { useGet } from "../api/hooks";
+import type { Inspected, Node, NodeSpec } from "../api/types";
+import { byName, count, resources } from "../format";
+import { nodeName, nodeState, problemsOf, roleOf, runs } from "../model";
+import { Badge, Empty, Facts, Heading, labelLines, Loaded, Missing, NodeLink, Tabs } from "../parts/basics";
+import { Table, useSearch } from "../parts/lists";
+import { Problems } from "../parts/problems";
+import { TasksAndHistory } from "../parts/tasks";
+import { Usage } from "../parts/usage";
+import { NodeDrivers } from "./drivers";
+import { NodeVolumes } from "./volumes";
+
+type Details = Inspected<NodeSpec> & {
+  Description?: { Engine?: { EngineVersion?: string }; Platform?: { Architecture?: string } };
+};
+
+const NodeActions = ({ node }: { node: Node }) => (
+  <Actions actions={nodeActions(node)} name={nodeName(node.ID)} path={`/nodes/${node.ID}`} role="admin" />
+);
+
+/** At #/nodes. */
+export function Nodes() {
+  const { field, matches } = useSearch("Search nodes");
+  return (
+    <>
+      <Heading
+        title="Nodes"
+        about={
+          <span>
+            To add one, run <code>skep swarm join-token worker</code> on a manager.
+          </span>
+        }
+      >
+        {field}
+      </Heading>
+      <Table
+        rows={byName(cluster.nodes.values()).filter((node) =>
+          matches(`${node.Name} ${node.Address} ${nodeState(node).text}`),
+        )}
+        id={(node) => node.ID}
+        empty={<Empty>No node matches. Search for a name, an address or a state.</Empty>}
+        columns={{
+          Node: (node) => <NodeLink id={node.ID} />,
+          State: (node) => <Badge {...nodeState(node)} />,
+          Role: (node) => roleOf(node) + (node.Reachability === "unreachable" ? ", unreachable" : ""),
+          Running: (node) => count(tasksOf(node.ID).filter(runs).length, "task"),
+          Address: (node) => <code>{node.Address}</code>,
+          Size: resources,
+          Actions: (node) => (
+            <div class="controls">
+              <NodeActions node={node} />
+            </div>
+          ),
+        }}
+      />
+    </>
+  );
+}
+
+const Settings = ({ node }: { node: Node }) => (
+  <Loaded answer={useGet<Details>(`/nodes/${node.ID}`, { version: node.Version })}>
+    {({ ID, Spec, Description }) => (
+      <Facts
+        facts={{
+          ID,
+          Availability: Spec.Availability,
+          Version: Description?.Engine?.EngineVersion,
+          Architecture: Description?.Platform?.Architecture,
+          Labels: labelLines(Spec.Labels),
+        }}
+      />
+    )}
+  </Loaded>
+);
+
+/** At #/nodes/ID/TAB. A name works too. */
+export function NodeView({ id, tab }: { id: string; tab: string }) {
+  const node = cluster.nodes.get(id) ?? [...cluster.nodes.values()].find(({ Name }) => Name === id);
+  if (!node) return <Missing what={`node ${id}`} />;
+  const about = (
+    <>
+      <Badge {...nodeState(node)} />
+      <span>{roleOf(node)}</span>
+      <code>{node.Address}</code>
+      {resources(node)}
+    </>
+  );
+  const summary = (
+    <>
+      <Problems problems={problemsOf(node.ID)} />
+      {node.State === "ready" && <Usage of="node" id={node.ID} />}
+      <TasksAndHistory
+        tasks={tasksOf(node.ID)}
+        empty="No tasks. A ready node gets some when a service is created, scaled or restarted."
+      />
+    </>
+  );
+  return (
+    <>
+      <Heading title={nodeName(node.ID)} about={about}>
+        <NodeActions node={node} />
+      </Heading>
+      <Tabs
+        base={["nodes", id]}
+        current={tab}
+        views={{
+          summary,
+          volumes: <NodeVolumes node={node} />,
+          drivers: <NodeDrivers node={node} />,
+          settings: <Settings node={node} />,
+        }}
+      />
+    </>
+  );
+}

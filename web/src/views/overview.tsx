@@ -1,0 +1,61 @@
+// The first view: whether all is well, what is wrong and why, what is rolling, and where the tasks run.
+// SPDX-License-Identifier: Apache-2.0
+import { cluster } from "../api/cluster";
+import { byName, count, printable } from "../format";
+import { isRolling } from "../model";
+import { Badge, Heading, Section } from "../parts/basics";
+import { Hive } from "../parts/hive";
+import { useFirst } from "../parts/lists";
+import { Problems } from "../parts/problems";
+import { Rollout } from "../parts/rollout";
+import { ServiceTable } from "./services";
+
+/** Of the whole cluster, also those that the manager doesn't list. */
+export const problemCount = () => cluster.status.Checks.reduce((sum, check) => sum + check.Problems, 0);
+
+function verdict(): string {
+  const problems = problemCount();
+  if (cluster.lost) return "The last known state.";
+  if (problems === 0) return "All is well.";
+  return problems === 1 ? "One thing needs attention." : `${problems} things need attention.`;
+}
+
+/** At #/. */
+export function Overview() {
+  const services = [...cluster.services.values()];
+  const running = services.reduce((sum, service) => sum + service.Running, 0);
+  const [rolling, moreRolling] = useFirst(byName(services.filter(isRolling)), 3);
+  return (
+    <>
+      <Heading
+        title={verdict()}
+        about={`${count(cluster.nodes.size, "node")}, ${count(services.length, "service")}, ${count(running, "running task")}`}
+      />
+      <Problems problems={cluster.status.Problems} />
+      <section aria-label="Nodes">
+        <Hive />
+      </section>
+      {rolling.map((service) => (
+        <Rollout key={service.ID} service={service} />
+      ))}
+      {moreRolling}
+      <div class="columns">
+        <Section title="Services">
+          <ServiceTable services={services} step={10} />
+        </Section>
+        <Section title="Checks">
+          <dl class="card checks">
+            {cluster.status.Checks.map(({ Name, Level, Summary }) => (
+              <>
+                <dt title={Level}>
+                  <Badge tone={Level} text={Name} />
+                </dt>
+                <dd>{printable(Summary)}</dd>
+              </>
+            ))}
+          </dl>
+        </Section>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,131 @@
+// The list of services, and one service with its summary, logs, terminal and settings.
+// SPDX-License-Identifier: Apache-2.0
+import { Actions } from "../actions/dialog";
+import { serviceActions } from "../actions/service";
+import { cluster, tasksOf } from "../api/cluster";
+import { useGet } from "../api/hooks";
+import type { Inspected, Service, ServiceSpec } from "../api/types";
+import { byName, count, imageName, printable } from "../format";
+import { problemsOf, serviceState } from "../model";
+import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs } from "../parts/basics";
+import { Table, useSearch } from "../parts/lists";
+import { Logs } from "../parts/logs";
+import { ServiceMap } from "../parts/map";
+import { Problems } from "../parts/problems";
+import { Rollout } from "../parts/rollout";
+import { TasksAndHistory } from "../parts/tasks";
+import { Terminal } from "../parts/terminal";
+import { Usage } from "../parts/usage";
+import { templateFacts } from "./task";
+
+/** Those with a problem come first. */
+export function ServiceTable({ services, step }: { services: Service[]; step?: number }) {
+  if (cluster.services.size === 0) {
+    return (
+      <Empty command="skep service create --name web --replicas 3 --publish 8080:80 httpd:2.4.34">
+        There are no services yet. Start one, and watch it appear.
+      </Empty>
+    );
+  }
+  const troubled = new Set(cluster.status.Problems.map((problem) => problem.ID));
+  return (
+    <Table
+      rows={byName(services).sort((a, b) => Number(troubled.has(b.ID)) - Number(troubled.has(a.ID)))}
+      id={(service) => service.ID}
+      step={step}
+      empty={<Empty>No service matches. Search for a part of a name or of an image.</Empty>}
+      columns={{
+        Service: (service) => <ServiceLink service={service} />,
+        Tasks: (service) => (
+          <>
+            <Badge {...serviceState(service)} /> {service.Mode !== "replicated" && <small>{service.Mode}</small>}
+          </>
+        ),
+        Image: (service) => <code>{imageName(service.Image)}</code>,
+        Ports: (service) => service.Ports && <code>{service.Ports.join(", ")}</code>,
+      }}
+    />
+  );
+}
+
+/** At #/services. */
+export function Services() {
+  const { field, matches } = useSearch("Search services");
+  return (
+    <>
+      <Heading title="Services" about={count(cluster.services.size, "service")}>
+        {field}
+      </Heading>
+      <ServiceTable
+        services={[...cluster.services.values()].filter(({ Name, Image }) => matches(`${Name} ${imageName(Image)}`))}
+      />
+    </>
+  );
+}
+
+const Settings = ({ service }: { service: Service }) => (
+  <Loaded answer={useGet<Inspected<ServiceSpec>>(`/services/${service.ID}`, { version: service.SpecVersion })}>
+    {(inspected) => (
+      <>
+        <section>
+          <ServiceMap inspected={[inspected]} />
+        </section>
+        <Facts
+          facts={{
+            ID: service.ID,
+            ...templateFacts(inspected.Spec.TaskTemplate),
+            Labels: labelLines(inspected.Spec.Labels),
+          }}
+        />
+        <details>
+          <summary>The whole spec</summary>
+          <pre class="console">{printable(JSON.stringify(inspected.Spec, null, 2))}</pre>
+        </details>
+      </>
+    )}
+  </Loaded>
+);
+
+/** At #/services/NAME/TAB. */
+export function ServiceView({ name, tab }: { name: string; tab: string }) {
+  const service = cluster.services.get(name) ?? [...cluster.services.values()].find(({ Name }) => Name === name);
+  if (!service) return <Missing what={`service ${name}`} />;
+  const { ID, Name, Stack } = service;
+  const tasks = tasksOf(ID);
+  const summary = (
+    <>
+      <Problems problems={problemsOf(ID)} />
+      <Rollout service={service} />
+      <Usage of="service" id={ID} />
+      <TasksAndHistory tasks={tasks} empty="No task is meant to run now. Scale or restart the service to get one." />
+    </>
+  );
+  const about = (
+    <>
+      <Badge {...serviceState(service)} />
+      <span>{service.Mode}</span>
+      <code>{imageName(service.Image)}</code>
+      {service.Ports?.map((port) => (
+        <code>{port}</code>
+      ))}
+      {Stack && <a href={href("stacks", Stack)}>stack {printable(Stack)}</a>}
+    </>
+  );
+  return (
+    <div key={ID}>
+      <Heading title={Name} about={about}>
+        <Actions actions={serviceActions(service)} name={Name} path={`/services/${ID}`} role="deploy" />
+      </Heading>
+      <Tabs
+        base={["services", name]}
+        current={tab}
+        views={{
+          summary,
+          logs: <Logs of={`/services/${ID}`} sources={tasks.length} endless />,
+          terminal: <Terminal tasks={tasks} />,
+          settings: <Settings service={service} />,
+        }}
+      />
+    </div>
+  );
+}
