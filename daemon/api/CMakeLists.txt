@@ -12,7 +12,7 @@ skep_library(skep_api
     engine/absent.cpp engine/containers.cpp engine/events.cpp engine/exec.cpp engine/files.cpp engine/images.cpp engine/image_transfers.cpp engine/disk_usage.cpp
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
-    http/stream.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
+    http/stream.cpp http/tcp_listener.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
     engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp

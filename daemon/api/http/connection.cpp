@@ -90,11 +90,11 @@ Error parse_error(const error_code& error, uint32_t header_max) {
 
 class HttpConnection final : public Connection, public Exchange {
  public:
-  HttpConnection(std::unique_ptr<Stream> stream, model::Principal principal,
-                 const Dispatcher& dispatcher, Context& context)
+  HttpConnection(std::unique_ptr<Stream> stream, model::Principal principal, const Router& router,
+                 Context& context)
       : stream_(std::move(stream)),
         principal_(std::move(principal)),
-        dispatcher_(dispatcher),
+        router_(router),
         context_(context) {}
 
   asio::awaitable<void> run() override;
@@ -132,7 +132,7 @@ class HttpConnection final : public Connection, public Exchange {
   const model::Principal principal_;
   const uint32_t header_max_ = principal_.role == Role::read ? kReaderBytesMax : kHeaderMax;
   beast::flat_buffer buffer_;
-  const Dispatcher& dispatcher_;
+  const Router& router_;
   Context& context_;
 
   // State of the current request.
@@ -177,7 +177,7 @@ asio::awaitable<void> HttpConnection::run() {
 // Returns false if the connection must be closed.
 asio::awaitable<bool> HttpConnection::serve_one() {
   Parser& parser = parser_.emplace();
-  fields_.clear();
+  fields_ = router_.response_fields();
   parser.body_limit(std::numeric_limits<uint64_t>::max());  // until the route is known
   parser.header_limit(header_max_);
   is_head_ = keep_alive_ = expects_continue_ = streaming_ = hijacked_ = false;
@@ -196,7 +196,7 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   request.method = std::string(message.method_string());
   request.wants_upgrade = upgrade_;
   const std::string target(message.target());
-  const Result<const Route*> route = dispatcher_.admit(request, target);
+  const Result<const Route*> route = router_.admit(request, target);
   Status admitted;
   if (!route) {
     admitted = fail(route.error());
@@ -400,10 +400,9 @@ asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> out
 }  // namespace
 
 std::unique_ptr<Connection> Connection::make(std::unique_ptr<Stream> stream,
-                                             model::Principal principal,
-                                             const Dispatcher& dispatcher, Context& context) {
-  return std::make_unique<HttpConnection>(std::move(stream), std::move(principal), dispatcher,
-                                          context);
+                                             model::Principal principal, const Router& router,
+                                             Context& context) {
+  return std::make_unique<HttpConnection>(std::move(stream), std::move(principal), router, context);
 }
 
 }  // namespace skep::api

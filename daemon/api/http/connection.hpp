@@ -22,9 +22,9 @@ class Connection {
   // Cancels all waits on the stream. run() returns soon after.
   virtual void close() = 0;
 
-  // Every request on `stream` counts as sent by `principal`.
+  // Every request on `stream` counts as sent by `principal`, unless `router` names another.
   static std::unique_ptr<Connection> make(std::unique_ptr<Stream> stream,
-                                          model::Principal principal, const Dispatcher& dispatcher,
+                                          model::Principal principal, const Router& router,
                                           Context& context);
 };
 

@@ -232,6 +232,10 @@ Dispatcher::Dispatcher() {
   }
 }
 
+Dispatcher::Dispatcher(std::span<const Route> routes) : reaches_nodes_(false) {
+  for (const Route& route : routes) patterns_.push_back({split(route.pattern), route});
+}
+
 const Dispatcher::Pattern* Dispatcher::match(const std::string& method,
                                              const std::vector<std::string>& segments,
                                              Request& request) const {
@@ -246,7 +250,7 @@ Result<const Route*> Dispatcher::admit(Request& request, std::string_view target
   target = path_and_query(target);
   const size_t question = std::min(target.find('?'), target.size());
   std::string_view path = target.substr(0, question);
-  take_node_prefix(path, request);
+  if (reaches_nodes_) take_node_prefix(path, request);
   SKEP_TRY(take_version_prefix(path, request));
   request.query_text = target.substr(std::min(question + 1, target.size()));
   SKEP_TRY(parse_query(request.query_text, request));

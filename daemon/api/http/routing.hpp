@@ -11,14 +11,27 @@
 
 namespace skep::api {
 
-class Dispatcher {
+// Decides what the requests of a connection may call.
+class Router {
  public:
-  Dispatcher();
+  virtual ~Router() = default;
 
   // Finds the route for `request.method` and `target` (prefix, path and query), and fills in what
   // the target says. Returns `denied` if the principal's role is too low. The route lives as long
-  // as the dispatcher.
-  Result<const Route*> admit(Request& request, std::string_view target) const;
+  // as the router.
+  virtual Result<const Route*> admit(Request& request, std::string_view target) const = 0;
+  // Header fields of every response.
+  virtual std::map<std::string, std::string> response_fields() const { return {}; }
+};
+
+class Dispatcher final : public Router {
+ public:
+  // The whole API.
+  Dispatcher();
+  // Only `routes`, for clients without a login. They can't name another node.
+  explicit Dispatcher(std::span<const Route> routes);
+
+  Result<const Route*> admit(Request& request, std::string_view target) const override;
 
   // All routes, in the order in which they are tried.
   std::vector<Route> routes() const;
@@ -32,6 +45,7 @@ class Dispatcher {
                        Request& request) const;
 
   std::vector<Pattern> patterns_;
+  bool reaches_nodes_ = true;
 };
 
 // Runs the handler of an admitted request, here or on its node (remote/forwarding.hpp), and audits it.

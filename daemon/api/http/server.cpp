@@ -59,7 +59,8 @@ struct ApiServer::Impl {
 
   asio::awaitable<void> accept(Listener& listener);
   asio::awaitable<void> serve_local(Listener& listener, Protocol::socket socket);
-  asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
+  asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal,
+                              const Router& router);
 
   asio::io_context& loop;
   const Options options;
@@ -93,15 +94,15 @@ asio::awaitable<void> ApiServer::Impl::serve_local(Listener& listener, Protocol:
   if (listener.connections >= kConnectionsMax) co_return;  // closes it
   model::Principal principal{peer_name(socket), listener.role};
   ++listener.connections;
-  co_await serve(Stream::over(std::move(socket)), std::move(principal));
+  co_await serve(Stream::over(std::move(socket)), std::move(principal), dispatcher);
   --listener.connections;
 }
 
 asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
-                                             model::Principal principal) {
+                                             model::Principal principal, const Router& router) {
   if (stopped) co_return;
   const std::unique_ptr<Connection> connection =
-      Connection::make(std::move(stream), std::move(principal), dispatcher, context);
+      Connection::make(std::move(stream), std::move(principal), router, context);
   connections.insert(connection.get());
   try {
     co_await connection->run();
@@ -118,9 +119,9 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
     // The two sockets and the TLS listener together can't take more than three quarters of this.
     if (impl_->connections.size() >= 4 * kConnectionsMax) return;  // closes it
-    async::spawn(
-        impl_->loop.get_executor(),
-        impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)), std::move(principal)));
+    async::spawn(impl_->loop.get_executor(),
+                 impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)),
+                              std::move(principal), impl_->dispatcher));
   });
 }
 
@@ -140,7 +141,12 @@ Status ApiServer::serve(int listener, model::Role role) {
 }
 
 asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Principal principal) {
-  return impl_->serve(std::move(stream), std::move(principal));
+  return impl_->serve(std::move(stream), std::move(principal), impl_->dispatcher);
+}
+
+asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Principal principal,
+                                       const Router& router) {
+  return impl_->serve(std::move(stream), std::move(principal), router);
 }
 
 void ApiServer::stop() {

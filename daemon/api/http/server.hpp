@@ -26,6 +26,7 @@ class DriverSet;
 namespace skep::api {
 
 namespace asio = boost::asio;
+class Router;
 class Stream;
 
 class ApiServer {
@@ -42,6 +43,9 @@ class ApiServer {
   // Serves one stream until it ends or stop() is called. The caller has authenticated `principal`,
   // and limits the number of such streams.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal);
+  // The same with other routes than the API's. `router` must live until this returns.
+  asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal,
+                              const Router& router);
   // Idempotent. Call on the loop's thread.
   void stop();
 

@@ -1,4 +1,4 @@
-// Both kinds of stream are one template. They differ in how the output ends, and in how the kernel
+// All kinds of stream are one template. They differ in how the output ends, and in how the kernel
 // reports that the peer has left.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/stream.hpp"
@@ -58,7 +58,7 @@ class LayerStream final : public Stream {
 
   asio::awaitable<void> wait_until_gone() override {
     using namespace asio::experimental::awaitable_operators;
-    if constexpr (kIsTls) {
+    if constexpr (std::is_same_v<Socket, asio::ip::tcp::socket>) {
       co_await (wait_for_error(socket()) || wait_for_hang_up(socket().native_handle()));
     } else {
       co_await wait_for_error(socket());
@@ -108,6 +108,11 @@ class LayerStream final : public Stream {
 std::unique_ptr<Stream> Stream::over(asio::local::stream_protocol::socket socket) {
   using Local = asio::local::stream_protocol::socket;
   return std::make_unique<LayerStream<Local>>(std::make_unique<Local>(std::move(socket)));
+}
+
+std::unique_ptr<Stream> Stream::over(asio::ip::tcp::socket socket) {
+  using Tcp = asio::ip::tcp::socket;
+  return std::make_unique<LayerStream<Tcp>>(std::make_unique<Tcp>(std::move(socket)));
 }
 
 std::unique_ptr<Stream> Stream::over(std::unique_ptr<transport::TlsStream> tls) {

@@ -1,4 +1,4 @@
-// The bytes under an API connection: a Unix socket, or TLS over TCP.
+// The bytes under an API connection: a Unix socket, TCP, or TLS over TCP.
 //
 // A client may end its input and go on reading, which is how an exec's standard input ends. On a
 // Unix socket that is a shutdown, and on TLS it is the close_notify alert. Closing the TCP
@@ -37,6 +37,7 @@ class Stream {
   virtual bool is_open() const = 0;
 
   static std::unique_ptr<Stream> over(asio::local::stream_protocol::socket socket);
+  static std::unique_ptr<Stream> over(asio::ip::tcp::socket socket);
   // The handshake must be complete before the first read or write. Either side may have dialled.
   static std::unique_ptr<Stream> over(std::unique_ptr<transport::TlsStream> tls);
 };

@@ -4,7 +4,6 @@
 #include "daemon/api/http/tls_listener.hpp"
 
 #include <fmt/format.h>
-#include <netinet/tcp.h>
 
 #include <algorithm>
 #include <boost/asio/redirect_error.hpp>
@@ -35,17 +34,6 @@ const model::User* user_with(const store::Row<model::Cluster>& cluster, const st
   return found == cluster->users.end() ? nullptr : &*found;
 }
 
-// Notices a vanished machine after a minute. Unlike watch_for_loss(), it lets a client stop
-// reading, as `docker logs | less` does.
-bool keep_alive(asio::ip::tcp::socket& socket) {
-  const auto set = [&](int level, int name, int value) {
-    return ::setsockopt(socket.native_handle(), level, name, &value, sizeof value) == 0;
-  };
-  return set(IPPROTO_TCP, TCP_NODELAY, 1) && set(SOL_SOCKET, SO_KEEPALIVE, 1) &&
-         set(IPPROTO_TCP, TCP_KEEPIDLE, 30) && set(IPPROTO_TCP, TCP_KEEPINTVL, 10) &&
-         set(IPPROTO_TCP, TCP_KEEPCNT, 3);
-}
-
 // Answers any request with `error`, without parsing it. Go's clients drop an answer that arrives
 // before they have asked.
 asio::awaitable<void> turn_away(Stream& stream, Error error) {
@@ -60,14 +48,7 @@ asio::awaitable<void> turn_away(Stream& stream, Error error) {
 }
 
 Result<asio::ip::tcp::endpoint> listen_endpoint(const Options& options) {
-  const Result<transport::HostPort> parts = transport::parse_host_port(options.listen, kTlsPort);
-  error_code error;
-  const asio::ip::address address = asio::ip::make_address(parts ? parts->host : "", error);
-  if (!parts || error) {
-    return fail(ErrorKind::invalid,
-                "api.listen: '" + options.listen + "' is not an address such as 0.0.0.0:2376");
-  }
-  return asio::ip::tcp::endpoint(address, parts->port);
+  return parse_listen_address("api.listen", options.listen, kTlsPort);
 }
 
 }  // namespace
@@ -96,7 +77,7 @@ TlsListener::TlsListener(asio::io_context& loop, manager::Control& control, ApiS
       control_(control),
       server_(server),
       options_(std::move(options)),
-      acceptor_(loop),
+      acceptor_(loop, std::bind_front(&TlsListener::serve, this)),
       strangers_(kStrangerSlots),
       users_(kUserSlots),
       log_([](std::string_view line) { base::log_info("api", line); }) {}
@@ -104,36 +85,15 @@ TlsListener::TlsListener(asio::io_context& loop, manager::Control& control, ApiS
 Status TlsListener::start() {
   if (options_.listen.empty()) return {};
   SKEP_TRY_ASSIGN(const asio::ip::tcp::endpoint endpoint, listen_endpoint(options_));
-  error_code error;
-  acceptor_.open(endpoint.protocol(), error);
-  if (!error) acceptor_.set_option(asio::socket_base::reuse_address(true), error);
-  if (!error) acceptor_.bind(endpoint, error);
-  if (!error) acceptor_.listen(asio::socket_base::max_listen_connections, error);
-  if (error) {
-    return fail(ErrorKind::unavailable,
-                "api.listen: can't listen on " + options_.listen + ": " + error.message());
-  }
-  async::spawn(loop_.get_executor(), accept());
+  SKEP_TRY(acceptor_.open("api.listen", endpoint));
   async::spawn(loop_.get_executor(), keep_up());
   async::spawn(loop_.get_executor(), close_unwanted());
   return {};
 }
 
 void TlsListener::stop() {
-  error_code ignored;  // nothing is left to do if closing fails
-  acceptor_.close(ignored);
+  acceptor_.close();
   for (const auto& client : clients_) client.first->close();
-}
-
-asio::awaitable<void> TlsListener::accept() {
-  while (acceptor_.is_open()) {
-    asio::ip::tcp::socket socket(loop_);
-    error_code error;
-    co_await acceptor_.async_accept(socket, asio::redirect_error(asio::use_awaitable, error));
-    if (!error) async::spawn(loop_.get_executor(), serve(std::move(socket)));
-    // Out of descriptors, usually: without the pause this would spin.
-    if (error) co_await async::sleep_for(kUserCheckPeriod);
-  }
 }
 
 store::Row<model::Cluster> TlsListener::cluster() const {
@@ -166,10 +126,7 @@ Result<transport::TlsContext> TlsListener::tls_context() {
   return context_;
 }
 
-asio::awaitable<void> TlsListener::serve(asio::ip::tcp::socket socket) {
-  error_code gone;
-  const std::string source = socket.remote_endpoint(gone).address().to_string();
-  if (gone || !keep_alive(socket) || !acceptor_.is_open()) co_return;
+asio::awaitable<void> TlsListener::serve(asio::ip::tcp::socket socket, std::string source) {
   const auto note = [&](const std::string& why) { log_.write("refused " + source + ": " + why); };
   const Result<transport::TlsContext> context = tls_context();
   if (!context) {

@@ -17,6 +17,7 @@
 
 #include "daemon/api/http/server.hpp"
 #include "daemon/api/http/stream.hpp"
+#include "daemon/api/http/tcp_listener.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/address.hpp"
@@ -47,8 +48,7 @@ class TlsListener {
     std::string certificate_digest;  // empty until it is known to be a user's
   };
 
-  asio::awaitable<void> accept();
-  asio::awaitable<void> serve(asio::ip::tcp::socket socket);
+  asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
   asio::awaitable<Result<model::User>> identify(transport::TlsStream& tls);
   asio::awaitable<Status> catch_up();
   asio::awaitable<void> keep_up();
@@ -60,7 +60,7 @@ class TlsListener {
   manager::Control& control_;
   ApiServer& server_;
   const Options options_;
-  asio::ip::tcp::acceptor acceptor_;
+  TcpListener acceptor_;
   transport::ConnectionSlots strangers_;  // by address
   transport::ConnectionSlots users_;      // by name
   transport::LimitedLog log_;
