@@ -68,10 +68,9 @@ asio::awaitable<void> TcpListener::accept() {
     error_code error;
     co_await acceptor_.async_accept(socket, peer, asio::redirect_error(asio::use_awaitable, error));
     if (error == asio::error::operation_aborted || !is_open()) co_return;
-    if (error) {
-      // Out of descriptors, usually: without the pause this would spin.
-      co_await async::sleep_for(std::chrono::milliseconds(100));
-    } else if (keep_alive(socket)) {
+    // Out of descriptors, usually: without the pause this would spin.
+    if (error) co_await async::sleep_for(std::chrono::milliseconds(100));
+    if (!error && keep_alive(socket)) {
       async::spawn(acceptor_.get_executor(), serve_(std::move(socket), peer.address().to_string()));
     }
   }
