@@ -28,6 +28,7 @@ int main(int argc, char** argv) {
   add_volume_commands(root, session);
   add_file_commands(root, session);
   add_user_commands(root, session);
+  add_ui_command(root, session);
   add_plugin_commands(root, session);
   add_inspect_commands(root, session);
   add_event_commands(root, session);

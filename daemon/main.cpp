@@ -110,7 +110,8 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
     api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
     api::TlsListener remote(loop, node.control(), server, api_options(config, node.hostname()));
-    served = server.serve(listeners.admin, model::Role::admin);
+    served = co_await server.start_page(config.ui);
+    if (served) served = server.serve(listeners.admin, model::Role::admin);
     if (served) served = server.serve(listeners.read, model::Role::read);
     if (served) served = remote.start();
     if (served) {

@@ -25,6 +25,8 @@ class DriverSet;
 
 namespace skep::api {
 
+class Page;
+
 struct Context {
   asio::io_context& loop;
   manager::Control& control;
@@ -39,6 +41,7 @@ struct Context {
   agent::PlainContainers& plain;
   agent::ContainerAccess& access;
   agent::VolumeCopies& copies;
+  Page& page;
   ImageLookups image_lookups{};
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
@@ -99,6 +102,7 @@ std::span<const Route> volume_routes();
 std::span<const Route> snapshot_routes();
 std::span<const Route> plugin_routes();
 std::span<const Route> user_routes();
+std::span<const Route> page_routes();
 std::span<const Route> held_image_routes();
 std::span<const Route> docker_plugin_routes();
 // Docker's other endpoints, which answer 501.

@@ -50,15 +50,13 @@ EventLog::~EventLog() {
 void EventLog::add(Event event) {
   const auto shared = std::make_shared<const Event>(std::move(event));
   kept_.push_back(shared);
-  if (kept_.size() > kKept) kept_.pop_front();
-  for (Reader* reader : readers_) {
-    if (reader->backlog_.size() >= kBacklogMax) {
-      reader->ended_ = true;
-    } else {
-      reader->backlog_.push_back(shared);
-    }
-    reader->wake_.notify();
+  const auto is_audit = [](const auto& one) { return one->type == kAuditEvent; };
+  if (is_audit(shared) && audits_kept_ < kKept) {
+    ++audits_kept_;
+  } else if (is_audit(shared) || kept_.size() - audits_kept_ > kKept) {
+    kept_.erase(std::ranges::find(kept_, is_audit(shared), is_audit));  // the oldest of its kind
   }
+  for (Reader* reader : readers_) reader->add(shared);
 }
 
 void EventLog::record(std::string type, std::string action, std::string id,
@@ -84,6 +82,15 @@ EventLog::Reader::Reader(EventLog& log) : log_(log), wake_(log.loop_.get_executo
 
 EventLog::Reader::~Reader() {
   std::erase(log_.readers_, this);
+}
+
+void EventLog::Reader::add(std::shared_ptr<const Event> event) {
+  if (backlog_.size() >= kBacklogMax) {
+    ended_ = true;
+  } else {
+    backlog_.push_back(std::move(event));
+  }
+  wake_.notify();
 }
 
 asio::awaitable<std::optional<Event>> EventLog::Reader::next(model::WallTime until) {

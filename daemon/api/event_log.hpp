@@ -1,6 +1,6 @@
 // Recent node and cluster events, and the readers waiting for new ones.
 //
-// Keeps the last 256 events for `since`. A reader that falls more than kBacklogMax behind is closed
+// Keeps the last 256 events for `since`, and as many audit events. A reader that falls more than kBacklogMax behind is closed
 // to bound memory. Its client sees the stream end and reconnects with `since`. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -32,6 +32,15 @@ struct Event {
   model::WallTime time;
 };
 
+// The type of the events that tell who changed what. Docker's clients don't know it.
+inline constexpr char kAuditEvent[] = "audit";
+
+// Zero: from now on, and for ever.
+struct EventSpan {
+  model::WallTime since;
+  model::WallTime until;
+};
+
 class EventLog {
  public:
   // Subscribes to both; they must outlive the log.
@@ -50,6 +59,8 @@ class EventLog {
     Reader& operator=(const Reader&) = delete;
     // The next event, or nullopt once `until` has passed (zero: never) or the reader is closed.
     asio::awaitable<std::optional<Event>> next(model::WallTime until);
+    // Queues an event for this reader only.
+    void add(std::shared_ptr<const Event> event);
 
    private:
     friend class EventLog;
@@ -82,6 +93,7 @@ class EventLog {
   uint64_t control_subscription_ = 0;
   uint64_t node_subscription_ = 0;
   std::deque<std::shared_ptr<const Event>> kept_;
+  size_t audits_kept_ = 0;
   std::vector<Reader*> readers_;
 };
 

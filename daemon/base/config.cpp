@@ -246,6 +246,17 @@ Status read_images(const toml::table& table, std::string_view origin, images::Di
   return section.nothing_else();
 }
 
+Status read_ui(const toml::table& table, std::string_view origin, UiSection& ui) {
+  Section section(table, "ui", origin);
+  SKEP_TRY(section.text("listen", ui.listen));
+  SKEP_TRY(section.text("certificate", ui.certificate));
+  SKEP_TRY(section.text("key", ui.key));
+  SKEP_TRY(section.texts("names", ui.names));
+  SKEP_TRY(section.nothing_else());
+  if (ui.key.empty() == ui.certificate.empty() && ui.key.empty() == ui.names.empty()) return {};
+  return complain(origin, table, "TLS needs all of 'ui.certificate', 'ui.key' and 'ui.names'");
+}
+
 Status read_labels(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const auto* value = node.as_string();
@@ -308,7 +319,9 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   SKEP_TRY(top.texts("volume_driver_dirs", config.volume_driver_dirs));
   SKEP_TRY_ASSIGN(const toml::table* volume_drivers, top.table("volume_drivers"));
   SKEP_TRY_ASSIGN(const toml::table* disk, top.table("images"));
+  SKEP_TRY_ASSIGN(const toml::table* ui, top.table("ui"));
   SKEP_TRY(top.nothing_else());
+  if (ui) SKEP_TRY(read_ui(*ui, origin, config.ui));
   if (volume_drivers) SKEP_TRY(read_volume_drivers(*volume_drivers, origin, config));
   if (api) {
     Section section(*api, "api", origin);
@@ -426,6 +439,14 @@ names = []
 [log]
 # debug, info, warning or error
 level = "info"
+
+[ui]
+# Where a manager serves the web page, from `skep ui` until `skep ui --off`.
+listen = "127.0.0.1:7537"
+# Any address but loopback needs TLS: two PEM files, and the hosts that browsers ask for. Links get the first.
+certificate = ""
+key = ""
+names = []
 
 [images]
 # When the disk that holds the images is this full, unused ones are removed until it is that full.

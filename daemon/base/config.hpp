@@ -31,6 +31,14 @@ struct PluginSection {
   int64_t open_files = 1024;
 };
 
+// Where `skep ui` serves the web page. The last three are for TLS: all of them are set, or none.
+struct UiSection {
+  std::string listen = "127.0.0.1:7537";
+  std::string certificate;  // the path of a PEM file
+  std::string key;          // the same
+  std::vector<std::string> names;
+};
+
 struct Config {
   std::string path;  // the file it was read from; empty: none
   std::string data_dir = "/var/lib/skep";
@@ -52,6 +60,7 @@ struct Config {
   // Names of plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
   images::DiskLimits disk_limits;
+  UiSection ui;
 
   // The API with the role `read`, for tasks. It is alone in its folder.
   std::string read_api_socket() const { return run_dir + "/api/read.sock"; }

@@ -8,10 +8,14 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/json_text.hpp"
+#include "daemon/api/remote/audit_feed.hpp"
 #include "daemon/api/time_query.hpp"
 
 namespace skep::api {
 namespace {
+
+// How long a request for the past waits for other managers' audit events.
+constexpr std::chrono::seconds kPastAuditsWait{5};
 
 // The types of object. Each is also the name of a filter.
 #define SKEP_FILE_NOUN(Type, noun) noun,
@@ -49,6 +53,7 @@ bool named(const Filters& filters, std::string_view type, const Event& event) {
 }
 
 bool wanted(const Filters& filters, const Event& event) {
+  if (event.type == kAuditEvent && !filters.has("type")) return false;
   // The action of "exec_start: sh" is exec_start.
   const std::string_view action = std::string_view(event.action).substr(0, event.action.find(':'));
   if (!filters.allows("event",
@@ -62,15 +67,10 @@ bool wanted(const Filters& filters, const Event& event) {
          filters.allows_label("label", event.attributes);
 }
 
-struct Span {
-  model::WallTime since;
-  model::WallTime until;
-};
-
-asio::awaitable<void> follow(EventLog::Reader& reader, const Filters& filters, const Span& span,
-                             Exchange& exchange) {
+asio::awaitable<void> follow(EventLog::Reader& reader, const Filters& filters,
+                             const EventSpan& span, Exchange& exchange) {
   while (std::optional<Event> event = co_await reader.next(span.until)) {
-    if (!wanted(filters, *event)) continue;
+    if (!wanted(filters, *event) || (span.until && event->time > span.until)) continue;
     if (!co_await exchange.write(line_of(*event))) co_return;
   }
 }
@@ -80,7 +80,7 @@ asio::awaitable<Result<Response>> events(Context& context, const Request& reques
   SKEP_CO_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"event", "label", "scope",
                                                                      "type", SKEP_EVENT_TYPES}));
   const model::WallTime now = context.options.now();
-  Span span;
+  EventSpan span;
   SKEP_CO_TRY_ASSIGN(span.since, time_query(request, "since", now));
   SKEP_CO_TRY_ASSIGN(span.until, time_query(request, "until", now));
   // Subscribe before copying the retained events, so that none is missed.
@@ -92,7 +92,14 @@ asio::awaitable<Result<Response>> events(Context& context, const Request& reques
     if (!span.since || !in_time || !wanted(filters, *event)) continue;
     if (!co_await exchange.write(line_of(*event))) co_return Response::sent();
   }
+  async::CoroutineGroup feeds(context.loop.get_executor());
+  if (filters.has("type") && filters.allows_equal("type", kAuditEvent) && !request.forwarded) {
+    follow_other_managers(context, request, span, reader, feeds);
+  }
+  if (span.until && span.until <= now) co_await feeds.done_by(base::mono_time() + kPastAuditsWait);
   co_await exchange.until_gone(follow(reader, filters, span, exchange));
+  feeds.cancel();
+  co_await feeds.done();
   co_return Response::sent();
 }
 

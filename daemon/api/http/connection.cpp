@@ -23,8 +23,8 @@
 #include <utility>
 
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/http/stream_exchange.hpp"
 #include "daemon/base/async/sleep.hpp"
-#include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {
@@ -39,10 +39,7 @@ constexpr uint32_t kHeaderMax = 1024 * 1024;
 // For the header and for the body of the role `read`, which a task that faces the internet may have
 // on a thousand connections.
 constexpr uint32_t kReaderBytesMax = 64 * 1024;
-constexpr size_t kFieldMax = 60 * 1024;   // per header field stored by Beast
-constexpr size_t kReadBytes = 32 * 1024;  // asked of the stream at a time
-// A client that doesn't close after the full response is disconnected after this long.
-constexpr std::chrono::seconds kLingerMax{10};
+constexpr size_t kFieldMax = 60 * 1024;  // per header field stored by Beast
 // The wait for a request's first byte. Long, because a close can cross a request on its way.
 constexpr std::chrono::minutes kIdleMax{10};
 
@@ -73,6 +70,20 @@ std::string login_of(std::string header) {
   return login && login->anonymous() ? std::string() : header;
 }
 
+void copy_browser_fields(const http::fields& fields, Request& request) {
+  request.host = std::string(fields[http::field::host]);
+  request.origin = std::string(fields[http::field::origin]);
+  const beast::string_view bearer = "Bearer ";
+  const beast::string_view authorization = fields[http::field::authorization];
+  if (beast::iequals(authorization.substr(0, bearer.size()), bearer)) {
+    request.bearer_token = std::string(authorization.substr(bearer.size()));
+  }
+  if (beast::iequals(fields[http::field::upgrade], "websocket") &&
+      fields[http::field::sec_websocket_version] == "13") {
+    request.websocket_key = std::string(fields[http::field::sec_websocket_key]);
+  }
+}
+
 Error larger_than(std::string_view part, uint64_t bytes_max) {
   const bool is_small = bytes_max < (1 << 20);
   return {ErrorKind::too_large,
@@ -88,11 +99,12 @@ Error parse_error(const error_code& error, uint32_t header_max) {
   return {ErrorKind::invalid, "not an HTTP request: " + error.message()};
 }
 
-class HttpConnection final : public Connection, public Exchange {
+class HttpConnection final : public Connection, public StreamExchange {
  public:
   HttpConnection(std::unique_ptr<Stream> stream, model::Principal principal, const Router& router,
                  Context& context)
-      : stream_(std::move(stream)),
+      : StreamExchange(*stream),
+        stream_(std::move(stream)),
         principal_(std::move(principal)),
         router_(router),
         context_(context) {}
@@ -106,13 +118,9 @@ class HttpConnection final : public Connection, public Exchange {
   }
   asio::awaitable<bool> begin_stream(int status, std::string content_type) override;
   asio::awaitable<bool> write(std::string bytes) override;
-  void abort() override { close(); }
   asio::awaitable<bool> hijack(std::string content_type) override;
   asio::awaitable<std::optional<std::string>> read_raw() override;
   asio::awaitable<bool> write_raw(std::string bytes) override;
-  asio::awaitable<bool> until_gone(asio::awaitable<void> work) override;
-  asio::awaitable<void> until_first_ends(asio::awaitable<void> output,
-                                         asio::awaitable<void> input) override;
 
  private:
   asio::awaitable<bool> serve_one();
@@ -123,9 +131,6 @@ class HttpConnection final : public Connection, public Exchange {
   bool keeps_alive() const { return keep_alive_ && parser_->is_done(); }
   asio::awaitable<bool> refuse(Error error);
   asio::awaitable<bool> send(Response response);
-  asio::awaitable<void> run_or_close(asio::awaitable<void> work);
-  asio::awaitable<void> run_then_wait(asio::awaitable<void> work);
-  asio::awaitable<void> wait_until_abandoned();
   std::string head_text(http::response<http::empty_body>& message) const;
 
   const std::unique_ptr<Stream> stream_;
@@ -195,6 +200,7 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   request.principal = principal_;
   request.method = std::string(message.method_string());
   request.wants_upgrade = upgrade_;
+  copy_browser_fields(message, request);
   const std::string target(message.target());
   const Result<const Route*> route = router_.admit(request, target);
   Status admitted;
@@ -203,7 +209,8 @@ asio::awaitable<bool> HttpConnection::serve_one() {
   } else if ((*route)->body_max == kStreamedBody) {
     request.streams_body = true;
   } else {
-    admitted = co_await read_whole_body(parser, (*route)->body_max);
+    const uint64_t role_max = request.principal.role == Role::read ? kReaderBytesMax : UINT64_MAX;
+    admitted = co_await read_whole_body(parser, std::min(role_max, (*route)->body_max));
   }
   if (!admitted) co_return co_await refuse(admitted.error());
 
@@ -261,7 +268,6 @@ asio::awaitable<error_code> HttpConnection::read_part(Parser& parser, Part part)
 }
 
 asio::awaitable<Status> HttpConnection::read_whole_body(Parser& parser, uint64_t bytes_max) {
-  if (principal_.role == Role::read) bytes_max = kReaderBytesMax;
   parser.body_limit(bytes_max);
   error_code error = http::error::body_limit;
   if (parser.content_length().value_or(0) <= bytes_max) {
@@ -348,53 +354,13 @@ asio::awaitable<std::optional<std::string>> HttpConnection::read_raw() {
     buffer_.consume(left.size());
     co_return bytes;
   }
-  std::string bytes(kReadBytes, '\0');
-  const size_t count = co_await stream_->read_some(asio::buffer(bytes));
-  if (count == 0) co_return std::nullopt;
-  bytes.resize(count);
-  co_return bytes;
+  co_return co_await StreamExchange::read_raw();
 }
 
 asio::awaitable<bool> HttpConnection::write_raw(std::string bytes) {
   const bool sent = co_await stream_->write(bytes);
   if (!sent) keep_alive_ = false;
   co_return sent;
-}
-
-// `||` waits for the first that ends without an exception, so the client would wait for ever.
-asio::awaitable<void> HttpConnection::run_or_close(asio::awaitable<void> work) {
-  try {
-    co_await std::move(work);
-  } catch (const std::exception&) {
-    async::log_unless_cancelled(std::current_exception());
-    close();
-  }
-}
-
-asio::awaitable<bool> HttpConnection::until_gone(asio::awaitable<void> work) {
-  using namespace asio::experimental::awaitable_operators;
-  const auto ended = co_await (run_or_close(std::move(work)) || stream_->wait_until_gone());
-  if (ended.index() != 0) close();
-  co_return stream_->is_open();
-}
-
-asio::awaitable<void> HttpConnection::run_then_wait(asio::awaitable<void> work) {
-  co_await std::move(work);
-  co_await stream_->wait_until_gone();
-}
-
-// The last input of a client that has left is still passed on, but not if nobody takes it.
-asio::awaitable<void> HttpConnection::wait_until_abandoned() {
-  co_await stream_->wait_until_gone();
-  asio::steady_timer deadline(context_.loop, kLingerMax);
-  co_await deadline.async_wait(asio::use_awaitable);
-}
-
-asio::awaitable<void> HttpConnection::until_first_ends(asio::awaitable<void> output,
-                                                       asio::awaitable<void> input) {
-  using namespace asio::experimental::awaitable_operators;
-  co_await (run_or_close(std::move(output)) || run_then_wait(std::move(input)) ||
-            wait_until_abandoned());
 }
 
 }  // namespace

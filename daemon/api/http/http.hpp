@@ -38,6 +38,10 @@ struct Request {
   std::optional<unsigned> minor_version;  // 47 of "/v1.47/..."; absent: the path has none
   std::string body;
   bool streams_body = false;  // `body` is empty, and Exchange::read_body() gives it in pieces
+  bool forwarded = false;     // a manager has sent it through a tunnel
+  std::string login;          // the id of the page's login that asks; usually empty
+  // Header fields that only the page's port looks at. Empty if absent.
+  std::string host, origin, bearer_token, websocket_key;
 
   // The first value of this name, or "".
   std::string_view query_value(std::string_view name) const;
@@ -84,7 +88,8 @@ class Exchange {
   virtual void abort() = 0;
 
   // Takes over the connection, with 101 if the client requested an upgrade and 200 otherwise. Use
-  // the raw calls afterwards. The connection closes when the handler returns.
+  // the raw calls afterwards. The connection closes when the handler returns. A handler that
+  // writes its own status line (websocket.hpp) uses them without this call.
   virtual asio::awaitable<bool> hijack(std::string content_type) = 0;
   // The client's next bytes, starting with any that arrived with the request. Returns nullopt once
   // the client has closed its side (it may still read).

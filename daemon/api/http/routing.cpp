@@ -95,6 +95,7 @@ std::vector<std::string_view> split(std::string_view path) {
 }
 
 Status parse_query(std::string_view text, Request& request) {
+  request.query.clear();
   while (!text.empty()) {
     const size_t end = std::min(text.find('&'), text.size());
     const std::string_view pair = text.substr(0, end);
@@ -182,15 +183,22 @@ std::string audit_field(std::string_view name, std::string_view value) {
   return text;
 }
 
-// " ID" of the object that a request has created, or nothing.
+// The id of the object that a request has created, or nothing.
 std::string created_id(const Response& response) {
   if (response.status != 201) return "";
   const nlohmann::json made = nlohmann::json::parse(response.body, nullptr, false);
   for (const char* key : {"ID", "Id", "Name"}) {
     const auto found = made.find(key);
-    if (found != made.end() && found->is_string()) return " " + found->get<std::string>();
+    if (found != made.end() && found->is_string()) return found->get<std::string>();
   }
   return "";
+}
+
+// Without repeated slashes, which could push the object's name beyond the end of the line.
+std::string audited_path(const Request& request) {
+  std::string path;
+  for (const std::string_view segment : split(request.path)) path += "/" + std::string(segment);
+  return path;
 }
 
 // "POST 200 /services/web/update rollback=previous". Bodies can hold secrets, and so can the query,
@@ -198,12 +206,31 @@ std::string created_id(const Response& response) {
 std::string audit_text(const Request& request, const Response& response) {
   std::string text = request.method + " " +
                      (response.already_sent ? "stream" : std::to_string(response.status)) + " ";
-  // Without repeated slashes, which could push the object's name beyond the end of the line.
-  for (const std::string_view segment : split(request.path)) text += "/" + std::string(segment);
-  text += created_id(response) + audit_field("node", request.node);
+  text += audited_path(request);
+  if (const std::string id = created_id(response); !id.empty()) text += " " + id;
+  text += audit_field("node", request.node);
   for (const auto& [name, value] : response.audited) text += audit_field(name, value);
   for (const char* name : kAuditedQueries) text += audit_field(name, request.query_value(name));
   return text;
+}
+
+// The same as an event. Its actor is the object that the path names, or else the new one.
+void record_audit_event(EventLog& events, const Request& request, const Response& response) {
+  model::Labels attributes;
+  const auto add = [&](const std::string& name, std::string_view value) {
+    if (!value.empty()) attributes[name] = value.substr(0, kAuditedValueMax);
+  };
+  for (const char* name : kAuditedQueries) add(name, request.query_value(name));
+  for (const auto& [name, value] : response.audited)
+    add(name == "user" ? "exec-user" : name, value);
+  add("node", request.node);
+  add("user", request.principal.name);
+  add("status", std::to_string(response.status));
+  const std::string id =
+      request.parameters.empty() ? created_id(response) : request.parameters.begin()->second;
+  events.record(kAuditEvent,
+                request.method + " " + audited_path(request).substr(0, kAuditedValueMax),
+                id.substr(0, kAuditedValueMax), std::move(attributes));
 }
 
 }  // namespace
@@ -213,18 +240,38 @@ Response error_response(const Error& error) {
 }
 
 Dispatcher::Dispatcher() {
-  for (const std::span<const Route> routes :
-       {system_routes(),          swarm_routes(),         node_routes(),
-        service_routes(),         task_routes(),          container_routes(),
-        service_log_routes(),     node_log_routes(),      stats_routes(),
-        service_stats_routes(),   exec_routes(),          attach_routes(),
-        archive_routes(),         image_routes(),         event_routes(),
-        network_routes(),         file_routes(),          net_routes(),
-        cluster_volume_routes(),  volume_routes(),        snapshot_routes(),
-        plugin_routes(),          docker_plugin_routes(), user_routes(),
-        plain_container_routes(), held_image_routes(),    image_transfer_routes(),
-        disk_usage_routes(),      volume_copy_routes(),   volume_hold_routes(),
-        absent_routes()}) {
+  for (const std::span<const Route> routes : {system_routes(),
+                                              swarm_routes(),
+                                              node_routes(),
+                                              service_routes(),
+                                              task_routes(),
+                                              container_routes(),
+                                              service_log_routes(),
+                                              node_log_routes(),
+                                              stats_routes(),
+                                              service_stats_routes(),
+                                              exec_routes(),
+                                              attach_routes(),
+                                              archive_routes(),
+                                              image_routes(),
+                                              event_routes(),
+                                              network_routes(),
+                                              file_routes(),
+                                              net_routes(),
+                                              cluster_volume_routes(),
+                                              volume_routes(),
+                                              snapshot_routes(),
+                                              plugin_routes(),
+                                              docker_plugin_routes(),
+                                              user_routes(),
+                                              plain_container_routes(),
+                                              held_image_routes(),
+                                              image_transfer_routes(),
+                                              disk_usage_routes(),
+                                              volume_copy_routes(),
+                                              volume_hold_routes(),
+                                              page_routes(),
+                                              absent_routes()}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});
@@ -286,8 +333,12 @@ std::vector<Route> Dispatcher::routes() const {
 asio::awaitable<Response> run_handler(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
   Response response = co_await response_of(route, context, request, exchange);
-  if (route.method != "GET" && route.needs != Role::read) {
-    audit(request, audit_text(request, response));
+  if (route.method == "GET" || (route.needs == Role::read && response.audited.empty()))
+    co_return response;
+  audit(request, audit_text(request, response));
+  // A forwarded request has its event on the manager. Dragging a terminal's window would displace all others.
+  if (response.status < 300 && !request.forwarded && !route.pattern.ends_with("/resize")) {
+    record_audit_event(context.events, request, response);
   }
   co_return response;
 }

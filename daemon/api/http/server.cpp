@@ -17,6 +17,7 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/http/connection.hpp"
 #include "daemon/api/http/routing.hpp"
+#include "daemon/api/page/page.hpp"
 #include "daemon/api/remote/tunnel_stream.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "sdk/os/descriptor.hpp"
@@ -39,6 +40,19 @@ std::string peer_name(Protocol::socket& socket) {
   return "uid:" + std::to_string(peer.uid);
 }
 
+// The API's routes, for requests that arrive through a tunnel.
+class TunnelRouter final : public Router {
+ public:
+  explicit TunnelRouter(const Router& api) : api_(api) {}
+  Result<const Route*> admit(Request& request, std::string_view target) const override {
+    request.forwarded = true;
+    return api_.admit(request, target);
+  }
+
+ private:
+  const Router& api_;
+};
+
 }  // namespace
 
 struct ApiServer::Impl {
@@ -48,8 +62,9 @@ struct ApiServer::Impl {
         options(std::move(given)),
         events(io, control, node.events, options.now),
         reads(io.get_executor()),
+        page(io, control, options, dispatcher),
         context{io,     control, node.containers, node.images, node.volumes, node.networks, drivers,
-                events, reads,   options,         node.plain,  node.access,  node.copies} {}
+                events, reads,   options,         node.plain,  node.access,  node.copies,   page} {}
 
   struct Listener {
     Protocol::acceptor acceptor;
@@ -66,8 +81,10 @@ struct ApiServer::Impl {
   const Options options;
   EventLog events;
   ReadPool reads;
-  Context context;
   Dispatcher dispatcher;
+  TunnelRouter tunnel_router{dispatcher};
+  Page page;
+  Context context;
   std::list<Listener> listeners;
   std::unordered_set<Connection*> connections;
   bool stopped = false;
@@ -117,11 +134,11 @@ ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::N
                      drivers::DriverSet& drivers, Options options)
     : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
-    // The two sockets and the TLS listener together can't take more than three quarters of this.
-    if (impl_->connections.size() >= 4 * kConnectionsMax) return;  // closes it
+    // The two sockets and the TCP ports together can't take more than four fifths of this.
+    if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // closes it
     async::spawn(impl_->loop.get_executor(),
                  impl_->serve(std::make_unique<TunnelStream>(std::move(tunnel)),
-                              std::move(principal), impl_->dispatcher));
+                              std::move(principal), impl_->tunnel_router));
   });
 }
 
@@ -149,12 +166,17 @@ asio::awaitable<void> ApiServer::serve(std::unique_ptr<Stream> stream, model::Pr
   return impl_->serve(std::move(stream), std::move(principal), router);
 }
 
+asio::awaitable<Status> ApiServer::start_page(const base::UiSection& settings) {
+  return impl_->page.start(*this, settings);
+}
+
 void ApiServer::stop() {
   if (impl_->stopped) return;
   impl_->stopped = true;
   impl_->context.control.serve_tunnels(nullptr);
   error_code ignored;  // nothing is left to do if closing fails
   for (Impl::Listener& listener : impl_->listeners) listener.acceptor.close(ignored);
+  impl_->page.stop();
   impl_->events.end_readers();
   for (Connection* connection : impl_->connections) connection->close();
 }

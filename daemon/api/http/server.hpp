@@ -19,6 +19,9 @@
 #include "daemon/api/options.hpp"
 #include "daemon/manager/control.hpp"
 
+namespace skep::base {
+struct UiSection;
+}
 namespace skep::drivers {
 class DriverSet;
 }
@@ -46,6 +49,8 @@ class ApiServer {
   // The same with other routes than the API's. `router` must live until this returns.
   asio::awaitable<void> serve(std::unique_ptr<Stream> stream, model::Principal principal,
                               const Router& router);
+  // Page::start() of page/page.hpp. Call it before serving anything else.
+  asio::awaitable<Status> start_page(const base::UiSection& settings);
   // Idempotent. Call on the loop's thread.
   void stop();
 

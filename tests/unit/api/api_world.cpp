@@ -16,6 +16,7 @@
 #include <optional>
 
 #include "daemon/api/http/connection.hpp"
+#include "daemon/api/page/page.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -357,8 +358,9 @@ struct ApiWorld::Node {
         drivers(run(loop, drivers::DriverSet::load({}, drivers::PluginEnvironment()))),
         log(loop, control, events, options.now),
         reads(loop.get_executor()),
+        page(loop, control, options, dispatcher),
         context{loop, control, containers, images, world.volumes, networks, *drivers,
-                log,  reads,   options,    plain,  access,        copies} {}
+                log,  reads,   options,    plain,  access,        copies,   page} {}
 
   Options options = options_of_test();
   FakeControl control;
@@ -372,9 +374,10 @@ struct ApiWorld::Node {
   std::unique_ptr<drivers::DriverSet> drivers;
   EventLog log;
   ReadPool reads;
+  Dispatcher dispatcher;
+  Page page;
   Context context;
   NoExchange exchange;
-  Dispatcher dispatcher;
 };
 
 ApiWorld::ApiWorld() : node_(std::make_unique<Node>(loop_, *this)) {}
@@ -436,6 +439,7 @@ asio::local::stream_protocol::socket ApiWorld::connect() {
 std::vector<std::string> ApiWorld::events() const {
   std::vector<std::string> lines;
   for (const auto& event : node_->log.kept()) {
+    if (event->type == kAuditEvent) continue;
     std::string line = event->type + " " + event->action + " " + event->id;
     for (const auto& [key, value] : event->attributes) line += " " + key + "=" + value;
     lines.push_back(line + " " + event->scope);

@@ -76,7 +76,7 @@ class ApiWorld {
   // A client's end of a new connection. It is served while the caller runs loop().
   asio::local::stream_protocol::socket connect();
   boost::asio::io_context& loop() { return loop_; }
-  // "volume prune ID reclaimed=5", oldest first.
+  // "volume prune ID reclaimed=5", oldest first. Without audit events.
   std::vector<std::string> events() const;
 
   model::Principal principal{"uid:0", model::Role::admin};  // of all requests

@@ -1,0 +1,113 @@
+// The port for browsers: the web page's files for anybody, and the whole API for a login.
+//
+// Any web site can make a browser send requests here. So a request must name one of our hosts (against
+// DNS rebinding), must not come from another origin, and carries its token in a header, never in a
+// cookie. The port in `Host` isn't checked, because an ssh tunnel changes it.
+//
+// Tabs share connections, so each request is authenticated by itself. A connection belongs to the
+// login of its latest request, and is closed when that login ends. That is what ends open streams.
+//
+// The port is open while DATA_DIR/page-logins.json exists (docs/decisions/0069). Runs on the loop.
+// After stop(), stop the loop before the page is destroyed.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <list>
+#include <optional>
+#include <string>
+
+#include "daemon/api/http/routing.hpp"
+#include "daemon/api/http/stream.hpp"
+#include "daemon/api/http/tcp_listener.hpp"
+#include "daemon/api/page/logins.hpp"
+#include "daemon/base/config.hpp"
+#include "daemon/transport/connection_slots.hpp"
+
+namespace skep::api {
+
+class ApiServer;
+
+inline constexpr char kPageSocketPath[] = "/skep/v1/ui/socket";
+inline constexpr char kPageLogoutPath[] = "/skep/v1/ui/logout";
+
+// The routes that need no token. Only the page's port has them.
+std::span<const Route> open_page_routes();
+
+class Page {
+ public:
+  // Borrows all four. `api` has the routes that a login may call.
+  Page(asio::io_context& loop, manager::Control& control, const Options& options,
+       const Router& api);
+
+  // Turns the page on if it was on before a restart; a failure of that is only logged. Borrows
+  // `server`. Errors: invalid, if the settings are.
+  asio::awaitable<Status> start(ApiServer& server, base::UiSection settings);
+  // Closes the port and all connections, and keeps the logins. Idempotent.
+  void stop();
+
+  bool is_on() const { return listener_.is_open(); }
+  // Opens the port unless it is open, and reads the certificate again. Requires: start().
+  asio::awaitable<Status> turn_on();
+  // Closes it, and ends all logins.
+  asio::awaitable<Status> turn_off();
+  // "http://127.0.0.1:7537"
+  std::string url() const;
+
+  // Call commit() after adding or ending a login.
+  Logins& logins() { return logins_; }
+  // Closes the connections of ended logins, and saves the others. If the disk is full, they last only
+  // until a restart. Fails if an ended login could come back then.
+  asio::awaitable<Status> commit();
+
+  // Catches up with the leader, so that this manager knows of every removed user.
+  asio::awaitable<Status> confirm_users();
+  // Errors: unauthenticated if a user of `login` was removed; unavailable if that isn't known.
+  Status check_users(const Login& login) const;
+  // Router::admit() for a request of `login` to the API.
+  Result<const Route*> admit_as(const Login& login, Request& request,
+                                std::string_view target) const;
+
+ private:
+  class Gate;
+  struct Client {
+    Stream& stream;
+    std::string source;
+    std::string login;  // its id; empty: a stranger
+    base::MonoTime since;
+    std::optional<transport::ConnectionSlots::Id> slot;
+  };
+
+  asio::awaitable<Status> restore();
+  asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
+  Result<const Route*> admit(Client& client, Request& request, std::string_view target);
+  Status check_site(const Request& request) const;
+  // Makes `client` a connection of `login`, or with null, a stranger's. Closes it if there are too many.
+  Status assign(Client& client, const Login* login);
+  void release(Client& client);
+  void close_unwanted();
+  asio::awaitable<void> keep_closing();
+  asio::awaitable<void> keep_confirming();
+  std::string scheme() const { return settings_.certificate.empty() ? "http://" : "https://"; }
+
+  asio::io_context& loop_;
+  manager::Control& control_;
+  const Options& options_;
+  const Router& api_;
+  const Dispatcher open_routes_;
+  const std::string file_;
+  ApiServer* server_ = nullptr;  // from start() until stop()
+  base::UiSection settings_;
+  asio::ip::tcp::endpoint endpoint_;
+  std::vector<std::string> hosts_;  // links have the first
+  transport::TlsContext tls_;       // null: plain HTTP
+  TcpListener listener_;
+  Logins logins_;
+  std::list<Client> clients_;
+  transport::ConnectionSlots strangers_;  // by address
+  transport::ConnectionSlots known_;      // by the login's name
+  base::MonoTime users_trusted_until_;
+  bool timers_run_ = false;
+  async::BlockingWork disk_;  // one thread, so the last save wins
+};
+
+}  // namespace skep::api

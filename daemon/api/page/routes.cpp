@@ -1,0 +1,254 @@
+// The page's own endpoints: its files, links, logins, and the socket that carries a stream.
+//
+// A browser opens only six HTTP connections to a server, for all tabs together, and can't hijack one.
+// So any request can be run over a WebSocket instead. docs/page.md#the-api lists the messages.
+// SPDX-License-Identifier: Apache-2.0
+#include <fmt/format.h>
+
+#include <nlohmann/json.hpp>
+
+#include "core/model/roles.hpp"
+#include "daemon/api/http/stream_exchange.hpp"
+#include "daemon/api/http/websocket.hpp"
+#include "daemon/api/json_text.hpp"
+#include "daemon/api/page/files.hpp"
+#include "daemon/api/page/page.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::seconds kLoginLife = std::chrono::hours(12);
+constexpr std::chrono::seconds kLoginLifeMax = std::chrono::days(30);
+constexpr uint64_t kPassRequestBytesMax = 8 * 1024;  // a ticket's request is kept in memory
+constexpr char kBuiltWithoutPage[] = "this skepd was built without the page; `./dev build` adds it";
+constexpr std::pair<std::string_view, const char*> kPageFileTypes[] = {
+    {".html", "text/html; charset=utf-8"},
+    {".js", "text/javascript; charset=utf-8"},
+    {".css", "text/css; charset=utf-8"},
+    {".svg", "image/svg+xml"},
+};
+
+using TextMembers = std::map<std::string, std::string>;
+
+Result<TextMembers> text_members(const Request& request) {
+  try {
+    return nlohmann::json::parse(request.body).get<TextMembers>();
+  } catch (const nlohmann::json::exception&) {
+    return fail(ErrorKind::invalid, "the body must be a JSON object whose members are strings");
+  }
+}
+
+// Every browser accepts gzip, so Accept-Encoding isn't consulted.
+asio::awaitable<Result<Response>> send_page_file(Context&, const Request& request,
+                                                 Exchange& exchange) {
+  if (page_file("index.html").empty()) co_return fail(ErrorKind::not_found, kBuiltWithoutPage);
+  const std::string name = request.parameters.empty() ? "index.html" : request.parameter("name");
+  Response response = Response::text(std::string(page_file(name)));
+  if (response.body.empty()) co_return fail(ErrorKind::not_found, "page not found");
+  for (const auto& [ending, type] : kPageFileTypes) {
+    if (name.ends_with(ending)) response.content_type = type;
+  }
+  exchange.set_header("Content-Encoding", "gzip");
+  co_return response;
+}
+
+// Makes `login` that of the user `name`, with no higher role than before.
+Status bind_to_user(Login& login, const model::Cluster& cluster, const std::string& name) {
+  const auto user = std::ranges::find(cluster.users, name, &model::User::name);
+  if (user == cluster.users.end()) return fail(ErrorKind::not_found, "user " + name + " not found");
+  login.users[name] = user->created_at.unix_ns;
+  login.principal = {"user:" + name, std::min(user->role, login.principal.role)};
+  return {};
+}
+
+// Starts with the rights of the link's maker. Each step can only lower them.
+Result<Login> login_for_link(const Context& context, const Request& request) {
+  // A login could otherwise renew itself for ever. Through a tunnel, we can't tell whether one asks.
+  if (!request.login.empty() || request.forwarded) {
+    return fail(ErrorKind::denied, "a link can't be made from the page or through another node");
+  }
+  SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
+  const model::Principal& maker = request.principal;
+  Login login{.principal = maker};
+  if (maker.name.starts_with("user:")) {
+    SKEP_TRY(bind_to_user(login, *store->cluster(), maker.name.substr(maker.name.find(':') + 1)));
+  } else {
+    SKEP_TRY(model::admin_only(maker, "a link that belongs to no user"));
+  }
+  if (const std::string user(request.query_value("user")); !user.empty()) {
+    SKEP_TRY(model::admin_only(maker, "naming the user of a link"));
+    SKEP_TRY(bind_to_user(login, *store->cluster(), user));
+  }
+  if (const std::string_view word = request.query_value("role"); !word.empty()) {
+    const std::optional<Role> role = model::parse_role(word);
+    if (!role) return fail(ErrorKind::invalid, "the role must be read, deploy or admin");
+    if (*role > login.principal.role) {
+      return fail(ErrorKind::denied,
+                  fmt::format("{} doesn't have the role {}", login.principal.name, word));
+    }
+    login.principal.role = *role;
+  }
+  SKEP_TRY_ASSIGN(const std::optional<int64_t> seconds, request.query_number("seconds"));
+  const std::chrono::seconds life(seconds.value_or(kLoginLife.count()));
+  if (life.count() < 1 || life > kLoginLifeMax) {
+    return fail(ErrorKind::invalid, "a login must be valid for 1 s to 30 days");
+  }
+  login.expires = context.options.now() + life;
+  return login;
+}
+
+asio::awaitable<Result<Response>> create_link(Context& context, const Request& request, Exchange&) {
+  Page& page = context.page;
+  if (request.principal.name.starts_with("user:") || !request.query_value("user").empty()) {
+    SKEP_CO_TRY(need_store(context));
+    SKEP_CO_TRY(co_await page.confirm_users());
+  }
+  Pass pass{PassKind::code};
+  SKEP_CO_TRY_ASSIGN(pass.login, login_for_link(context, request));
+  if (!page.is_on()) SKEP_CO_TRY(model::admin_only(request.principal, "turning the page on"));
+  SKEP_CO_TRY(co_await page.turn_on());
+  SKEP_CO_TRY_ASSIGN(const std::string code, page.logins().issue(pass, context.options.now()));
+  nlohmann::json answer;
+  answer["Link"] = page.url() + "/#code=" + code;
+  if (page_file("index.html").empty()) answer["Warning"] = kBuiltWithoutPage;
+  co_return Response::json(json_text(answer)).about("for", pass.login.principal.name);
+}
+
+asio::awaitable<Result<Response>> turn_page_off(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY(co_await context.page.turn_off());
+  co_return Response::empty(204);
+}
+
+asio::awaitable<Result<Response>> log_in_to_page(Context& context, const Request& request,
+                                                 Exchange&) {
+  Logins& logins = context.page.logins();
+  const model::WallTime now = context.options.now();
+  SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
+  SKEP_CO_TRY_ASSIGN(Pass pass, logins.take(PassKind::code, asked["Code"], now));
+  SKEP_CO_TRY(context.page.check_users(pass.login));
+  pass.kind = PassKind::token;
+  nlohmann::json answer;
+  SKEP_CO_TRY_ASSIGN(answer["Token"], logins.issue(pass, now));
+  SKEP_CO_TRY(co_await context.page.commit());
+  const model::Principal& who = pass.login.principal;
+  const std::string role(model::role_name(who.role));
+  audit(Request{who}, "logs in to the page as " + role + " from " + request.principal.name);
+  answer["User"] = who.name;
+  answer["Role"] = role;
+  co_return Response::json(json_text(answer));
+}
+
+Result<Login> need_login(Context& context, const Request& request) {
+  if (const Login* login = context.page.logins().login(request.login, context.options.now()))
+    return *login;
+  return fail(ErrorKind::unauthenticated, "this needs a login to the page");
+}
+
+asio::awaitable<Result<Response>> log_out_of_page(Context& context, const Request& request,
+                                                  Exchange&) {
+  SKEP_CO_TRY(need_login(context, request));
+  context.page.logins().end(request.login);
+  SKEP_CO_TRY(co_await context.page.commit());
+  co_return Response::empty(204);
+}
+
+// Fills in `request`.
+Result<const Route*> admit_ticket(const Page& page, const Pass& ticket, Request& request) {
+  // No HTTP parser has seen this target, and it may become part of a request to another node.
+  if (std::ranges::any_of(ticket.target, [](unsigned char c) { return c <= ' ' || c > '~'; })) {
+    return fail(ErrorKind::invalid, "the path is badly escaped");
+  }
+  request.method = ticket.method;
+  request.body = ticket.body;
+  SKEP_TRY_ASSIGN(const Route* route, page.admit_as(ticket.login, request, ticket.target));
+  if (route->body_max != kStreamedBody) return route;
+  return fail(ErrorKind::invalid, "an upload can't be sent over a socket");
+}
+
+asio::awaitable<Result<Response>> create_ticket(Context& context, const Request& request,
+                                                Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const Login login, need_login(context, request));
+  SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
+  const Pass ticket{PassKind::ticket, login, asked["Method"], asked["Path"], asked["Body"]};
+  Request trial;
+  SKEP_CO_TRY(admit_ticket(context.page, ticket, trial));
+  nlohmann::json answer;
+  SKEP_CO_TRY_ASSIGN(answer["Ticket"], context.page.logins().issue(ticket, context.options.now()));
+  co_return Response::json(json_text(answer));
+}
+
+// A response as messages: one of text with its status, and then its body.
+class SocketExchange final : public StreamExchange {
+ public:
+  explicit SocketExchange(WebSocket& socket) : StreamExchange(socket), socket_(socket) {}
+
+  asio::awaitable<Result<std::optional<std::string>>> read_body() override {
+    co_return fail(ErrorKind::internal, "admit_ticket() refuses uploads");
+  }
+  void set_header(std::string name, std::string value) override { head_["Header"][name] = value; }
+  asio::awaitable<bool> begin_stream(int status, std::string content_type) override {
+    if (std::exchange(begun_, true)) co_return true;
+    head_["Status"] = status;
+    head_["ContentType"] = content_type;
+    const std::string text = json_text(head_);
+    co_return co_await socket_.write_text(text);
+  }
+  asio::awaitable<bool> write(std::string bytes) override { return write_raw(std::move(bytes)); }
+  asio::awaitable<bool> hijack(std::string content_type) override {
+    return begin_stream(200, std::move(content_type));
+  }
+
+  // Sends what the handler has returned.
+  asio::awaitable<void> finish(Response response) {
+    if (begun_ && response.status >= 400) abort();
+    if (begun_ || response.already_sent) co_return;
+    if (co_await begin_stream(response.status, response.content_type))
+      co_await write(std::move(response.body));
+  }
+
+ private:
+  WebSocket& socket_;
+  nlohmann::json head_;
+  bool begun_ = false;
+};
+
+asio::awaitable<Result<Response>> run_ticket(Context& context, const Request& upgrade,
+                                             Exchange& connection) {
+  if (upgrade.websocket_key.empty()) co_return fail(ErrorKind::invalid, "this needs a WebSocket");
+  SKEP_CO_TRY_ASSIGN(const Pass ticket,
+                     context.page.logins().take(PassKind::ticket, upgrade.query_value("ticket"),
+                                                context.options.now()));
+  Request request;
+  SKEP_CO_TRY_ASSIGN(const Route* route, admit_ticket(context.page, ticket, request));
+  const auto answer = [&](WebSocket& socket) -> asio::awaitable<void> {
+    SocketExchange exchange(socket);
+    Response response = co_await run_handler(*route, context, request, exchange);
+    co_await exchange.finish(std::move(response));
+  };
+  co_await serve_websocket(upgrade, connection, answer);
+  co_return Response::sent();
+}
+
+}  // namespace
+
+std::span<const Route> page_routes() {
+  static const Route routes[] = {
+      {"POST", "/skep/v1/ui/links", &create_link, Role::read},
+      {"DELETE", "/skep/v1/ui", &turn_page_off, Role::admin},
+      {"POST", kPageLogoutPath, &log_out_of_page, Role::read},
+      {"POST", "/skep/v1/ui/tickets", &create_ticket, Role::read, Fresh::no, kPassRequestBytesMax},
+  };
+  return routes;
+}
+
+std::span<const Route> open_page_routes() {
+  static const Route routes[] = {
+      {"GET", "/", &send_page_file, Role::read},
+      {"GET", "/ui/{name}", &send_page_file, Role::read},
+      {"POST", "/skep/v1/ui/login", &log_in_to_page, Role::read, Fresh::no, kPassRequestBytesMax},
+      {"GET", kPageSocketPath, &run_ticket, Role::read},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
