@@ -162,7 +162,8 @@ void add_forward(CLI::App& family, const Shared& options) {
       add_command(*family.get_parent(), options, playground::kRelayCommand, "")->group("");
   relay->callback([options] {
     const Result<Layout> layout = playground::load_layout(options->settings.dir);
-    finish(layout ? playground::run_relay(*layout, options->port) : Status(fail(layout.error())));
+    const playground::Forward relayed{.port = options->port, .node = options->node};
+    finish(layout ? playground::run_relay(*layout, relayed) : Status(fail(layout.error())));
   });
   for (CLI::App* command : {forward, relay}) {
     command->add_option("PORT", options->port, "A published port")
@@ -171,6 +172,47 @@ void add_forward(CLI::App& family, const Shared& options) {
     command->add_option("LOCAL_PORT", options->local_port,
                         "Same as PORT by default; 0 picks a free one");
   }
+  relay->add_option("NODE", options->node);
+}
+
+// Runs `skep ui` for the node, relays the port of its link, and prints the link with the relay's port.
+Status print_page_link(const Layout& layout, const Node& node, std::vector<std::string> words) {
+  constexpr std::string_view kBeforePort = "http://127.0.0.1:";
+  words.insert(words.begin(), {layout.bin_dir() / "skep", "-H", node.api_socket(), "ui"});
+  SKEP_TRY_ASSIGN(const std::string said, playground::run(words, std::chrono::seconds(60)));
+  const size_t link = said.find(kBeforePort);
+  if (link == std::string::npos) {
+    return fail(ErrorKind::precondition, node.name + " doesn't serve plain HTTP on 127.0.0.1");
+  }
+  char* rest = nullptr;
+  const auto port =
+      static_cast<uint16_t>(std::strtoul(&said[link + kBeforePort.size()], &rest, 10));
+  Result<uint16_t> local_port = playground::start_forward(layout, {port, port, node.name});
+  if (!local_port && local_port.error().kind == ErrorKind::conflict) {
+    local_port = playground::start_forward(layout, {port, 0, node.name});
+  }
+  SKEP_TRY(local_port);
+  std::fputs(said.substr(0, link).c_str(), stderr);  // a warning
+  std::printf("%s%d%s", kBeforePort.data(), *local_port, rest);
+  return {};
+}
+
+void add_ui(CLI::App& family, const Shared& options) {
+  CLI::App* ui =
+      add_command(family, options, "ui", "Print a link to the web page, for this machine");
+  ui->add_option("NODE", options->node, "A manager; the first node by default");
+  for (const std::string name : {"--role", "--user", "--valid-for"}) {
+    const auto pass_on = [options, name](const std::string& value) {
+      options->command.insert(options->command.end(), {name, value});
+    };
+    ui->add_option_function<std::string>(name, pass_on, "As for `skep ui`");
+  }
+  ui->callback([options] {
+    if (options->node.empty()) options->node = "1";
+    finish(with_node(*options, [&](const Layout& layout, const Node& node) {
+      return print_page_link(layout, node, options->command);
+    }));
+  });
 }
 
 // A node's init process is this same binary. Users never type this command.
@@ -195,6 +237,7 @@ void add_playground_commands(CLI::App& app) {
   add_power(*family, options);
   add_views(*family, options);
   add_forward(*family, options);
+  add_ui(*family, options);
   add_hidden_init(app, options);
 }
 

@@ -5,6 +5,8 @@
 #include "cli/playground/forward.hpp"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
+#include <sched.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -68,8 +70,11 @@ sockaddr_in tcp_address(const std::string& host, uint16_t port) {
 }
 
 std::vector<std::string> relay_arguments(const Layout& layout, Forward forward) {
-  return {kRelayCommand, "--dir", layout.settings.dir.string(), std::to_string(forward.port),
-          std::to_string(forward.local_port)};
+  std::vector<std::string> words = {kRelayCommand, "--dir", layout.settings.dir.string(),
+                                    std::to_string(forward.port),
+                                    std::to_string(forward.local_port)};
+  if (!forward.node.empty()) words.push_back(forward.node);
+  return words;
 }
 
 // Returns the port that the socket is bound to.
@@ -102,11 +107,19 @@ void relay_stream(int from, int to, const std::function<void()>& on_data) {
   shutdown(to, count == 0 ? SHUT_WR : SHUT_RDWR);
 }
 
-void relay_connection(const Layout& layout, const Descriptor& client, uint16_t port,
+// Done for each connection, because a node gets a new namespace after a crash.
+bool enter_network_of(const Node& node) {
+  const Descriptor netns(open(("/run/netns/" + node.netns).c_str(), O_RDONLY | O_CLOEXEC));
+  return netns && setns(netns.get(), CLONE_NEWNET) == 0;
+}
+
+void relay_connection(const Layout& layout, const Descriptor& client, const Forward& forward,
                       const std::function<void()>& on_data) {
+  const bool inside = !forward.node.empty();
   for (const Node& node : layout.nodes()) {
+    if (inside && (node.name != forward.node || !enter_network_of(node))) continue;
     const Descriptor server(socket(AF_INET, SOCK_STREAM, 0));
-    const sockaddr_in address = tcp_address(node.address, port);
+    const sockaddr_in address = tcp_address(inside ? "127.0.0.1" : node.address, forward.port);
     setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &kNodeConnectLimit, sizeof(timeval));
     if (connect(server.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0)
       continue;
@@ -143,8 +156,8 @@ Result<uint16_t> start_forward(const Layout& layout, Forward forward) {
 Status stop_forwards(const Layout& layout) {
   const std::vector<std::string> pattern = relay_arguments(layout, {});
   for (const Process& process : list_processes()) {
-    // The program's path and the two ports are not compared.
-    if (process.arguments.size() == pattern.size() + 1 &&
+    // The program's path, the two ports and the node are not compared.
+    if (process.arguments.size() > pattern.size() &&
         std::equal(pattern.begin(), pattern.end() - 2, process.arguments.begin() + 1)) {
       SKEP_TRY(kill_and_wait(process, kRelayProcessLimit));
     }
@@ -152,7 +165,7 @@ Status stop_forwards(const Layout& layout) {
   return {};
 }
 
-Status run_relay(const Layout& layout, uint16_t port) {
+Status run_relay(const Layout& layout, const Forward& forward) {
   const pid_t relay = getpid();
   void* const shared = mmap(nullptr, sizeof(RelayedConnections), PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -172,7 +185,8 @@ Status run_relay(const Layout& layout, uint16_t port) {
     if (child != 0) continue;
     close(STDIN_FILENO);
     prctl(PR_SET_PDEATHSIG, SIGKILL);  // `down` may have listed the processes before the fork
-    if (getppid() == relay) relay_connection(layout, client, port, [&] { connections.use(slot); });
+    if (getppid() == relay)
+      relay_connection(layout, client, forward, [&] { connections.use(slot); });
     _exit(0);
   }
 }

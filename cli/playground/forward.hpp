@@ -14,12 +14,13 @@
 
 namespace skep::cli::playground {
 
-// The hidden command of the relay process: `playground-forward --dir DIR PORT LOCAL_PORT`.
+// The hidden command of the relay process: `playground-forward --dir DIR PORT LOCAL_PORT [NODE]`.
 inline constexpr const char* kRelayCommand = "playground-forward";
 
 struct Forward {
   uint16_t port = 0;        // on the nodes
   uint16_t local_port = 0;  // on 127.0.0.1; 0 takes a free one
+  std::string node;         // if set, connections go to this node's own 127.0.0.1
 };
 
 // Starts a relay in the background unless an identical one is running. Returns its local port, or
@@ -30,6 +31,6 @@ Result<uint16_t> start_forward(const Layout& layout, Forward forward);
 Status stop_forwards(const Layout& layout);
 
 // Runs as the relay process. Returns only on failure.
-Status run_relay(const Layout& layout, uint16_t port);
+Status run_relay(const Layout& layout, const Forward& forward);
 
 }  // namespace skep::cli::playground

@@ -144,6 +144,7 @@ void say_what_next(const Layout& layout, const UpOptions& options) {
   say("  eval \"$(skep playground env 1" + dir + ")\"     # skep and docker now speak to " +
       layout.node(1).name);
   say("  skep node ls");
+  say("  skep playground ui" + dir + "                  # a link to the web page");
   say("  skep service create --name web_server --replicas 3 --publish 8080:80 httpd");
   say("  skep playground forward 8080" + dir + "        # for a browser on this machine");
   if (layout.settings.nodes > 1) {
