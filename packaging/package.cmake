@@ -9,6 +9,8 @@ install(FILES packaging/skep-guard.service packaging/skepd.service DESTINATION l
 install(FILES packaging/50-skep.conf DESTINATION lib/sysctl.d COMPONENT node)
 install(DIRECTORY docs/ DESTINATION share/doc/skep COMPONENT node)
 install(FILES LICENSE DESTINATION share/doc/skep RENAME copyright COMPONENT node)
+# The licences of the page's libraries. Without the page this fails, so no package lacks it.
+install(FILES out/web/dist/licenses.txt.gz DESTINATION share/doc/skep RENAME page-licenses.txt.gz COMPONENT node)
 install(DIRECTORY DESTINATION /etc/skep COMPONENT node)
 install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT_LIST_DIR}/manual.py
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/share)" COMPONENT node)
