@@ -199,11 +199,10 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     return drift;
   }
 
-  // The programs count no packets, so there are only the names.
   std::vector<sdk::LbServiceStats> stats(const std::string& id) override {
-    std::vector<sdk::LbServiceStats> all;
-    for (const sdk::LbService& service : in_force(id).services) all.push_back({service.service});
-    return all;
+    const std::scoped_lock lock(mutex_);
+    const Services& services = *applied_scope(id).services;
+    return services.stats(flows_of(id));
   }
 
   std::vector<sdk::LbTableStats> table_stats(const std::string& id) override {

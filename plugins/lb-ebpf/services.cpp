@@ -286,6 +286,19 @@ void Services::clear() {
   targets_.clear();
 }
 
+std::vector<sdk::LbServiceStats> Services::stats(const FlowTables& flows) const {
+  std::map<uint64_t, int64_t> open;
+  for (const auto* table : {&flows.open, &flows.excess}) {
+    table->for_each([&](const flow_key& key, const flow_state& state) {
+      if (key.kind == flow_choice) ++open[state.choice.service];
+    });
+  }
+  std::vector<sdk::LbServiceStats> all;
+  for (const auto& [service, entries] : services_)
+    all.push_back({.service = service, .connections = open[entries.id]});
+  return all;
+}
+
 std::vector<backend_key> Services::take_backends(const std::string& task) {
   std::vector<backend_key> keys;
   for (const auto& [owner, key] : awaiting_cut_) {

@@ -52,6 +52,9 @@ class Services {
   std::vector<sdk::LbService> in_force() const;
   // One message for each other service, and for each stray frontend. A full apply repairs both.
   std::vector<std::string> drift() const;
+  // Each service's open connections. It reads all of them, because the backends' own counts don't
+  // survive a restart or an eviction.
+  std::vector<sdk::LbServiceStats> stats(const FlowTables& flows) const;
 
  private:
   struct Member {
