@@ -577,6 +577,14 @@ asio::awaitable<netcheck::NodeReport> Agent::check_networks(netcheck::NodeChoice
   co_return report;
 }
 
+netcheck::DriftCounts Agent::drift() const {
+  return core_->audit().drift();
+}
+
+asio::awaitable<netcheck::Traffic> Agent::traffic() {
+  return core_->audit().traffic();
+}
+
 asio::awaitable<void> Agent::probe_nodes() {
   const netcheck::NodeChoice sample;
   co_await core_->probes().examine(sample, base::mono_time() + kJoinProbingLimit);

@@ -65,6 +65,9 @@ class Agent {
       netcheck::NodeChoice peers = netcheck::NodeChoice());
   // Probes that sample alone, so that tunnel_trouble() is up to date.
   boost::asio::awaitable<void> probe_nodes();
+  // What the audits have found so far, and what the balancer carries now.
+  netcheck::DriftCounts drift() const;
+  boost::asio::awaitable<netcheck::Traffic> traffic();
   // Such as "node1 can't reach node2 on UDP 4789"; empty if the tunnels work.
   std::string tunnel_trouble() const;
   // Whether this node has a session with a leader. Without one, it stops traffic to the dead itself.

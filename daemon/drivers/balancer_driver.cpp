@@ -47,15 +47,19 @@ json service_document(const BalancedService& service) {
   return document;
 }
 
-std::vector<FlowTable> flow_tables_in(const json& reply) {
-  std::vector<FlowTable> tables;
+BalancerStats balancer_stats_in(const json& reply) {
+  BalancerStats stats;
+  for (const json& one : reply.value("services", json::array())) {
+    if (!one.contains("connections")) continue;
+    stats.connections[one.at("service").get<std::string>()] = one.at("connections").get<int64_t>();
+  }
   for (const json& one : reply.value("tables", json::array())) {
     FlowTable table{one.at("name").get<std::string>(), one.at("used").get<int64_t>()};
     if (one.contains("capacity")) table.capacity = one.at("capacity").get<int64_t>();
     if (one.contains("evicted")) table.evicted = one.at("evicted").get<int64_t>();
-    tables.push_back(std::move(table));
+    stats.tables.push_back(std::move(table));
   }
-  return tables;
+  return stats;
 }
 
 asio::awaitable<Result<bool>> ask_balancer_capability(Plugin& plugin, bool (*read)(const json&)) {
@@ -197,8 +201,8 @@ asio::awaitable<Result<std::vector<std::string>>> BalancerDriver::check(std::str
   co_return drift;
 }
 
-asio::awaitable<Result<std::vector<FlowTable>>> BalancerDriver::flow_tables(std::string scope) {
-  return ask_about_scope(*plugin_, BALANCER_CALL(stats), scope, &flow_tables_in);
+asio::awaitable<Result<BalancerStats>> BalancerDriver::stats(std::string scope) {
+  return ask_about_scope(*plugin_, BALANCER_CALL(stats), scope, &balancer_stats_in);
 }
 
 asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {

@@ -70,6 +70,11 @@ struct FlowTable {
   std::optional<int64_t> evicted = {};   // none: not counted
 };
 
+struct BalancerStats {
+  std::vector<FlowTable> tables;                    // scopes that share one report the same name
+  std::map<std::string, int64_t> connections = {};  // by service; absent: not counted
+};
+
 class BalancerDriver {
  public:
   template <class T>
@@ -95,8 +100,8 @@ class BalancerDriver {
   virtual Reply<void> release(std::string scope);
   // One message for each difference between the kernel and the applied state.
   virtual Reply<std::vector<std::string>> check(std::string scope);
-  // Scopes that share a table report the same name.
-  virtual Reply<std::vector<FlowTable>> flow_tables(std::string scope);
+  // The driver may read all of its flows for this.
+  virtual Reply<BalancerStats> stats(std::string scope);
   // `fabric` comes from NetworkDriver::fabric. Also succeeds if the driver doesn't need it.
   virtual Reply<void> fabric_set(std::string scope, std::string fabric);
 

@@ -70,6 +70,7 @@ void CallMetrics::ended(const host::Operation& operation, const ErrorKind* kind,
   ++metrics.ended;
   if (kind != nullptr) ++metrics.errors[*kind];
   metrics.latency.add(latency);
+  metrics.time += latency;
 }
 
 bool DriverMetrics::note(std::string_view name, int64_t value, bool set) {

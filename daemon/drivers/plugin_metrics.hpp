@@ -37,6 +37,7 @@ struct OperationMetrics {
   uint64_t in_flight = 0;
   std::map<ErrorKind, uint64_t> errors;
   LatencyHistogram latency;
+  std::chrono::microseconds time{0};  // of all that have ended
 };
 
 // On the loop only.

@@ -23,6 +23,7 @@
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/store/store.hpp"
+#include "daemon/manager/figures.hpp"
 #include "daemon/manager/writes/writes.hpp"
 #include "daemon/netcheck/report.hpp"
 #include "daemon/storage/nameless_file.hpp"
@@ -125,6 +126,8 @@ class Control {
   // The leader's node id, or none. Managers only.
   virtual model::NodeId leader() const = 0;
   virtual TrustInfo trust() const = 0;
+  // Cheap: it only copies counters.
+  virtual NodeFigures figures() const = 0;
 
   // Forms a new cluster with this node as its manager; resolves when the node is leader and Ready.
   virtual asio::awaitable<Result<model::NodeId>> init(InitRequest request) = 0;
@@ -168,6 +171,8 @@ class Control {
   // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
   // `peers` is empty. Returns within ten seconds.
   virtual asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) = 0;
+  // Asks this node's balancer, which reads all of its flows. Leaves out a network if that fails.
+  virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;
 

@@ -227,6 +227,22 @@ bool Manager::has_session(model::NodeId node) const {
   return dispatcher_->find_session(node) != nullptr;
 }
 
+ManagerFigures Manager::figures() const {
+  const raft::Raft& raft = queue_->member().raft();
+  return {.leads = queue_->leading(),
+          .has_leader = !leader().none(),
+          .term = raft.term().value,
+          .commit_index = raft.commit().value,
+          .snapshot_index = raft.snapshot_index().value,
+          .voters = raft.configuration().voters.size(),
+          .writes_waiting = queue_->writes_waiting(),
+          .sessions = dispatcher_->session_count(),
+          .leases_renewed = dispatcher_->detector().renewals(),
+          .leases_expired = dispatcher_->detector().expiries(),
+          .planning = queue_->planning_times(),
+          .commits = queue_->commit_times()};
+}
+
 model::NodeId Manager::leader() const {
   return roster_->leader();
 }

@@ -90,6 +90,13 @@ manager::TrustInfo NodeControl::trust() const {
   return out;
 }
 
+manager::NodeFigures NodeControl::figures() const {
+  manager::NodeFigures out{session_.connected(), host_.agent().drift()};
+  if (state_.member()) out.certificate = state_.credentials().life;
+  if (manager_.running()) out.manager = manager_->figures();
+  return out;
+}
+
 asio::awaitable<Status> NodeControl::fresh() {
   return manager_.fresh();
 }

@@ -31,6 +31,7 @@ class NodeControl final : public manager::Control {
   const store::Store* store() const override;
   model::NodeId leader() const override;
   manager::TrustInfo trust() const override;
+  manager::NodeFigures figures() const override;
   asio::awaitable<Status> fresh() override;
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request) override;
   asio::awaitable<Status> join(manager::JoinRequest request) override;
@@ -51,6 +52,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<manager::ImageCopies> image_copies() override { return images_.copies(); }
   void serve_tunnels(transport::TunnelHandler handler) override;
   asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) override;
+  asio::awaitable<netcheck::Traffic> traffic() override { return host_.agent().traffic(); }
   void renew_session() override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
   void unsubscribe(uint64_t subscription) override;

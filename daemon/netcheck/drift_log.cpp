@@ -22,6 +22,7 @@ std::vector<Finding> DriftLog::record(std::set<Finding> found, std::chrono::nano
     if (last_.contains(one) || unchecked.contains(one.network)) return false;
     news.push_back({one.network, one.text, Finding::State::repaired});
     repaired_.emplace_front(news.back(), now);
+    ++repairs_;
     return true;
   });
   repaired_.resize(std::min(repaired_.size(), kShownMax));

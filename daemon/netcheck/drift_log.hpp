@@ -33,11 +33,13 @@ class DriftLog {
 
   // The last audit's findings, then the repairs, the latest first.
   std::vector<Finding> findings(std::chrono::nanoseconds now) const;
+  DriftCounts counts() const { return {open_.size(), repairs_}; }
 
  private:
   std::set<Finding> last_;
   std::set<Finding> open_;  // differences that aren't known to be gone
   std::deque<std::pair<Finding, std::chrono::nanoseconds>> repaired_;
+  uint64_t repairs_ = 0;
   std::chrono::nanoseconds due_{0};
   std::chrono::seconds delay_ = kRetryFirst;
 };

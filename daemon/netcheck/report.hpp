@@ -47,6 +47,23 @@ struct TableUse {
 };
 using TableUses = std::map<std::string, TableUse>;  // by name
 
+// What a node's balancer carries now.
+struct Traffic {
+  struct Connections {
+    std::string service;  // its name
+    std::string network;  // likewise
+    int64_t count = 0;
+  };
+  std::vector<Connections> connections;
+  TableUses tables;
+};
+
+// The differences that a node's audits have found.
+struct DriftCounts {
+  uint64_t open = 0;      // at the last audit
+  uint64_t repaired = 0;  // since skepd started
+};
+
 struct NodeReport {
   model::NodeId node;
   std::string name;  // the node's hostname

@@ -46,8 +46,8 @@ class Balancers final : public drivers::BalancerDriver {
   Reply<std::vector<std::string>> check(std::string scope) override {
     return chosen()->check(std::move(scope));
   }
-  Reply<std::vector<drivers::FlowTable>> flow_tables(std::string scope) override {
-    return chosen()->flow_tables(std::move(scope));
+  Reply<drivers::BalancerStats> stats(std::string scope) override {
+    return chosen()->stats(std::move(scope));
   }
   Reply<bool> has_port_addresses() override { return chosen()->has_port_addresses(); }
   Reply<bool> has_port_exceptions() override { return chosen()->has_port_exceptions(); }

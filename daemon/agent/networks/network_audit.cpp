@@ -71,11 +71,11 @@ asio::awaitable<void> NetworkAudit::run() {
   while (true) {
     if (requests_ == requests_served_) co_await requested_.changed_within(options_.audit_period);
     const uint64_t requests = requests_;
-    if (requests == requests_served_ && idle()) continue;
+    if (requests == requests_served_ && idle() && drift().open == 0) continue;
     if (tasks_.bridge().take_restored()) warn_of_repair(co_await tasks_.repair_bridge());
     co_await audit();
     if (requests_served_ != requests) {
-      tables_ = co_await table_uses();
+      tables_ = (co_await traffic()).tables;
       answer_ = log_.findings(base::mono_now());
       requests_served_ = requests;
       served_.notify();
@@ -109,20 +109,25 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
 }
 
 // A balancer that fails here has failed the audit's check too, which reports that.
-asio::awaitable<netcheck::TableUses> NetworkAudit::table_uses() {
-  std::vector<std::string> scopes;
-  for (const auto& [id, network] : cluster_.all()) {
-    if (network.wanted()) scopes.push_back(network.scope());
+asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
+  std::vector<model::NetworkId> ids;
+  for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
+  netcheck::Traffic all;
+  for (const model::NetworkId id : ids) {
+    if (!wanted(id) || !cluster_.plane().balancer()) continue;
+    const auto stats = co_await cluster_.plane().balancer()->stats(wanted(id)->scope());
+    if (!stats || !wanted(id)) continue;
+    for (const drivers::FlowTable& one : stats->tables)
+      all.tables[one.name] = {one.used, one.capacity, one.evicted};
+    for (const auto& [key, count] : stats->connections) {
+      const auto service = model::ServiceId::parse(key);  // fails for a host-mode port
+      if (!service) continue;
+      const auto* entry = wanted(id)->table().find<endpoints::ServiceEntry>(service->bits);
+      if (entry && !entry->names.empty())
+        all.connections.push_back({entry->names.front(), cluster_.name_of(id), count});
+    }
   }
-  netcheck::TableUses uses;
-  for (const std::string& scope : scopes) {
-    if (!cluster_.plane().balancer()) break;
-    const auto tables = co_await cluster_.plane().balancer()->flow_tables(scope);
-    if (!tables) continue;
-    for (const drivers::FlowTable& one : *tables)
-      uses[one.name] = {one.used, one.capacity, one.evicted};
-  }
-  co_return uses;
+  co_return all;
 }
 
 ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {

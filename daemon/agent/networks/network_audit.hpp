@@ -28,6 +28,9 @@ class NetworkAudit {
   // Audits the node now and returns the result without waiting for the repair. Returns within ten
   // seconds. Concurrent callers share one audit.
   boost::asio::awaitable<netcheck::NodeReport> report();
+  netcheck::DriftCounts drift() const { return log_.counts(); }
+  // Asks the balancer about each network.
+  boost::asio::awaitable<netcheck::Traffic> traffic();
 
  private:
   using Findings = std::set<netcheck::Finding>;
@@ -36,7 +39,6 @@ class NetworkAudit {
   boost::asio::awaitable<Findings> check_all();
   boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
   boost::asio::awaitable<void> repair(std::set<std::string> names);
-  boost::asio::awaitable<netcheck::TableUses> table_uses();
   // Null unless the network should exist here. Valid until the next suspension.
   ClusterNetwork* wanted(model::NetworkId id);
   bool has_wanted_network() const;

@@ -58,6 +58,8 @@ class Dispatcher {
   Status order_tunnel(model::NodeId manager, const rpc::OpenTunnelRequest& request);
   // The node's current session, or null.
   std::shared_ptr<Session> find_session(model::NodeId node) const;
+  size_t session_count() const { return sessions_.size(); }
+  const FailureDetector& detector() const { return detector_; }
 
   // Call when this manager becomes the leader.
   void start() { detector_.start(); }

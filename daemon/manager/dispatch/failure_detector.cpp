@@ -41,6 +41,7 @@ void FailureDetector::grant(model::NodeId node) {
 }
 
 void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
+  ++renewals_;
   leases_.renew(node, base::mono_now(), keep);
 }
 
@@ -82,6 +83,7 @@ void FailureDetector::expire_leases() {
     on_expired_(node);
     const store::Row<model::Node> row = queue_.store().node(node);
     if (!row || row->status.state == model::NodeState::down) continue;
+    ++expiries_;
     queue_.post([&queue = queue_, node](store::Draft& draft) {
       planner::node_silent(draft, node, queue.now());
       return Status{};

@@ -40,6 +40,9 @@ class FailureDetector {
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
   void forget(model::NodeId node) { leases_.forget(node); }
   void set_heartbeat_period(std::chrono::nanoseconds period) { leases_.set_beat(period); }
+  // How often renew() was called, and how often a lease ran out.
+  uint64_t renewals() const { return renewals_; }
+  uint64_t expiries() const { return expiries_; }
 
  private:
   // Replaces the node's lease with one of the normal length.
@@ -51,6 +54,8 @@ class FailureDetector {
   OnExpired on_expired_;
   dispatcher::Leases leases_{model::ClusterSpec{}.heartbeat_period};
   asio::steady_timer timer_;
+  uint64_t renewals_ = 0;
+  uint64_t expiries_ = 0;
   Alive alive_;
 };
 

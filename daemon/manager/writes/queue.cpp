@@ -220,6 +220,7 @@ void Queue::pump() {
   if (held_back_) return;
   planner_due_ = false;
   const model::WallTime now = this->now();
+  const std::chrono::nanoseconds began = base::mono_now();
   store::Draft draft(store_);
   std::vector<Waiting> batch = take_batch();
   std::vector<Result<std::string>> verdicts;
@@ -227,9 +228,9 @@ void Queue::pump() {
     verdicts.push_back(waiting.request(draft));
     if (verdicts.back() && waiting.id) draft.answer(waiting.id, *verdicts.back());
   }
-  if (const Status planned = planner_.run(draft, now); !planned) {
-    return drop(std::move(batch), planned.error());
-  }
+  const Status planned = planner_.run(draft, now);
+  planning_times_.add(base::mono_now() - began);
+  if (!planned) return drop(std::move(batch), planned.error());
   std::vector<store::Part> parts;
   if (!draft.empty()) parts = store::split(draft, now, raft::kEntryBytesMax);
   if (const Status accepted = acceptable(parts); !accepted) {
@@ -288,6 +289,7 @@ void Queue::drop(std::vector<Waiting> batch, const Error& why) {
 
 void Queue::propose(std::vector<store::Part> parts, std::vector<Settled> settled) {
   in_flight_.emplace();
+  in_flight_->proposed_at = base::mono_now();
   in_flight_->settled = std::move(settled);
   std::vector<raft::ProposalId> ids;
   for (auto& [transaction, bytes] : parts) {
@@ -328,6 +330,7 @@ Status Queue::apply(const raft::Committed& committed) {
   if (own && in_flight_->proposals.empty()) {
     const InFlight finished = std::move(*in_flight_);
     in_flight_.reset();
+    commit_times_.add(base::mono_now() - finished.proposed_at);
     for (const Settled& one : finished.settled) one.answer(one.result);
     schedule_pump();
   }

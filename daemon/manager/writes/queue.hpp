@@ -37,6 +37,7 @@
 #include "core/planner/planner.hpp"
 #include "core/store/split.hpp"
 #include "core/store/store.hpp"
+#include "daemon/base/durations.hpp"
 #include "daemon/manager/consensus/raft_member.hpp"
 
 namespace skep::manager {
@@ -106,6 +107,10 @@ class Queue {
   void snapshot_soon();
   RaftMember& member() { return *member_; }
   const RaftMember& member() const { return *member_; }
+  // For ManagerFigures.
+  size_t writes_waiting() const { return waiting_.size(); }
+  const base::Durations& planning_times() const { return planning_times_; }
+  const base::Durations& commit_times() const { return commit_times_; }
   // Fails all waiters with `cancelled` and stops proposing.
   void stop();
 
@@ -124,6 +129,7 @@ class Queue {
   struct InFlight {
     std::map<raft::ProposalId, store::Transaction> proposals;
     std::vector<Settled> settled;
+    std::chrono::nanoseconds proposed_at;
   };
 
   Queue(asio::io_context& loop, planner::Planner planner, Events events);
@@ -159,6 +165,8 @@ class Queue {
   // Waiting or in-flight requests that have an id, and the callers that retried them.
   std::map<model::RequestId, std::vector<Answer>> once_;
   asio::steady_timer deadline_timer_;
+  base::Durations planning_times_;
+  base::Durations commit_times_;
   model::WallTime last_time_;                             // latest from now() or from an entry
   std::chrono::nanoseconds last_mono_{};                  // when that was
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it

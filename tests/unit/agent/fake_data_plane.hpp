@@ -94,7 +94,9 @@ struct FakeBalancer final : drivers::BalancerDriver {
     if (!scopes.contains(scope)) co_return fail(ErrorKind::not_found, "no such scope");
     co_return std::vector<std::string>();
   }
-  Reply<std::vector<drivers::FlowTable>> flow_tables(std::string) override { co_return tables; }
+  Reply<drivers::BalancerStats> stats(std::string) override {
+    co_return drivers::BalancerStats{tables};
+  }
   Reply<void> fabric_set(std::string, std::string) override { co_return Status(); }
   Reply<void> restore_from(drivers::RestoreSource from) override {
     source = std::move(from);

@@ -359,7 +359,7 @@ TEST_CASE("a balancer that can't check clients gets their ports as closed, and c
   CHECK(driver.outcome(balancer.check("ingress")).value().at(0).starts_with("port 8080/tcp stays"));
   driver.ok(balancer.apply("ingress", {1, 2, {}, {"s1"}}));
   CHECK(driver.outcome(balancer.check("ingress")).value().empty());
-  CHECK(driver.outcome(balancer.flow_tables("ingress")).value().empty());
+  CHECK(driver.outcome(balancer.stats("ingress")).value().tables.empty());
   CHECK(driver.check().contains("skep.lb/1 stats"));
 }
 
