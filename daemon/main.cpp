@@ -25,6 +25,7 @@
 
 #include "daemon/api/http/server.hpp"
 #include "daemon/api/http/tls_listener.hpp"
+#include "daemon/api/metrics/metrics_listener.hpp"
 #include "daemon/api/socket/api_socket.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
@@ -109,11 +110,13 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
   {
     api::ApiServer server(loop, node.control(), node.resources(), node.driver_set(),
                           api_options(config, node.hostname()));
+    api::MetricsListener metrics(loop, server);
     api::TlsListener remote(loop, node.control(), server, api_options(config, node.hostname()));
     served = co_await server.start_page(config.ui);
     if (served) served = server.serve(listeners.admin, model::Role::admin);
     if (served) served = server.serve(listeners.read, model::Role::read);
     if (served) served = remote.start();
+    if (served) served = metrics.start(config.metrics_listen);
     if (served) {
       base::log_info("skepd", std::string("skepd ") + kVersion + " serves " + config.api_socket);
       sd_notify(0, "READY=1");  // so that `systemctl start` returns once the socket answers
@@ -121,6 +124,7 @@ asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listen
       base::log_info("skepd", std::string("stopping: ") + strsignal(signal));
     }
     remote.stop();
+    metrics.stop();
     server.stop();
     co_await node.stop();
     loop.stop();

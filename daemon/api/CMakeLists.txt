@@ -10,6 +10,8 @@ skep_library(skep_api
     progress_lines.cpp image_view.cpp task_views.cpp time_query.cpp process_streams.cpp engine/archive.cpp engine/cluster_volumes.cpp engine/attach.cpp
     logs/log_format.cpp logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp
     usage/container_usage.cpp usage/process_table.cpp engine/stats.cpp skep/service_stats.cpp
+    usage/disks.cpp usage/usage_history.cpp skep/stats_history.cpp metrics/cluster_metrics.cpp metrics/container_metrics.cpp
+    metrics/exposition.cpp metrics/metrics_listener.cpp metrics/node_metrics.cpp metrics/records.cpp metrics/scrape.cpp
     engine/absent.cpp engine/containers.cpp engine/events.cpp engine/exec.cpp engine/files.cpp engine/images.cpp engine/image_transfers.cpp engine/disk_usage.cpp
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp

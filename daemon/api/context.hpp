@@ -15,6 +15,7 @@
 #include "daemon/api/http/http.hpp"
 #include "daemon/api/image_lookups.hpp"
 #include "daemon/api/large_read.hpp"
+#include "daemon/api/metrics/records.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/manager/control.hpp"
@@ -45,6 +46,7 @@ struct Context {
   ImageLookups image_lookups{};
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
+  Records records{loop.get_executor()};
 };
 
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,
@@ -85,6 +87,8 @@ std::span<const Route> service_log_routes();
 std::span<const Route> node_log_routes();
 std::span<const Route> stats_routes();
 std::span<const Route> service_stats_routes();
+std::span<const Route> stats_history_routes();
+std::span<const Route> metrics_routes();
 std::span<const Route> exec_routes();
 std::span<const Route> attach_routes();
 std::span<const Route> archive_routes();

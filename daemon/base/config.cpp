@@ -312,6 +312,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
+  SKEP_TRY_ASSIGN(const toml::table* metrics, top.table("metrics"));
   SKEP_TRY_ASSIGN(const toml::table* log, top.table("log"));
   SKEP_TRY_ASSIGN(const toml::table* labels, top.table("labels"));
   SKEP_TRY_ASSIGN(const toml::table* plugins, top.table("plugins"));
@@ -329,6 +330,11 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     SKEP_TRY(section.text("group", config.api_group));
     SKEP_TRY(section.text("listen", config.api_listen));
     SKEP_TRY(section.texts("names", config.api_names));
+    SKEP_TRY(section.nothing_else());
+  }
+  if (metrics) {
+    Section section(*metrics, "metrics", origin);
+    SKEP_TRY(section.text("listen", config.metrics_listen));
     SKEP_TRY(section.nothing_else());
   }
   if (log) {
@@ -435,6 +441,10 @@ group = "skep"
 listen = ""
 # Host names or addresses under which they reach it, besides its advertised address. New users get the first.
 names = []
+
+[metrics]
+# Where this node serves /metrics and /metrics/cadvisor to anybody, such as "0.0.0.0:9323"; empty: nowhere.
+listen = ""
 
 [log]
 # debug, info, warning or error

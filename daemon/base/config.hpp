@@ -48,6 +48,7 @@ struct Config {
   std::string api_group = "skep";
   std::string api_listen;              // "0.0.0.0:2376"; empty: no TCP listener
   std::vector<std::string> api_names;  // under which users reach it
+  std::string metrics_listen;          // "0.0.0.0:9323"; empty: no port for metrics
   std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
   std::vector<std::string> generic_resources;    // valid for model::parse_node_resources()

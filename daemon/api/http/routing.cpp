@@ -271,6 +271,8 @@ Dispatcher::Dispatcher() {
                                               volume_copy_routes(),
                                               volume_hold_routes(),
                                               page_routes(),
+                                              stats_history_routes(),
+                                              metrics_routes(),
                                               absent_routes()}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");

@@ -19,6 +19,7 @@
 #include "daemon/api/http/routing.hpp"
 #include "daemon/api/page/page.hpp"
 #include "daemon/api/remote/tunnel_stream.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -87,6 +88,7 @@ struct ApiServer::Impl {
   Context context;
   std::list<Listener> listeners;
   std::unordered_set<Connection*> connections;
+  async::CoroutineGroup recorders{loop.get_executor()};
   bool stopped = false;
 };
 
@@ -133,6 +135,8 @@ asio::awaitable<void> ApiServer::Impl::serve(std::unique_ptr<Stream> stream,
 ApiServer::ApiServer(asio::io_context& loop, manager::Control& control, agent::NodeResources node,
                      drivers::DriverSet& drivers, Options options)
     : impl_(std::make_unique<Impl>(loop, control, node, drivers, std::move(options))) {
+  impl_->recorders.start(record_usage(impl_->context));
+  impl_->recorders.start(record_loop_lag(impl_->context));
   control.serve_tunnels([this](transport::OwnedTunnel tunnel, model::Principal principal) {
     // The two sockets and the TCP ports together can't take more than four fifths of this.
     if (impl_->connections.size() >= 5 * kConnectionsMax) return;  // closes it
@@ -173,6 +177,7 @@ asio::awaitable<Status> ApiServer::start_page(const base::UiSection& settings) {
 void ApiServer::stop() {
   if (impl_->stopped) return;
   impl_->stopped = true;
+  impl_->recorders.cancel();
   impl_->context.control.serve_tunnels(nullptr);
   error_code ignored;  // nothing is left to do if closing fails
   for (Impl::Listener& listener : impl_->listeners) listener.acceptor.close(ignored);

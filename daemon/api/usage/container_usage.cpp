@@ -1,20 +1,56 @@
 // In v1 each controller has a tree of its own below /sys/fs/cgroup. In v2 that is the only tree.
+// A scrape reads a thousand small files, so they are parsed without streams.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/container_usage.hpp"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <charconv>
 #include <filesystem>
 #include <fstream>
-#include <sstream>
 #include <string_view>
 #include <system_error>
+
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::api {
 namespace {
 
 constexpr size_t kChildCgroupsMax = 4096;  // a privileged container can make any number
+
+// Empty if it can't be read, as when the container has just ended.
+std::string kernel_text(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  std::string text;
+  char piece[4096];
+  for (ssize_t size = 0; file && (size = ::read(file.get(), piece, sizeof piece)) > 0;)
+    text.append(piece, size);
+  return text;
+}
+
+// Removes the next field from `text`, and returns it. Empty at the end.
+std::string_view take_field(std::string_view& text, char separator = ' ') {
+  text.remove_prefix(std::min(text.find_first_not_of(separator), text.size()));
+  const std::string_view field = text.substr(0, text.find(separator));
+  text.remove_prefix(field.size());
+  return field;
+}
+
+uint64_t leading_number(std::string_view text, uint64_t otherwise = 0) {
+  std::from_chars(text.data(), text.data() + text.size(), otherwise);
+  return otherwise;
+}
+
+// The number after `key`, where that begins a word; or 0. The key includes its separator: "anon ".
+uint64_t number_after(std::string_view text, std::string_view key) {
+  for (size_t at = text.find(key); at != text.npos; at = text.find(key, at + 1)) {
+    if (at == 0 || text[at - 1] == '\n' || text[at - 1] == ' ')
+      return leading_number(text.substr(at + key.size()));
+  }
+  return 0;
+}
 
 struct ContainerCgroup {
   std::string mounts;
@@ -25,20 +61,11 @@ struct ContainerCgroup {
     return mounts + (is_v2 ? "" : "/" + controller) + path;
   }
   // `name` begins with its controller: "memory.stat".
-  std::ifstream file(const std::string& name) const {
-    return std::ifstream(folder(name.substr(0, name.find('.'))) + "/" + name);
+  std::string text(const std::string& name) const {
+    return kernel_text(folder(name.substr(0, name.find('.'))) + "/" + name);
   }
   uint64_t number(const std::string& name, uint64_t otherwise = 0) const {
-    uint64_t value = 0;
-    std::ifstream in = file(name);
-    return in >> value ? value : otherwise;
-  }
-  ContainerUsage::Counters counters(const std::string& name) const {
-    ContainerUsage::Counters all;
-    std::ifstream in = file(name);
-    uint64_t value = 0;
-    for (std::string key; in >> key >> value;) all[key] = value;
-    return all;
+    return leading_number(text(name), otherwise);
   }
 };
 
@@ -49,8 +76,10 @@ std::string proc_folder(const agent::Container& container, const std::string& ro
 // An init system moves itself into a child cgroup, so the path is cut after the container's id.
 std::optional<ContainerCgroup> find_cgroup(const agent::Container& container,
                                            const std::string& root) {
-  std::ifstream lines(proc_folder(container, root) + "/cgroup");
-  for (std::string line; std::getline(lines, line);) {
+  if (container.pid <= 0) return std::nullopt;
+  const std::string text = kernel_text(proc_folder(container, root) + "/cgroup");
+  for (std::string_view lines = text; !lines.empty();) {
+    const std::string_view line = take_field(lines, '\n');
     const size_t id = line.find(container.id);
     const size_t begin = line.find('/');
     if (id == std::string::npos || begin > id) continue;
@@ -64,45 +93,39 @@ std::optional<ContainerCgroup> find_cgroup(const agent::Container& container,
 }
 
 // Lines are "8:0 rbytes=1 wbytes=2 ..." in v2, and "8:0 Read 1" in v1.
-std::vector<ContainerUsage::Disk> read_disk_usage(std::ifstream lines) {
+std::vector<ContainerUsage::Disk> read_disk_usage(std::string_view lines) {
   std::vector<ContainerUsage::Disk> disks;
-  for (std::string line; std::getline(lines, line);) {
-    std::ranges::replace_if(
-        line, [](char c) { return c == ':' || c == '='; }, ' ');
-    std::istringstream words(line);
-    ContainerUsage::Disk disk;
-    if (!(words >> disk.major_number >> disk.minor_number)) continue;
+  while (!lines.empty()) {
+    const std::string_view line = take_field(lines, '\n');
+    const size_t colon = line.find(':');
+    if (colon == line.npos) continue;
+    const ContainerUsage::Disk disk{leading_number(line), leading_number(line.substr(colon + 1))};
     if (disks.empty() || disks.back().major_number != disk.major_number ||
         disks.back().minor_number != disk.minor_number) {
       disks.push_back(disk);
     }
-    uint64_t value = 0;
-    for (std::string key; words >> key >> value;) {
-      if (key == "rbytes" || key == "Read") disks.back().read_bytes = value;
-      if (key == "wbytes" || key == "Write") disks.back().written_bytes = value;
-    }
+    disks.back().read_bytes += number_after(line, "rbytes=") + number_after(line, "Read ");
+    disks.back().written_bytes += number_after(line, "wbytes=") + number_after(line, "Write ");
   }
   return disks;
 }
 
 // Lines are "eth0:" and sixteen numbers.
-std::map<std::string, ContainerUsage::Counters> read_interface_usage(const std::string& path) {
+std::map<std::string, ContainerUsage::Counters> read_interface_usage(std::string_view lines) {
   constexpr std::string_view kColumns[] = {"rx_bytes", "rx_packets", "rx_errors", "rx_dropped",
                                            "",         "",           "",          "",
                                            "tx_bytes", "tx_packets", "tx_errors", "tx_dropped"};
   std::map<std::string, ContainerUsage::Counters> interfaces;
-  std::ifstream lines(path);
-  for (std::string line; std::getline(lines, line);) {
-    const size_t colon = line.find(':');
-    if (colon == std::string::npos) continue;
-    line[colon] = ' ';
-    std::istringstream words(line);
-    std::string name;
-    if (!(words >> name) || name == "lo") continue;
+  while (!lines.empty()) {
+    std::string_view line = take_field(lines, '\n');
+    std::string_view head = take_field(line, ':');
+    const std::string name(take_field(head));
+    if (line.empty() || name == "lo") continue;
+    line.remove_prefix(1);
+    ContainerUsage::Counters& counters = interfaces[name];
     for (const std::string_view column : kColumns) {
-      uint64_t value = 0;
-      words >> value;
-      if (!column.empty()) interfaces[name][std::string(column)] = value;
+      const uint64_t value = leading_number(take_field(line));
+      if (!column.empty()) counters[std::string(column)] = value;
     }
   }
   return interfaces;
@@ -111,42 +134,50 @@ std::map<std::string, ContainerUsage::Counters> read_interface_usage(const std::
 }  // namespace
 
 uint64_t ContainerUsage::active_memory_bytes() const {
-  auto cache = memory.find("total_inactive_file");
-  if (cache == memory.end()) cache = memory.find("inactive_file");
-  return memory_bytes - (cache == memory.end() ? 0 : std::min(cache->second, memory_bytes));
+  return memory_bytes - std::min(inactive_cache_bytes, memory_bytes);
 }
 
 std::optional<ContainerUsage> read_container_usage(const agent::Container& container,
-                                                   const std::string& root) {
+                                                   UsageDetail detail, const std::string& root) {
   const std::optional<ContainerCgroup> cgroup = find_cgroup(container, root);
   if (!cgroup) return std::nullopt;
+  const bool v2 = cgroup->is_v2;
+  const std::string cpu = v2 || detail == UsageDetail::all ? cgroup->text("cpu.stat") : "";
+  const std::string memory = cgroup->text("memory.stat");
+  const auto cpu_ns = [&](const char* v2_key, const char* v1_file) {
+    return v2 ? number_after(cpu, v2_key) * 1000 : cgroup->number(v1_file);
+  };
   ContainerUsage usage;
-  ContainerUsage::Counters cpu = cgroup->counters("cpu.stat");
-  usage.periods = cpu["nr_periods"];
-  usage.throttled_periods = cpu["nr_throttled"];
-  usage.memory = cgroup->counters("memory.stat");
-  usage.pids = cgroup->number("pids.current");
-  if (cgroup->is_v2) {
-    usage.cpu_ns = cpu["usage_usec"] * 1000;
-    usage.cpu_user_ns = cpu["user_usec"] * 1000;
-    usage.cpu_kernel_ns = cpu["system_usec"] * 1000;
-    usage.throttled_ns = cpu["throttled_usec"] * 1000;
-    usage.memory_bytes = cgroup->number("memory.current");
-    usage.memory_bytes_max = cgroup->number("memory.max", UINT64_MAX);
-    usage.disks = read_disk_usage(cgroup->file("io.stat"));
-  } else {
-    usage.cpu_ns = cgroup->number("cpuacct.usage");
-    usage.cpu_user_ns = cgroup->number("cpuacct.usage_user");
-    usage.cpu_kernel_ns = cgroup->number("cpuacct.usage_sys");
-    usage.throttled_ns = cpu["throttled_time"];
-    usage.memory_bytes = cgroup->number("memory.usage_in_bytes");
-    usage.memory_bytes_max = cgroup->number("memory.limit_in_bytes", UINT64_MAX);
-    usage.disks = read_disk_usage(cgroup->file("blkio.throttle.io_service_bytes_recursive"));
-  }
+  usage.cpu_ns = cpu_ns("usage_usec ", "cpuacct.usage");
+  usage.memory_bytes = cgroup->number(v2 ? "memory.current" : "memory.usage_in_bytes");
+  usage.anonymous_bytes = number_after(memory, v2 ? "anon " : "total_rss ");
+  usage.cache_bytes = number_after(memory, v2 ? "file " : "total_cache ");
+  usage.inactive_cache_bytes = number_after(memory, v2 ? "inactive_file " : "total_inactive_file ");
+  if (detail == UsageDetail::load) return usage;
+
+  usage.oom_kills =
+      number_after(cgroup->text(v2 ? "memory.events" : "memory.oom_control"), "oom_kill ");
+  usage.disks =
+      read_disk_usage(cgroup->text(v2 ? "io.stat" : "blkio.throttle.io_service_bytes_recursive"));
   const std::string process = proc_folder(container, root);
   std::error_code gone;  // then there are no interfaces to read either
   if (!std::filesystem::equivalent(process + "/ns/net", root + "/proc/self/ns/net", gone)) {
-    usage.networks = read_interface_usage(process + "/net/dev");
+    usage.networks = read_interface_usage(kernel_text(process + "/net/dev"));
+  }
+  if (detail == UsageDetail::metrics) return usage;
+
+  usage.cpu_user_ns = cpu_ns("user_usec ", "cpuacct.usage_user");
+  usage.cpu_kernel_ns = cpu_ns("system_usec ", "cpuacct.usage_sys");
+  usage.periods = number_after(cpu, "nr_periods ");
+  usage.throttled_periods = number_after(cpu, "nr_throttled ");
+  usage.throttled_ns =
+      v2 ? number_after(cpu, "throttled_usec ") * 1000 : number_after(cpu, "throttled_time ");
+  usage.memory_bytes_max = cgroup->number(v2 ? "memory.max" : "memory.limit_in_bytes", UINT64_MAX);
+  usage.pids = cgroup->number("pids.current");
+  for (std::string_view lines = memory; !lines.empty();) {
+    std::string_view line = take_field(lines, '\n');
+    const std::string key(take_field(line));
+    if (!key.empty()) usage.memory[key] = leading_number(take_field(line));
   }
   return usage;
 }

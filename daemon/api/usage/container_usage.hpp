@@ -36,6 +36,10 @@ struct ContainerUsage {
   uint64_t throttled_ns = 0;
   uint64_t memory_bytes = 0;  // with the page cache
   uint64_t memory_bytes_max = UINT64_MAX;
+  uint64_t anonymous_bytes = 0;
+  uint64_t cache_bytes = 0;
+  uint64_t inactive_cache_bytes = 0;
+  uint64_t oom_kills = 0;
   Counters memory;  // memory.stat
   uint64_t pids = 0;
   std::vector<Disk> disks;
@@ -46,9 +50,17 @@ struct ContainerUsage {
   uint64_t active_memory_bytes() const;
 };
 
+// How much to read: each file costs about 10 microseconds. Each level includes those before it.
+enum class UsageDetail : uint8_t {
+  load,     // cpu_ns, and the memory in use
+  metrics,  // oom_kills, disks and networks
+  all,
+};
+
 // Both return nullopt if the container has no process, or no cgroup of its own. `root` is put before
 // each path; tests set it.
 std::optional<ContainerUsage> read_container_usage(const agent::Container& container,
+                                                   UsageDetail detail = UsageDetail::all,
                                                    const std::string& root = "");
 std::optional<std::set<int64_t>> read_container_pids(const agent::Container& container,
                                                      const std::string& root = "");

@@ -20,6 +20,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/skep/v1/volume-homes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
   GET:/skep/v1/images GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
+  GET:/skep/v1/stats/history GET:/skep/v1/stats/history/node GET:/metrics GET:/metrics/cadvisor
 )";
 constexpr char kOpenToDeploy[] = R"(
   POST:/services/create POST:/services/{id}/update DELETE:/services/{id}

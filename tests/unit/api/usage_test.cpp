@@ -8,6 +8,7 @@
 
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/usage/process_table.hpp"
+#include "daemon/api/usage/usage_history.hpp"
 
 namespace skep::api::test {
 namespace {
@@ -37,18 +38,23 @@ TEST_CASE("usage is read from cgroup v2, also if the first process has moved int
   files.put(cgroup + "cpu.stat", "usage_usec 5\nuser_usec 3\nsystem_usec 2\nthrottled_usec 1\n");
   files.put(cgroup + "memory.current", "1000\n");
   files.put(cgroup + "memory.max", "max\n");
-  files.put(cgroup + "memory.stat", "anon 600\ninactive_file 300\n");
+  files.put(cgroup + "memory.stat", "anon 600\ninactive_file 300\nfile 350\n");
+  files.put(cgroup + "memory.events", "oom 3\noom_kill 2\n");
   files.put(cgroup + "io.stat", "8:16 rbytes=10 wbytes=20 rios=1\n");
   files.put(cgroup + "cgroup.procs", "9\n");
   files.put(cgroup + "init.scope/cgroup.procs", "7\n");
   files.put("/proc/7/net/dev",
             "Inter-| Receive\n face |bytes\n    lo: 9 9 0 0 0 0 0 0 9 9 0 0 0 0 0 0\n"
             "  eth0:100 2 0 0 0 0 0 0 300 4 0 1 0 0 0 0\n");
-  ContainerUsage usage = read_container_usage(files.container, files.root).value();
+  ContainerUsage usage =
+      read_container_usage(files.container, UsageDetail::all, files.root).value();
   CHECK(usage.cpu_ns == 5000);
   CHECK(usage.throttled_ns == 1000);
   CHECK(usage.active_memory_bytes() == 700);
   CHECK(usage.memory_bytes_max == UINT64_MAX);
+  CHECK(usage.cache_bytes == 350);
+  CHECK(usage.memory.at("anon") == 600);
+  CHECK(usage.oom_kills == 2);
   CHECK(usage.disks.at(0).minor_number == 16);
   CHECK(usage.disks.at(0).written_bytes == 20);
   CHECK(usage.networks.size() == 1);
@@ -69,7 +75,8 @@ TEST_CASE("usage is read from cgroup v1") {
   put("memory", "stat", "inactive_file 1\ntotal_inactive_file 300\n");
   put("pids", "current", "2\n");
   put("blkio", "throttle.io_service_bytes_recursive", "8:0 Read 10\n8:0 Write 20\nTotal 30\n");
-  const ContainerUsage usage = read_container_usage(files.container, files.root).value();
+  const ContainerUsage usage =
+      read_container_usage(files.container, UsageDetail::all, files.root).value();
   CHECK(usage.cpu_ns == 5);
   CHECK(usage.active_memory_bytes() == 700);
   CHECK(usage.memory_bytes_max == 4096);
@@ -82,8 +89,37 @@ TEST_CASE("usage is read from cgroup v1") {
 TEST_CASE("a process id that another container has taken shows nothing") {
   const KernelFiles files;
   files.put("/proc/7/cgroup", "0::/skep/decade\n");
-  CHECK_FALSE(read_container_usage(files.container, files.root).has_value());
+  CHECK_FALSE(read_container_usage(files.container, UsageDetail::all, files.root).has_value());
   CHECK_FALSE(read_container_pids(files.container, files.root).has_value());
+}
+
+TEST_CASE("the history adds up a service's tasks, leaves gaps, and forgets after an hour") {
+  constexpr auto kStep = UsageHistory::kStep;
+  UsageHistory history;
+  history.record({{"old", "web", 9000, 1}}, kStep);
+  CHECK(history.samples("web").empty());
+  history.record({{"old", "web", 9100, 1}, {"new", "web", 50, 2}, {"other", "db", 0, 4}},
+                 2 * kStep);
+  CHECK(history.samples("web").at(0).nano_cpus == 15);
+  CHECK(history.samples("web").at(0).memory_bytes == 3);
+  CHECK(history.samples("").at(0).memory_bytes == 7);
+  history.record({}, (UsageHistory::kSteps + 1) * kStep);
+  CHECK(history.samples("web").at(0).age == UsageHistory::kSteps - 1);
+  history.record({}, (UsageHistory::kSteps + 2) * kStep);
+  CHECK(history.samples("web").empty());
+  CHECK(history.samples("").size() == 2);
+}
+
+TEST_CASE("a full history forgets a service that has ended") {
+  UsageHistory history;
+  history.record({}, UsageHistory::kStep);
+  history.record({{"one", "ended"}}, 2 * UsageHistory::kStep);
+  std::vector<UsageHistory::Reading> many;
+  while (many.size() < UsageHistory::kServicesMax)
+    many.push_back({"", std::to_string(many.size())});
+  history.record(many, 3 * UsageHistory::kStep);
+  CHECK(history.samples("ended").empty());
+  CHECK(history.samples("0").size() == 1);
 }
 
 TEST_CASE("top keeps the container's rows of ps, with whole commands") {

@@ -1,0 +1,52 @@
+// Writes Prometheus' text format. Series may be added in any order; they come out grouped by name.
+//
+// An object's labels are escaped once and reused for all of its series, which is what makes a scrape
+// cheap (docs/decisions/0070). A name that ends in "_total" is a counter, and any other a gauge.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <initializer_list>
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "daemon/base/durations.hpp"
+
+namespace skep::api {
+
+class MetricLabels {
+ public:
+  // These labels and one more, unless `value` is empty. A byte that isn't printable ASCII becomes
+  // '?', because one bad byte would make Prometheus reject the whole scrape.
+  MetricLabels with(std::string_view name, std::string_view value) const;
+  const std::string& text() const { return text_; }
+
+ private:
+  std::string text_;  // without the braces
+};
+
+// One row of a table of metrics. `name` and `help` are literals.
+struct Figure {
+  template <class Number>
+  Figure(std::string_view its_name, Number number, std::string_view its_help)
+      : name(its_name), value(static_cast<double>(number)), help(its_help) {}
+
+  std::string_view name;
+  double value;
+  std::string_view help;
+};
+
+class Exposition {
+ public:
+  void add(const MetricLabels& labels, std::initializer_list<Figure> figures);
+  // `name` is a literal.
+  void add_histogram(std::string_view name, const base::Durations& times, std::string_view help);
+  std::string text() const;
+
+ private:
+  std::string& family(std::string_view name, std::string_view type, std::string_view help);
+
+  std::map<std::string_view, std::string> families_;
+};
+
+}  // namespace skep::api

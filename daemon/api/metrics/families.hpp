@@ -1,0 +1,42 @@
+// The tables of all metrics. Each function turns a copy of some state into series, on any thread.
+//
+// Nothing is registered or remembered, so the series of a removed object are gone at the next scrape.
+// docs/metrics.md lists them; a test checks that it is complete.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/api/metrics/exposition.hpp"
+#include "daemon/api/usage/disks.hpp"
+#include "daemon/drivers/driver_set.hpp"
+#include "daemon/drivers/plugin_metrics.hpp"
+
+namespace skep::api {
+
+using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
+
+// What a scrape copies from the loop.
+struct NodeReadings {
+  struct Driver {
+    drivers::DriverState state;
+    bool needed = true;  // false for a balancer, while another one is in use
+    std::map<std::string, drivers::OperationMetrics> operations{};
+  };
+
+  std::string version;
+  manager::Membership membership;
+  manager::NodeFigures figures;
+  base::Durations loop_lag;
+  netcheck::Traffic traffic;
+  Disks disks;
+  ContainerRows containers;
+  std::vector<Driver> drivers{};
+};
+
+// This node's own series.
+void add_node_metrics(Exposition& out, const NodeReadings& node);
+// Nodes, services and tasks. For the leader only, so that sums over all nodes are right.
+void add_cluster_metrics(Exposition& out, const store::View& store);
+// The running containers, under cAdvisor's names. Reads their cgroups.
+void add_container_metrics(Exposition& out, const ContainerRows& containers, model::WallTime now);
+
+}  // namespace skep::api

@@ -1,0 +1,41 @@
+// Prometheus keeps one connection for each path, and opens a new one if that was closed.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/metrics/metrics_listener.hpp"
+
+#include "daemon/api/http/stream.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr uint16_t kMetricsPort = 9323;  // Docker's
+// Each connection may hold the text of one scrape.
+constexpr transport::SlotLimits kScraperSlots{32, 8, 2, std::chrono::milliseconds(10'000)};
+
+}  // namespace
+
+MetricsListener::MetricsListener(asio::io_context& loop, ApiServer& server)
+    : server_(server),
+      slots_(kScraperSlots),
+      port_(loop, std::bind_front(&MetricsListener::serve, this)) {}
+
+Status MetricsListener::start(const std::string& address) {
+  if (address.empty()) return {};
+  SKEP_TRY_ASSIGN(const auto endpoint,
+                  parse_listen_address("metrics.listen", address, kMetricsPort));
+  return port_.open("metrics.listen", endpoint);
+}
+
+asio::awaitable<void> MetricsListener::serve(asio::ip::tcp::socket socket, std::string source) {
+  if (serving_ >= 2 * kScraperSlots.total) co_return;
+  std::unique_ptr<Stream> stream = Stream::over(std::move(socket));
+  const auto slot =
+      slots_.acquire(source, base::mono_time(), [own = stream.get()] { own->close(); });
+  if (!slot) co_return;
+  model::Principal principal{"metrics:" + source, Role::read};
+  ++serving_;
+  co_await server_.serve(std::move(stream), std::move(principal), routes_);
+  --serving_;
+  slots_.release(*slot);
+}
+
+}  // namespace skep::api

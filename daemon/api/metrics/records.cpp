@@ -1,0 +1,54 @@
+// Usage is read at round times of the wall clock. So all nodes read at about the same moment, and a
+// task that moves isn't counted twice.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/metrics/records.hpp"
+
+#include "daemon/api/container_view.hpp"
+#include "daemon/api/context.hpp"
+#include "daemon/api/usage/container_usage.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::milliseconds kLagPeriod{250};  // a shorter stall may go unnoticed
+
+asio::awaitable<Status> record_usage_once(Context& context) {
+  const std::vector<std::shared_ptr<const agent::Container>> containers = context.containers.list();
+  std::vector<UsageHistory::Reading> readings;
+  const auto read = [&] {
+    for (const std::shared_ptr<const agent::Container>& container : containers) {
+      const std::string service = task_label(*container, "service.id");
+      if (service.empty()) continue;
+      if (const auto usage = read_container_usage(*container, UsageDetail::load))
+        readings.push_back({container->id, service, usage->cpu_ns, usage->active_memory_bytes()});
+    }
+    return Status();
+  };
+  if (!containers.empty()) SKEP_CO_TRY(co_await context.kernel_reads.run(read));
+  context.records.usage.record(readings, base::mono_now());
+  co_return Status();
+}
+
+}  // namespace
+
+asio::awaitable<void> record_usage(Context& context) {
+  while (true) {
+    const Status recorded = co_await record_usage_once(context);
+    if (!recorded)
+      base::log_warning("api", "reading the tasks' usage: " + recorded.error().message);
+    const model::Nanoseconds now(context.options.now().unix_ns);
+    co_await async::sleep_for(UsageHistory::kStep - now % UsageHistory::kStep);
+  }
+}
+
+asio::awaitable<void> record_loop_lag(Context& context) {
+  while (true) {
+    const base::MonoTime due = base::mono_time() + kLagPeriod;
+    co_await async::sleep_for(kLagPeriod);
+    context.records.loop_lag.add(base::mono_time() - due);
+  }
+}
+
+}  // namespace skep::api

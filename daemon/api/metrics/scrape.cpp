@@ -1,0 +1,88 @@
+// GET /metrics and GET /metrics/cadvisor. The loop copies the figures, and a thread writes the text.
+//
+// A scrape matters most when something is broken. So it needs no leader, and leaves out what a
+// driver doesn't tell in time.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/metrics/families.hpp"
+#include "daemon/base/async/within.hpp"
+#include "daemon/drivers/plugin.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr std::chrono::seconds kBalancerWaitMax{3};
+// A balancer changes nothing while it counts its flows. So its answer is reused for this many times
+// as long as it took.
+constexpr int kBalancerRest = 50;
+
+asio::awaitable<void> refresh_traffic(Context& context) {
+  const base::MonoTime began = base::mono_time();
+  if (began < context.records.traffic_due) co_return;
+  auto traffic = co_await async::within(kBalancerWaitMax, context.control.traffic());
+  context.records.traffic = std::move(traffic).value_or(netcheck::Traffic());
+  context.records.traffic_due = began + kBalancerRest * (base::mono_time() - began);
+}
+
+NodeReadings read_node(Context& context, Disks disks) {
+  NodeReadings node{context.options.version,   context.control.membership(),
+                    context.control.figures(), context.records.loop_lag,
+                    context.records.traffic,   std::move(disks),
+                    context.containers.list()};
+  auto spare = context.drivers.balancers();
+  if (spare.erase(context.drivers.lb_choice().name) == 0) spare.clear();
+  for (const drivers::DriverState& state : context.drivers.states()) {
+    node.drivers.push_back({state, !spare.contains(state.name)});
+    if (const Result<drivers::Plugin*> plugin = context.drivers.plugin(state.name))
+      node.drivers.back().operations = (*plugin)->metrics().operations();
+  }
+  return node;
+}
+
+asio::awaitable<Result<Response>> expose(LargeRead& read, std::function<void(Exposition&)> fill) {
+  Response response;
+  response.content_type = "text/plain; version=0.0.4; charset=utf-8";
+  const auto write = [&] {
+    Exposition out;
+    fill(out);
+    response.body = out.text();
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(write));
+  co_return response;
+}
+
+asio::awaitable<Result<Response>> scrape_node(Context& context, const Request&, Exchange&) {
+  const async::NameLocks::Held alone = co_await context.records.scrapes.hold("node");
+  co_await refresh_traffic(context);
+  Disks disks = co_await measure_disks(context);
+  LargeRead read = co_await LargeRead::begin(context);
+  const NodeReadings node = read_node(context, std::move(disks));
+  const Result<const store::View*> store = read.store();
+  const auto fill = [&](Exposition& out) {
+    add_node_metrics(out, node);
+    if (store && node.figures.manager && node.figures.manager->leads)
+      add_cluster_metrics(out, **store);
+  };
+  co_return co_await expose(read, fill);
+}
+
+asio::awaitable<Result<Response>> scrape_containers(Context& context, const Request&, Exchange&) {
+  const async::NameLocks::Held alone = co_await context.records.scrapes.hold("containers");
+  LargeRead read = co_await LargeRead::begin(context);
+  const ContainerRows containers = context.containers.list();
+  const model::WallTime now = context.options.now();
+  const auto fill = [&](Exposition& out) { add_container_metrics(out, containers, now); };
+  co_return co_await expose(read, fill);
+}
+
+}  // namespace
+
+std::span<const Route> metrics_routes() {
+  static const Route routes[] = {
+      {"GET", "/metrics", &scrape_node, Role::read},
+      {"GET", "/metrics/cadvisor", &scrape_containers, Role::read},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
