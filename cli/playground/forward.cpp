@@ -6,6 +6,7 @@
 
 #include <arpa/inet.h>
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/mman.h>
@@ -98,6 +99,8 @@ Result<uint16_t> listen_on_loopback(int fd, uint16_t port) {
 
 // The end of the stream is passed on, and the other direction continues. An error ends both.
 void relay_stream(int from, int to, const std::function<void()>& on_data) {
+  const int on = 1;  // or a body would wait 40 ms for the acknowledgement of its header
+  setsockopt(to, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   char buffer[16 * 1024];
   ssize_t count = 0;
   do {
