@@ -1,0 +1,329 @@
+"""Speaks to the page's port as a browser would, and as none would. Runs on two managers, each case after the last.
+
+All requests go through the playground's relay, on another port than skepd's, as they do through `ssh -L`.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import http.client
+import json
+import pathlib
+import re
+import select
+import socket
+import ssl
+import subprocess
+import time
+import urllib.parse
+
+from playground import PREFIX, SKEP, Engine, engine, folder, pid_of, playground, wait_until
+
+ROLES = ("read", "deploy", "admin")
+UI = "/skep/v1/ui"
+AUDITS = "/events?filters=" + urllib.parse.quote('{"type":["audit"]}')
+TEXT, BINARY, CLOSE, PING, PONG = 1, 2, 8, 9, 10
+port = None
+
+
+def same(got, wanted, about=""):
+    assert got == wanted, f"{about}: got {got!r}, wanted {wanted!r}"
+
+
+def run(*words):
+    return subprocess.run(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60).stdout
+
+
+def skep(line, node=1):
+    return run(SKEP, "-H", f"{folder(node)}/skep.sock", *line.split())
+
+
+def restart(node):
+    playground("kill", node)
+    playground("start", node)
+
+
+def listens(node):
+    return ":7537 " in playground("exec", node, "--", "ss", "-ltn")
+
+
+def relay_to(node_port):
+    return int(re.search(r":(\d+)", playground("forward", node_port, 0))[1])
+
+
+def ask(method, path, token=None, body=None, over=None, **fields):
+    """The response, with its body as `data`."""
+    connection = over or http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    if token:
+        fields["Authorization"] = "Bearer " + token
+    connection.request(method, path, body and json.dumps(body), fields)
+    response = connection.getresponse()
+    response.data = response.read()
+    if response.headers["Content-Type"] == "application/json":
+        response.data = json.loads(response.data)
+    return response
+
+
+def use(link, over=None):
+    assert "#code=" in link, link
+    return ask("POST", UI + "/login", body={"Code": re.search(r"#code=(\w+)", link)[1]}, over=over)
+
+
+def log_in(options=""):
+    return use(skep("ui " + options)).data["Token"]
+
+
+def ask_ticket(token, path, method="GET", body="", over=None):
+    return ask("POST", UI + "/tickets", token, {"Method": method, "Path": path, "Body": body}, over)
+
+
+def ticket(*request):
+    return ask_ticket(*request).data["Ticket"]
+
+
+class Socket:
+    """A WebSocket. `status` is that of the handshake, and `head` is the first message."""
+
+    def __init__(self, secret, origin="http://{}", over=None):
+        over = over or http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+        fields = {"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
+                  "Sec-WebSocket-Key": "A" * 22 + "=="}
+        if origin:
+            fields["Origin"] = origin.format(f"{over.host}:{over.port}")
+        over.request("GET", f"{UI}/socket?ticket={secret}", headers=fields)
+        self.socket, self.file = over.sock, over.sock.makefile("rb")
+        self.status = int(self.file.readline().split()[1])
+        http.client.parse_headers(self.file)
+        if self.status == 101:
+            kind, text = self.receive()
+            same(kind, TEXT)
+            self.head = json.loads(text)
+
+    def send(self, data, kind=BINARY):
+        size = bytes([128 | len(data)]) if len(data) < 126 else b"\xfe" + len(data).to_bytes(2, "big")
+        self.socket.sendall(bytes([128 | kind]) + size + bytes(4) + data)
+
+    def receive(self):
+        """(kind, data), or (None, None) if the connection was cut."""
+        if not (start := self.file.read(2)):
+            return None, None
+        size = start[1] if start[1] < 126 else int.from_bytes(self.file.read(2 if start[1] == 126 else 8), "big")
+        return start[0] & 15, self.file.read(size)
+
+    def rest(self):
+        """(the body, whether it is complete)"""
+        body = b""
+        while (message := self.receive())[0] == BINARY:
+            body += message[1]
+        return body, message == (CLOSE, (1000).to_bytes(2, "big"))
+
+    def expect_cut(self):
+        same((self.head["Status"], self.rest()[1]), (200, False))
+
+
+def the_port_is_closed_until_an_administrator_asks():
+    global port
+    for options in ("--role root", "--user nobody", "--valid-for 0s", "--valid-for 721h", "--off --role read"):
+        assert "#code" not in skep("ui " + options), options
+    assert not listens(1)
+    with socket.create_server(("127.0.0.1", 7537)):
+        port = int(re.search(r":(\d+)/#", playground("ui"))[1])
+    assert listens(1) and not listens(2)
+    of_tasks = Engine(f"/proc/{pid_of(1, 'skepd')}/root{folder(1)}/run/api/read.sock")
+    same(of_tasks.call("POST", UI + "/links")[0], 403)
+
+
+def a_code_works_once_and_a_login_survives_a_restart():
+    link = skep("ui --role deploy")
+    same(ask("GET", "/info", link.split("#code=")[1].strip()).status, 401)
+    login = use(link).data
+    same((login["User"], login["Role"], use(link).status), ("uid:0", "deploy", 401))
+    config = pathlib.Path(folder(1), "skepd.toml")
+    config.write_text(config.read_text().replace("[api]", '[api]\nlisten = "0.0.0.0:2376"'))
+    restart(1)
+    same((ask("GET", "/_ping", login["Token"]).status, use(link).status), (200, 401))
+    for name in ("data/page-logins.json", "skepd.log"):
+        assert login["Token"] not in pathlib.Path(folder(1), name).read_text()
+
+
+def every_route_refuses_strangers_and_lower_roles():
+    """Asking for a ticket checks the role without running the request. The unit tests pin each route's role."""
+    sources = "".join(path.read_text() for path in (pathlib.Path(__file__).parents[2] / "daemon/api").rglob("*.cpp"))
+    routes = re.findall(r'\{"([A-Z]+)",\s+"(/\S*)",\s+&\S+\s+Role::(\w+)', sources.replace('" noun "', "secret"))
+    routes = [route for route in routes if route[1] not in ("/", "/ui/{name}", UI + "/login")]
+    assert len(routes) > 120, len(routes)
+    tokens = [log_in("--role " + role) for role in ROLES]
+    shared = http.client.HTTPConnection("127.0.0.1", port, timeout=30)  # as by the tabs of a browser
+    for method, pattern, needs in routes:
+        path = re.sub(r"\{.*?\}", "x", pattern)
+        for rank, token in enumerate(tokens):
+            refused = rank < ROLES.index(needs)
+            same(ask_ticket(token, path, method, over=shared).status == 403, refused, (method, path, rank))
+            if refused:
+                same(ask(method, path, token, over=shared).status, 403, (method, path, rank))
+        for token in (None, "0" * 32):
+            same(ask(method, path, token, over=shared).status, 401, (method, path))
+    same(ask("GET", f"/skep/v1/nodes/{PREFIX}2/engine/").status, 401)
+
+
+def other_sites_are_refused_even_with_a_token():
+    token = log_in()
+    same(ask("GET", "/_ping", token, Host="localhost:1", Origin="http://localhost:1").status, 200)
+    for host in ("evil.example", f"localhost.evil.example:{port}", ""):
+        same([ask("GET", path, token, Host=host).status for path in ("/", "/_ping")], [403, 403], host)
+    for origin in ("http://127.0.0.1:8080", f"https://127.0.0.1:{port}", "null"):
+        same(ask("GET", "/_ping", token, Origin=origin).status, 403, origin)
+        same(Socket(ticket(token, "/_ping"), origin).status, 403, origin)
+    same(Socket(ticket(token, "/_ping"), origin=None).status, 403)
+    for response in (ask("GET", "/"), ask("OPTIONS", "/info", Origin="http://127.0.0.1:8080")):
+        assert re.search("script-src 'self';.*frame-ancestors 'none'", response.headers["Content-Security-Policy"])
+        assert not re.search("access-control|cookie", str(response.headers), re.I)
+
+
+def a_ticket_runs_one_request_once():
+    token = log_in()
+    secret = ticket(token, "/_ping")
+    same((ask("GET", "/_ping", secret).status, Socket(token).status), (401, 401))
+    same(Socket(secret).rest(), (b"OK", True))
+    same(Socket(secret).status, 401)
+    failed = Socket(ticket(token, "/events?since=never"))
+    assert failed.head["Status"] == 400 and b"since" in failed.rest()[0]
+    same(ask_ticket(token, "/info?a HTTP/1.1\r\nX: y").status, 400)
+    same(ask_ticket(token, "/images/load", "POST").status, 400)
+    quiet = Socket(ticket(token, AUDITS))
+    for kind, answer in ((PING, PONG), (CLOSE, CLOSE)):
+        quiet.send(b"", kind)
+        same(quiet.receive()[0], answer)
+
+
+def expiry_and_logout_end_codes_tickets_and_streams():
+    unused, token = skep("ui --valid-for 1s"), log_in("--valid-for 2s")
+    Socket(ticket(token, "/events")).expect_cut()
+    same((use(unused).status, ask("GET", "/_ping", token).status), (401, 401))
+    token, other = log_in(), log_in()
+    stream, spare = Socket(ticket(token, "/events")), ticket(token, "/events")
+    same(ask("POST", UI + "/logout", token).status, 204)
+    stream.expect_cut()
+    same([Socket(spare).status] + [ask("GET", "/_ping", one).status for one in (token, other)], [401, 401, 200])
+
+
+def a_socket_carries_an_exec_on_another_node():
+    wait_until(60, "a leader", lambda: "Leader" not in skep("node ls"))
+    skep(f"service create -d --name far --constraint node.hostname=={PREFIX}2 httpd", node=2)
+    wait_until(60, "the task", lambda: skep("exec far.1 true"))
+    token = log_in("--role deploy")
+
+    def start(script, tty):
+        wish = {"Cmd": ["sh", "-c", script], "Tty": tty, "AttachStdin": True, "AttachStdout": True}
+        made = ask("POST", "/containers/far.1/exec", token, wish).data["Id"]
+        return Socket(ticket(token, f"/exec/{made}/start", "POST", '{"Tty":true}'))
+
+    terminal = start("read n; echo $((n * 7))", tty=True)
+    terminal.send(b"6\r")
+    same(terminal.rest(), (b"6\r\n42\r\n", True))
+    pipe = start("head -c 600000 | wc -c; head -c 2000000 /dev/zero", tty=False)
+    for _ in range(10):
+        pipe.send(bytes(60000))
+    assert pipe.rest() == (b"600000\n" + bytes(2000000), True)
+    shell = start("cat", tty=True)
+    ask("POST", UI + "/logout", token)
+    shell.expect_cut()
+
+
+def audit_events_come_from_all_managers_and_only_on_request():
+    token = log_in("--role read")
+    past = f"&since=1&until={time.time()}"
+    events = [json.loads(line) for line in Socket(ticket(token, AUDITS + past)).rest()[0].splitlines()]
+    same([one["Actor"]["Attributes"]["service"] for one in events if one["Action"] == "POST /services/create"], ["far"])
+    same(len({one["Action"] for one in events if one["Action"].endswith("/exec")}), 1, "forwarded requests count once")
+    assert '"audit"' not in engine().text("/events?" + past)
+    live = Socket(ticket(token, AUDITS))
+    skep("service rm missing far", node=2)
+    same(json.loads(live.receive()[1])["Actor"], {"ID": "far", "Attributes": {"status": "200", "user": "uid:0"}})
+
+
+def add_user(name, role):
+    """Returns the user's connection to the API's TLS listener."""
+    made = engine().call("POST", f"/skep/v1/users/{name}?role={role}")[1]
+    file = pathlib.Path(folder(1), name + ".pem")
+    file.write_text(made["Certificate"] + made["Key"])
+    context = ssl.create_default_context(cadata=made["CA"])
+    context.load_cert_chain(file)
+    return http.client.HTTPSConnection("127.0.0.1", relay_to(2376), context=context, timeout=30)
+
+
+def a_link_has_no_more_rights_than_its_maker_and_ends_with_them():
+    ann, bob = add_user("ann", "admin"), add_user("bob", "deploy")
+    for maker, query in ((bob, "role=admin"), (bob, "user=ann"), (ann, "user=bob&role=admin")):
+        same(ask("POST", f"{UI}/links?{query}", over=maker).status, 403, query)
+    for prefix in ("", f"/skep/v1/nodes/{PREFIX}1/engine", f"/skep/v1/nodes/{PREFIX}2/engine"):
+        same(ask("POST", f"{prefix}{UI}/links", log_in()).status, 403, prefix)
+    for name, maker, query in (("ann", ann, "user=bob"), ("bob", bob, "")):
+        link, unused = (ask("POST", f"{UI}/links?{query}", over=maker).data["Link"] for _ in range(2))
+        login = use(link).data
+        same((login["User"], login["Role"]), ("user:bob", "deploy"))
+        stream = Socket(ticket(login["Token"], "/events"))
+        skep("user rm " + name, node=2)
+        stream.expect_cut()
+        add_user(name, "admin")
+        same((ask("GET", "/_ping", login["Token"]).status, use(unused).status), (401, 401))
+
+
+def strangers_get_few_connections_and_displace_no_login():
+    same(ask("POST", UI + "/login", body={"Code": "x" * 9000}).status, 413)
+    same(ask("POST", UI + "/login", body={"Code": 5}).status, 400)
+    stream = Socket(ticket(log_in(), AUDITS))
+    idle = [socket.create_connection(("127.0.0.1", port)) for _ in range(80)]
+    wait_until(10, "at most 64 stay open", lambda: len(select.select(idle, [], [], 0)[0]) < 16)
+    skep("ui")
+    same(json.loads(stream.receive()[1])["Action"], f"POST {UI}/links")
+
+
+def another_address_needs_tls():
+    place = folder(2)
+    config = pathlib.Path(place, "skepd.toml")
+    playground("kill", 2)
+    config.write_text(config.read_text() + '\n[ui]\nlisten = "0.0.0.0:8443"\n')
+    said = run(SKEP, "playground", "exec", "2", "--", SKEP + "d", "--config", config)
+    assert "needs TLS" in said, said
+    config.write_text(config.read_text() + f'certificate = "{place}/c"\nkey = "{place}/k"\nnames = ["localhost"]\n')
+    playground("start", 2)
+    wait_until(60, "the missing file", lambda: f"{place}/c" not in skep("ui", node=2))
+    relay = relay_to(8443)
+    for _ in ("the first certificate", "its renewal"):
+        run(*f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=page -addext subjectAltName=DNS:localhost "
+             f"-out {place}/c -keyout {place}/k".split())
+        link = skep("ui", node=2)
+        assert "https://localhost:8443/#code=" in link, link
+        tls = http.client.HTTPSConnection("localhost", relay, context=ssl.create_default_context(cafile=place + "/c"))
+        wish = {"Method": "GET", "Path": "/_ping"}
+        secret = ask("POST", UI + "/tickets", use(link, tls).data["Token"], wish, tls).data["Ticket"]
+        same(Socket(secret, "https://{}", tls).rest(), (b"OK", True))
+
+
+def without_a_leader_only_links_of_the_socket_work():
+    wait_until(60, "a leader", lambda: "#code" not in skep("ui --user bob"))
+    of_user = log_in("--user bob")
+    playground("kill", 2)
+    restart(1)
+    wait_until(30, "a link", lambda: "#code" not in (said := skep("ui")) and said)
+    same([ask("GET", "/_ping", token).status for token in (log_in(), of_user)], [200, 503])
+
+
+def turning_the_page_off_ends_all_logins_for_good():
+    token, unused = log_in(), skep("ui")
+    stream = Socket(ticket(token, "/events"))
+    same(skep("ui --off"), "")
+    stream.expect_cut()
+    assert not listens(1) and not pathlib.Path(folder(1), "data/page-logins.json").exists()
+    same([ask("GET", "/_ping", one).status for one in (log_in(), token)] + [use(unused).status], [200, 401, 401])
+
+
+for case in (the_port_is_closed_until_an_administrator_asks, a_code_works_once_and_a_login_survives_a_restart,
+             every_route_refuses_strangers_and_lower_roles, other_sites_are_refused_even_with_a_token,
+             a_ticket_runs_one_request_once, expiry_and_logout_end_codes_tickets_and_streams,
+             a_socket_carries_an_exec_on_another_node, audit_events_come_from_all_managers_and_only_on_request,
+             a_link_has_no_more_rights_than_its_maker_and_ends_with_them,
+             strangers_get_few_connections_and_displace_no_login, another_address_needs_tls,
+             without_a_leader_only_links_of_the_socket_work, turning_the_page_off_ends_all_logins_for_good):
+    began = time.monotonic()
+    case()
+    print(f"{case.__name__.replace('_', ' ')}: {time.monotonic() - began:.1f} s", flush=True)
