@@ -9,7 +9,10 @@
 set -euo pipefail
 
 bin=$(dirname "$(realpath "${SKEP:-$(dirname "$0")/../out/bin/skep}")")
-export PATH=$bin:$PATH SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/lib/skep-playground}
+cd "$(dirname "$0")/.."
+path=$bin
+type -P docker >/dev/null || path+=:$PWD/out/docker-cli/usr/bin  # where ./dev unpacks the client
+export PATH=$path:$PATH SKEP_PLAYGROUND_DIR=${SKEP_PLAYGROUND_DIR:-/var/lib/skep-playground}
 export DOCKER_HOST=unix://$SKEP_PLAYGROUND_DIR/node1/skep.sock
 records=$SKEP_PLAYGROUND_DIR/node1/demo  # also marks the playground as the demo's
 htdocs=/usr/local/apache2/htdocs
@@ -122,13 +125,22 @@ form_the_cluster() {
   show skep playground up "${options[@]}" | sed -u '/^$/,$d'  # without its suggestions
   mkdir "$records"
   show skep node ls
+  say "Watch the rest in a browser"
+  show skep playground ui
+}
+
+# Its tasks start while the demo goes on.
+deploy_a_stack() {
+  say "Deploy a stack file: a health check, a secret and a global service"
+  type -P docker >/dev/null || { echo "Skipped: this needs the docker client."; return; }
+  show skep secret create api_key - <<<"$SRANDOM"
+  show docker stack deploy -c tools/demo-stack.yml shop
 }
 
 publish_and_change() {
   step "Publish a web server"
   show skep service create -q --name web --replicas 3 --publish 8080:80 --update-parallelism 2 \
     --update-monitor 2s httpd:2.4.34
-  show skep service ls
   start_client
   step "Scale to six replicas"
   show skep service update -q --replicas 6 web
@@ -170,24 +182,29 @@ share_a_volume() {
 }
 
 hand_over() {
-  local relay
+  local relay link
   say "Your turn"
+  show skep service ls
   relay=$(skep playground forward 8080 2>/dev/null || skep playground forward 8080 0)
+  link=$(skep playground ui)
   cat <<TEXT
 The cluster stays up. Go on as root (sudo -s), with skep or the stock docker command:
 
-  export PATH=$bin:\$PATH DOCKER_HOST=$DOCKER_HOST
+  export PATH=$path:\$PATH DOCKER_HOST=$DOCKER_HOST
   skep service scale web=12
   skep node update --availability drain node3
   skep playground crash 2        # and \`start 2\`; also cut, heal, pause, resume
+  skep playground ui             # a new link to the page: each works once, within ten minutes
 
 Remove everything:  ./dev demo --down
-Open in a browser:  http://${relay%% *}/${page:-}
+The web site:       http://${relay%% *}/${page:-}
+The cluster's page: $link
 TEXT
 }
 
 ((EUID == 0)) || die "this needs root"
 form_the_cluster
+deploy_a_stack
 publish_and_change
 lose_a_node_and_roll_back
 share_a_volume
