@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "core/model/files.hpp"
-#include "core/model/modes.hpp"
 #include "core/model/roles.hpp"
+#include "core/status/services.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {
@@ -143,33 +143,8 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
 }
 
 docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service) {
-  docker_json::ServiceCounts counts;
-  const auto spec = store.spec_of(service);
-  if (!spec) return counts;
-  std::set<model::Slot> completed;
-  std::set<model::Slot> expected;  // of a global mode
-  store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    if (!model::of_current_run(service, *task)) return;
-    // A task on a down node may still be recorded as running, but that can't be confirmed.
-    const auto node = store.node(task->slot.node ? task->slot.node : task->node);
-    const bool wanted = task->wanted() && !(node && node->status.state == model::NodeState::down);
-    if (wanted && task->status.state == model::TaskState::running) ++counts.running;
-    if (service.job && task->status.state == model::TaskState::complete)
-      completed.insert(task->slot);
-    if (!task->slot.node || !node) return;
-    // A slot in which a job has failed is still owed.
-    if (wanted || (service.job && model::node_fit(*spec, *node) == model::NodeFit::run)) {
-      expected.insert(task->slot);
-    }
-  });
-  counts.completed = completed.size();
-  for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
-  if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
-    counts.desired = replicated->replicas;
-  } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
-    counts.desired = job->max_concurrent == 0 ? job->total_completions : job->max_concurrent;
-  }
-  return counts;
+  const status::TaskCounts counts = status::count_tasks(store, service);
+  return {counts.running, counts.desired, counts.completed};
 }
 
 }  // namespace skep::api

@@ -17,7 +17,7 @@
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
 //
-// volume_commands.hpp has more.
+// volume_commands.hpp and status_command.hpp have more.
 //
 // Each command answers with the state of the update and a line per slot, unless nothing changed. A
 // task is IMAGE@NODE and its state; "held" is desired READY, "stopping" desired SHUTDOWN. Tasks
@@ -33,6 +33,7 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/update_state.hpp"
+#include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -178,6 +179,7 @@ class UpdateScript {
     if (!world_) return "error: `nodes N` comes first\n";
     if (verb == "tasks") return history();
     if (verb == "claims") return claims();
+    if (verb == "status") return show_status(*world_, words);
     const std::optional<Result<std::string>> told = volumes_->act(verb, words);
     const std::string error = !told ? act(verb, words) : *told ? "" : told->error().message;
     if (!error.empty()) return "error: " + error + "\n";

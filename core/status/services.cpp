@@ -1,0 +1,198 @@
+// Each slot gives its reason, and the first one stands for the service.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/status/services.hpp"
+
+#include "core/model/modes.hpp"
+#include "core/orchestrator/modes.hpp"
+#include "core/store/volumes.hpp"
+#include "core/update/match.hpp"
+
+namespace skep::status {
+namespace {
+
+using model::Task;
+using model::TaskState;
+
+// A task may take this long for one step of its start, such as a pull, before that is a problem.
+constexpr std::chrono::minutes kStepPatience{1};
+// A slot whose tasks have failed so often within this time keeps failing, even while one runs.
+constexpr size_t kFailuresOfALoop = 2;
+constexpr std::chrono::minutes kFailureMemory{5};
+// With a restart delay this long, a program that ends with 0 is a periodic job.
+constexpr std::chrono::minutes kPeriodMin{1};
+
+struct Reason {
+  std::string text;
+  model::TaskId task{};
+};
+
+// What a slot's tasks have done lately.
+struct SlotStory {
+  bool runs = false;
+  const Task* waiting = nullptr;  // is wanted, but isn't known to run
+  const Task* failed = nullptr;   // the last of the present template that ended by itself
+  size_t recent_failures = 0;
+};
+
+model::WallTime changed_at(const Task& task) {
+  return task.status.applied_at ? task.status.applied_at : task.status.timestamp;
+}
+
+bool may_complete(const model::ServiceSpec& spec) {
+  const model::RestartPolicy policy = spec.task.restart.value_or(model::RestartPolicy());
+  return model::is_job(spec.mode) || policy.condition != model::RestartCondition::any ||
+         policy.delay >= kPeriodMin;
+}
+
+SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
+                   const orchestrator::SlotRows& slot, model::WallTime now) {
+  SlotStory story;
+  const Task* last = nullptr;  // that has ended
+  for (const store::Row<Task>& task : slot.tasks) {
+    const TaskState state = task->status.state;
+    if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
+      story.runs = true;
+    } else if (!task->ended()) {
+      if (task->wanted() ||
+          (task->lost_node && !story.waiting && slot.state != orchestrator::SlotState::active))
+        story.waiting = task.get();
+    } else {
+      const bool has_failed = (state == TaskState::failed || state == TaskState::rejected ||
+                               (state == TaskState::complete && !may_complete(spec))) &&
+                              !update::replaces_tasks(view.spec_of(*task)->task, spec.task);
+      story.recent_failures += has_failed && now - changed_at(*task) < kFailureMemory;
+      if (last && changed_at(*task) < changed_at(*last)) continue;
+      last = task.get();
+      story.failed = has_failed ? last : nullptr;
+    }
+  }
+  return story;
+}
+
+Reason failure_of(const Task& task) {
+  if (task.status.state == TaskState::complete)
+    return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
+  return {task.status.error.empty() ? "a task has failed" : task.status.error,
+          task.status.state == TaskState::failed ? task.id : model::TaskId()};
+}
+
+// Nullopt while the slot is only starting, or is done.
+std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
+                                model::WallTime now) {
+  const Task* const task = story.waiting;
+  const store::Row<model::Node> node = task ? view.node(task->node) : nullptr;
+  if (node && store::is_silent(view, node->id))
+    return Reason{node->description.hostname + " is down"};
+  if (task && !task->status.error.empty()) return Reason{task->status.error};
+  // A failure from long before the task was made explains nothing.
+  if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepPatience))
+    return failure_of(*story.failed);
+  if (!node || now - std::max(changed_at(*task), task->start_at) < kStepPatience)
+    return std::nullopt;
+  if (task->status.state == TaskState::ready) return std::nullopt;  // it waits for its turn
+  if (task->status.state == TaskState::starting && task->status.health_checked)
+    return Reason{"its health check hasn't passed yet", task->id};
+  return Reason{"a task is still " + std::string(model::task_state_name(task->status.state)) +
+                " on " + node->description.hostname};
+}
+
+bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
+  bool fits = false;
+  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    fits = model::node_fit(spec, *node) == model::NodeFit::run;
+    return !fits;
+  });
+  return fits;
+}
+
+}  // namespace
+
+TaskCounts count_tasks(const store::View& view, const model::Service& service) {
+  TaskCounts counts;
+  const auto spec = view.spec_of(service);
+  if (!spec) return counts;
+  std::set<model::Slot> completed;
+  std::set<model::Slot> expected;  // of a global mode
+  view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
+    if (!model::of_current_run(service, *task)) return;
+    // A task on a down node may still be recorded as running, but that can't be confirmed.
+    const auto node = view.node(task->slot.node ? task->slot.node : task->node);
+    const bool wanted = task->wanted() && !(node && node->status.state == model::NodeState::down);
+    if (wanted && task->status.state == TaskState::running) ++counts.running;
+    if (service.job && task->status.state == TaskState::complete) completed.insert(task->slot);
+    if (!task->slot.node || !node) return;
+    // A slot in which a job has failed is still owed.
+    if (wanted || (service.job && model::node_fit(*spec, *node) == model::NodeFit::run)) {
+      expected.insert(task->slot);
+    }
+  });
+  counts.completed = completed.size();
+  for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
+  if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
+    counts.desired = replicated->replicas;
+  } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
+    counts.desired = job->max_concurrent == 0 ? job->total_completions : job->max_concurrent;
+  }
+  return counts;
+}
+
+std::vector<Problem> problems_of(const store::View& view, const model::Service& service,
+                                 const TaskCounts& counts, model::WallTime now) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  std::optional<Reason> missing;  // of a slot that runs nothing
+  std::optional<Reason> stuck;    // of one whose next task doesn't start
+  std::optional<Reason> failure;  // of one whose last task has failed
+  bool keeps_failing = false;
+  for (const auto& [slot, rows] : orchestrator::slots_of(view, service, {}, now)) {
+    if (rows.state == orchestrator::SlotState::vacant ||
+        rows.state == orchestrator::SlotState::completed)
+      continue;
+    const SlotStory story = story_of(view, *spec, rows, now);
+    if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
+    if (!missing && !story.runs) missing = reason_of(view, story, now);
+    if (!stuck && story.runs && story.waiting) stuck = reason_of(view, story, now);
+    if (keeps_failing || !story.failed) continue;
+    failure = failure_of(*story.failed);
+    keeps_failing = story.recent_failures >= kFailuresOfALoop;
+  }
+  std::vector<Problem> problems;
+  const auto add = [&](Level level, Check check, const std::string& what, const Reason& reason) {
+    problems.push_back({level,
+                        check,
+                        {"service", service.id.str(), service.name},
+                        what,
+                        reason.text,
+                        reason.task});
+  };
+  if (missing && service.job) {
+    add(Level::warning, Check::services, "the job " + service.name + " doesn't complete", *missing);
+  } else if (missing) {
+    // A global service doesn't count a slot that has given up.
+    const uint64_t desired = std::max(counts.desired, counts.running + 1);
+    add(counts.running == 0 ? Level::critical : Level::warning, Check::services,
+        service.name + " runs " + std::to_string(counts.running) + " of " +
+            std::to_string(desired) + (desired == 1 ? " task" : " tasks"),
+        *missing);
+  } else if (keeps_failing && !stuck) {
+    add(Level::warning, Check::services, service.name + " keeps failing", *failure);
+  } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
+             !fits_any_node(view, *spec)) {
+    add(Level::warning, Check::services, service.name + " runs nowhere",
+        {"no active node meets its constraints"});
+  }
+  const model::UpdateStatus update = service.update_status.value_or(model::UpdateStatus());
+  const std::string change =
+      (update.state >= model::UpdateState::rollback_started ? "the rollback of "
+                                                            : "the update of ") +
+      service.name;
+  if (update.state == model::UpdateState::paused ||
+      update.state == model::UpdateState::rollback_paused) {
+    add(Level::warning, Check::updates, change + " is paused",
+        failure.value_or(Reason{update.message}));
+  } else if (stuck) {
+    add(Level::warning, Check::updates, change + " is stuck", *stuck);
+  }
+  return problems;
+}
+
+}  // namespace skep::status

@@ -1,0 +1,226 @@
+// One function for each check. It adds its problems, and returns its summary.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/status/status.hpp"
+
+#include <tuple>
+
+#include "core/model/time_text.hpp"
+#include "core/status/services.hpp"
+
+namespace skep::status {
+namespace {
+
+// A node removes images from 85 % on (core/images/removal.hpp), so these mean that it didn't help.
+constexpr int64_t kDiskWarningPercent = 90;
+constexpr int64_t kDiskCriticalPercent = 97;
+// A node renews its certificate long before this part of its life is left.
+constexpr int kCertificateLastPart = 10;
+
+std::string share(size_t some, size_t all, const std::string& what) {
+  return std::to_string(some) + " of " + std::to_string(all) + " " + what;
+}
+
+std::string name_of(const model::Node& node) {
+  return node.description.hostname.empty() ? node.id.str() : node.description.hostname;
+}
+
+// The references must outlive this object.
+class Assessment {
+ public:
+  Assessment(const store::View& view, const Facts& facts) : view_(view), facts_(facts) {
+    view.each_node([&](const store::Row<model::Node>& node) {
+      const bool has_left =
+          node->status.state == model::NodeState::down && !node->status.down_since;
+      if (!has_left || node->manager) members_.push_back(node);
+      if (node->status.state == model::NodeState::ready) ready_.push_back(node);
+    });
+  }
+
+  Report run() {
+    report_.summaries = {{Check::quorum, quorum()},     {Check::nodes, nodes()},
+                         {Check::services, services()}, {Check::updates, updates()},
+                         {Check::volumes, volumes()},   {Check::certificates, certificates()},
+                         {Check::disks, disks()},       {Check::networks, networks()}};
+    std::ranges::stable_sort(report_.problems, [](const Problem& a, const Problem& b) {
+      return std::tie(b.level, a.check, a.subject.name) <
+             std::tie(a.level, b.check, b.subject.name);
+    });
+    return std::move(report_);
+  }
+
+ private:
+  // `what` follows the node's name.
+  void add(Check check, const model::Node& node, const std::string& what, const std::string& why,
+           Level level = Level::warning) {
+    report_.problems.push_back(
+        {level, check, {"node", node.id.str(), name_of(node)}, name_of(node) + " " + what, why});
+  }
+
+  // Null if the node wasn't asked, or gave no answer.
+  const Vitals* vitals_of(const model::Node& node) const {
+    const auto found = facts_.vitals.find(node.id);
+    return found != facts_.vitals.end() && found->second.error.empty() ? &found->second : nullptr;
+  }
+
+  std::string quorum() {
+    size_t managers = 0;
+    std::vector<store::Row<model::Node>> lost;
+    for (const store::Row<model::Node>& node : members_) {
+      managers += node->manager.has_value();
+      if (node->manager && node->manager->reachability == model::Reachability::unreachable)
+        lost.push_back(node);
+    }
+    const size_t majority = managers / 2 + 1;
+    const store::Row<model::Node> leader = view_.node(facts_.leader);
+    if (!leader) {
+      report_.problems.push_back(
+          {Level::critical,
+           Check::quorum,
+           {},
+           "this manager reaches no leader",
+           share(majority, managers,
+                 "managers must reach each other. Tasks go on running, but nothing can change, and "
+                 "all else here may be out of date")});
+      return "no leader";
+    }
+    const size_t reachable = managers - lost.size();
+    for (const store::Row<model::Node>& node : lost)
+      add(Check::quorum, *node, "is unreachable as a manager",
+          reachable <= majority ? "if one more fails, the quorum is lost" : "");
+    return name_of(*leader) + " leads; " + share(reachable, managers, "managers reachable");
+  }
+
+  std::string nodes() {
+    size_t drained = 0;
+    for (const store::Row<model::Node>& node : members_) {
+      if (node->spec.availability == model::NodeAvailability::drain) {
+        ++drained;
+      } else if (node->status.state == model::NodeState::down) {
+        add(Check::nodes, *node, "is down",
+            node->status.down_since ? "the managers no longer hear from it" : node->status.message);
+      } else if (!node->description.trouble.empty()) {
+        add(Check::nodes, *node,
+            node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",
+            node->description.trouble);
+      }
+    }
+    return share(ready_.size(), members_.size(), "ready") +
+           (drained ? ", " + std::to_string(drained) + " drained" : "");
+  }
+
+  std::string services() {
+    size_t all = 0, full = 0;
+    view_.each_service([&](const store::Row<model::Service>& service) {
+      const TaskCounts counts = report_.counts[service->id] = count_tasks(view_, *service);
+      all += !service->job;
+      full += !service->job && counts.running >= counts.desired;
+      for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
+        report_.problems.push_back(std::move(problem));
+    });
+    return all == 0 ? "none" : share(full, all, "run all their tasks");
+  }
+
+  // services() finds their problems.
+  std::string updates() const {
+    size_t rolling = 0;
+    view_.each_service([&](const store::Row<model::Service>& service) {
+      const std::optional<model::UpdateStatus>& update = service->update_status;
+      rolling += update && (update->state == model::UpdateState::updating ||
+                            update->state == model::UpdateState::rollback_started);
+    });
+    return (rolling ? std::to_string(rolling) : "none") + " in progress";
+  }
+
+  std::string volumes() {
+    size_t all = 0, well = 0;
+    view_.each<model::ClusterVolume>([&](const store::Row<model::ClusterVolume>& volume) {
+      std::string error = volume->trouble.error;
+      for (const model::VolumeAttachment& one : volume->attachments) {
+        if (error.empty()) error = one.trouble.error;
+      }
+      ++all;
+      well += error.empty();
+      if (error.empty()) return;
+      const std::string& name = volume->spec.name;
+      report_.problems.push_back({Level::warning,
+                                  Check::volumes,
+                                  {"volume", volume->id.str(), name},
+                                  "the storage of volume " + name + " fails",
+                                  error});
+    });
+    return all == 0 ? "no cluster volumes" : share(well, all, "cluster volumes without errors");
+  }
+
+  std::string certificates() {
+    const store::Row<model::Cluster> cluster = view_.cluster();
+    model::WallTime first;
+    for (const store::Row<model::Node>& node : members_) {
+      const model::WallTime end = node->certificate_expires_at;
+      if (!end) continue;
+      if (!first || end < first) first = end;
+      if (end <= facts_.now) {
+        add(Check::certificates, *node, "has an expired certificate",
+            "it must leave the cluster and join again", Level::critical);
+      } else if (end - facts_.now < cluster->spec.node_cert_expiry / kCertificateLastPart) {
+        add(Check::certificates, *node, "hasn't renewed its certificate",
+            "it expires at " + model::time_text(end));
+      }
+    }
+    const std::string time = model::time_text(first);
+    return first ? "the first expires on " + time.substr(0, time.find('T')) : "not known";
+  }
+
+  std::string disks() {
+    std::optional<std::pair<int64_t, std::string>> fullest;
+    for (const store::Row<model::Node>& node : ready_) {
+      const Vitals* vitals = vitals_of(*node);
+      if (!vitals) continue;
+      const int64_t percent = vitals->disk_percent;
+      if (!fullest || percent > fullest->first) fullest.emplace(percent, name_of(*node));
+      const bool is_critical = percent >= kDiskCriticalPercent || !vitals->disk_trouble.empty();
+      if (!is_critical && percent < kDiskWarningPercent) continue;
+      add(Check::disks, *node, "has a disk that is " + std::to_string(percent) + " % full",
+          vitals->disk_trouble, is_critical ? Level::critical : Level::warning);
+    }
+    if (!fullest) return "not known";
+    return "the fullest is at " + std::to_string(fullest->first) + " %, on " + fullest->second;
+  }
+
+  std::string networks() {
+    size_t well = 0;
+    for (const store::Row<model::Node>& node : ready_) {
+      for (const model::Port port : node->description.ports_in_use)
+        add(Check::networks, *node, "doesn't serve port " + model::port_text(port),
+            "another process listens there");
+      const auto asked = facts_.vitals.find(node->id);
+      if (asked == facts_.vitals.end()) continue;
+      const Vitals& vitals = asked->second;
+      if (!vitals.error.empty()) {
+        add(Check::networks, *node, "can't be asked about its disks and networks", vitals.error);
+      } else if (vitals.drift > 0) {
+        add(Check::networks, *node, "has damaged networks",
+            "`skep net check` lists what isn't repaired yet");
+      } else if (!vitals.network_trouble.empty()) {
+        add(Check::networks, *node, "has trouble reaching other nodes", vitals.network_trouble);
+      } else {
+        ++well;
+      }
+    }
+    return facts_.vitals.empty() ? "not known"
+                                 : "no drift on " + share(well, ready_.size(), "nodes");
+  }
+
+  const store::View& view_;
+  const Facts& facts_;
+  std::vector<store::Row<model::Node>> members_;
+  std::vector<store::Row<model::Node>> ready_;
+  Report report_;
+};
+
+}  // namespace
+
+Report assess(const store::View& view, const Facts& facts) {
+  return Assessment(view, facts).run();
+}
+
+}  // namespace skep::status

@@ -1,0 +1,85 @@
+// Whether a cluster is well, and if it isn't, what is wrong and why.
+//
+// `skep status` and the web page both show this, and monitors act on it. So what the operator has asked
+// for is no problem: a service that is starting or being updated, or a drained node that is off.
+// Pure; any thread.
+//
+// The rules: docs/status-checks.md
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <array>
+#include <map>
+
+#include "core/store/view.hpp"
+
+namespace skep::status {
+
+// The numbers are the exit codes of a monitor's plugins.
+enum class Level : uint8_t { ok, warning, critical };
+inline constexpr std::array<std::string_view, 3> kLevelNames = {"ok", "warning", "critical"};
+
+enum class Check : uint8_t {
+  quorum,
+  nodes,
+  services,
+  updates,
+  volumes,
+  certificates,
+  disks,
+  networks
+};
+inline constexpr std::array<std::string_view, 8> kCheckNames = {
+    "quorum", "nodes", "services", "updates", "volumes", "certificates", "disks", "networks"};
+
+// What a problem is about.
+struct Subject {
+  std::string_view kind = "cluster";  // or "node", "service", "volume"
+  std::string id{};
+  std::string name{};
+};
+
+// Its texts quote nodes and users, so they may hold any bytes.
+struct Problem {
+  Level level = Level::warning;
+  Check check = Check::services;
+  Subject subject;
+  std::string what;      // "web runs 0 of 3 tasks"
+  std::string why{};     // empty: unknown
+  model::TaskId task{};  // whose logs may tell more
+};
+
+// What a node says of itself when it is asked. None of it is in the store.
+struct Vitals {
+  std::string error{};            // why it gave no answer; the rest is then unset
+  int64_t disk_percent = 0;       // in use, of its fullest disk
+  std::string disk_trouble{};     // of a manager's log
+  int64_t drift = 0;              // differences in its networks that aren't repaired yet
+  std::string network_trouble{};  // from its probes
+};
+
+// What a manager knows beside its store.
+struct Facts {
+  model::WallTime now;
+  model::NodeId leader;                      // none: it knows of none
+  std::map<model::NodeId, Vitals> vitals{};  // without the nodes that weren't asked
+};
+
+// As in `service ls`.
+struct TaskCounts {
+  uint64_t running = 0;
+  uint64_t desired = 0;
+  uint64_t completed = 0;  // of a job; 0 for other services
+  bool operator==(const TaskCounts&) const = default;
+};
+
+struct Report {
+  std::vector<Problem> problems;           // the worst first, then by check and name
+  std::map<Check, std::string> summaries;  // one for each check: "2 of 3 ready"
+  std::map<model::ServiceId, TaskCounts> counts;
+};
+
+// Walks all nodes, services, tasks and cluster volumes.
+Report assess(const store::View& view, const Facts& facts);
+
+}  // namespace skep::status

@@ -1,0 +1,40 @@
+// The command of transcripts that shows checks of `skep status`.
+//
+//   status CHECK... [disk PERCENT] [drift N] [mute]
+//
+// The last three are what the first node says when it is asked.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <istream>
+
+#include "core/status/status.hpp"
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::script {
+
+// Each check's summary, followed by its problems.
+inline std::string show_status(test::World& world, std::istream& words) {
+  status::Facts facts{world.now(), world.node(0)};
+  std::set<std::string, std::less<>> named;
+  for (std::string word; words >> word; named.insert(word)) {
+    if (word == "disk") words >> facts.vitals[world.node(0)].disk_percent;
+    if (word == "drift") words >> facts.vitals[world.node(0)].drift;
+    if (word == "mute") facts.vitals[world.node(0)].error = "no answer";
+  }
+  const status::Report report = status::assess(world.store(), facts);
+  std::string text;
+  for (const auto& [check, summary] : report.summaries) {
+    if (!named.contains(status::kCheckNames[static_cast<size_t>(check)])) continue;
+    text += summary + "\n";
+    for (const status::Problem& one : report.problems) {
+      if (one.check != check) continue;
+      text += "  " + std::string(status::kLevelNames[static_cast<size_t>(one.level)]) + ": " +
+              one.what + (one.why.empty() ? "" : ": " + one.why) + (one.task ? " [logs]" : "") +
+              "\n";
+    }
+  }
+  return text;
+}
+
+}  // namespace skep::script
