@@ -33,6 +33,7 @@ int main(int argc, char** argv) {
   add_inspect_commands(root, session);
   add_event_commands(root, session);
   add_stats_command(root, session);
+  add_status_command(root, session);
   add_image_commands(root, session);
 
   add_container_list(root, "ps", session);

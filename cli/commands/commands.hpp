@@ -36,6 +36,7 @@ void add_container_list(Command parent, std::string_view name, const Session& se
 void add_log_command(Command parent, const Session& session);
 void add_service_logs(const Command& group, const Session& session);  // service logs
 void add_stats_command(Command root, const Session& session);
+void add_status_command(Command root, const Session& session);
 void add_exec_command(Command parent, const Session& session);
 void add_run_command(Command parent, const Session& session);
 // Pulls the image, and says so on standard error.

@@ -27,6 +27,7 @@ class DriverSet;
 namespace skep::api {
 
 class Page;
+struct ClusterFeed;
 
 struct Context {
   asio::io_context& loop;
@@ -44,6 +45,7 @@ struct Context {
   agent::VolumeCopies& copies;
   Page& page;
   ImageLookups image_lookups{};
+  std::weak_ptr<ClusterFeed> feed{};  // its watchers own it
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
@@ -77,6 +79,7 @@ struct Route {
 };
 
 std::span<const Route> system_routes();
+std::span<const Route> status_routes();
 std::span<const Route> swarm_routes();
 std::span<const Route> node_routes();
 std::span<const Route> service_routes();

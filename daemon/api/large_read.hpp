@@ -77,6 +77,8 @@ class LargeRead {
 
   // The snapshot, valid until run() or send() returns. Errors: those of need_store().
   Result<const store::View*> store() const;
+  // The same, to keep. Requires: store() succeeds.
+  std::shared_ptr<const store::View> shared_store() const { return *snapshot_; }
 
   // Returns the result of `work`, and ends the turn.
   asio::awaitable<Status> run(std::function<Status()> work);

@@ -1,0 +1,86 @@
+// `skep status`: whether the cluster is well, in one line for the whole and one for each check.
+//
+// The first line and the exit code follow the convention of Nagios' plugins, which most monitors read:
+// 0 is ok, 1 a warning, 2 critical, and 3 means that the status is unknown.
+// SPDX-License-Identifier: Apache-2.0
+#include <cstdio>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/commands.hpp"
+#include "cli/output/listing.hpp"
+#include "core/model/printable.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr int kStatusUnknown = 3;
+
+struct StatusOptions {
+  bool all = false;
+  std::optional<std::string> format;
+};
+
+// The texts of a check's problems, the worst first. Without any, its summary.
+std::vector<std::string> texts_of_check(const Json& status, const Json& check) {
+  std::vector<std::string> texts;
+  for (const Json& problem : array_at(status, "/Problems")) {
+    if (text_at(problem, "/Check") != text_at(check, "/Name")) continue;
+    const std::string why = text_at(problem, "/Why");
+    texts.push_back(text_at(problem, "/What") + (why.empty() ? "" : ": " + why));
+  }
+  if (texts.empty()) texts.push_back(text_at(check, "/Summary"));
+  return texts;
+}
+
+void print_checks(const Json& status, const StatusOptions& options) {
+  int64_t hidden = 0;
+  for (const Json& check : array_at(status, "/Checks")) {
+    std::vector<std::string> texts = texts_of_check(status, check);
+    if (!options.all) texts.resize(1);
+    hidden += std::max<int64_t>(0, integer_at(check, "/Problems") - std::ssize(texts));
+    std::string name = text_at(check, "/Name"), level = text_at(check, "/Level");
+    for (const std::string& text : texts) {
+      std::printf("%-14s%-10s%s\n", std::exchange(name, "").c_str(),
+                  std::exchange(level, "").c_str(), model::printable(text).c_str());
+    }
+  }
+  if (hidden > 0)
+    std::printf("and %s more%s\n", std::to_string(hidden).c_str(),
+                options.all ? "" : ": skep status --all");
+}
+
+Result<int> show_status(const StatusOptions& options, const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json status, daemon.get("/skep/v1/status"));
+  const std::string level = text_at(status, "/Level");
+  const int code = level == "ok" ? 0 : level == "warning" ? 1 : 2;
+  if (options.format)
+    return print_objects(std::vector<Json>(1, status), options.format).map([&] { return code; });
+  const Json& problems = array_at(status, "/Problems");
+  const std::string worst =
+      problems.empty() ? "the cluster is well" : text_at(problems.front(), "/What");
+  std::printf("%s: %s\n",
+              code == 0   ? "OK"
+              : code == 1 ? "WARNING"
+                          : "CRITICAL",
+              model::printable(worst).c_str());
+  print_checks(status, options);
+  return code;
+}
+
+}  // namespace
+
+void add_status_command(Command root, const Session& session) {
+  const Command command =
+      root.command("status", "Say whether the cluster is well (exit code 0), or what is wrong", {});
+  StatusOptions& options = command.own<StatusOptions>();
+  command.flag("-a,--all", options.all, "List all problems, not only each check's worst");
+  command.text("--format", options.format, "string", "Format output: 'json', or a Go template");
+  command.run([&](const Words&) -> Result<int> {
+    const Result<int> code = show_status(options, session);
+    if (!code) std::printf("UNKNOWN: %s\n", code.error().message.c_str());
+    return code.value_or(kStatusUnknown);
+  });
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,191 @@
+// Rows are printed one at a time, so that a large cluster is never one tree of JSON.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/status/picture.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "core/model/modes.hpp"
+#include "core/model/time_text.hpp"
+#include "core/model/update_state.hpp"
+#include "core/update/match.hpp"
+#include "daemon/api/json_text.hpp"
+
+namespace skep::api {
+namespace {
+
+constexpr size_t kProblemsShownMax = 200;
+
+// `words` are in the order of the enumerators.
+template <class Enum, class Words = std::initializer_list<std::string_view>>
+std::string_view word_for(Enum value, const Words& words) {
+  const auto index = static_cast<size_t>(value);
+  return index < words.size() ? words.begin()[index] : "unknown";
+}
+
+nlohmann::json problem_json(const status::Problem& problem) {
+  nlohmann::json json = {{"Level", word_for(problem.level, status::kLevelNames)},
+                         {"Check", word_for(problem.check, status::kCheckNames)},
+                         {"Kind", problem.subject.kind},
+                         {"What", problem.what}};
+  if (!problem.subject.id.empty())
+    json.update({{"ID", problem.subject.id}, {"Name", problem.subject.name}});
+  if (!problem.why.empty()) json["Why"] = problem.why;
+  if (problem.task) json["Task"] = problem.task.str();
+  return json;
+}
+
+nlohmann::json status_json(const status::Report& report) {
+  const std::vector<status::Problem>& all = report.problems;
+  const auto level_at = [&](auto worst) {
+    return word_for(worst == all.end() ? status::Level::ok : worst->level, status::kLevelNames);
+  };
+  nlohmann::json json = {{"Level", level_at(all.begin())}, {"Problems", nlohmann::json::array()}};
+  for (size_t at = 0; at < std::min(all.size(), kProblemsShownMax); ++at)
+    json["Problems"].push_back(problem_json(all[at]));
+  for (const auto& [check, summary] : report.summaries) {
+    json["Checks"].push_back(
+        {{"Name", word_for(check, status::kCheckNames)},
+         {"Level", level_at(std::ranges::find(all, check, &status::Problem::check))},
+         {"Problems", std::ranges::count(all, check, &status::Problem::check)},
+         {"Summary", summary}});
+  }
+  return json;
+}
+
+nlohmann::json short_row(const Picture&, const model::Node& node) {
+  nlohmann::json json = {
+      {"Name", node.description.hostname},
+      {"Role", word_for(node.spec.role, {"worker", "manager"})},
+      {"State", word_for(node.status.state, {"unknown", "down", "ready", "disconnected"})},
+      {"Availability", word_for(node.spec.availability, {"active", "pause", "drain"})},
+      {"Address", node.status.address},
+      {"NanoCPUs", node.description.resources.nano_cpus},
+      {"MemoryBytes", node.description.resources.memory_bytes},
+      {"Version", node.meta.version}};
+  if (node.manager)
+    json["Reachability"] =
+        word_for(node.manager->reachability, {"unknown", "unreachable", "reachable"});
+  return json;
+}
+
+nlohmann::json short_row(const Picture& picture, const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = picture.view->spec_of(service);
+  const status::TaskCounts& counts = picture.counts.at(service.id);
+  nlohmann::json json = {{"Name", service.name},
+                         {"Image", spec->task.container.image},
+                         {"Mode", model::mode_name(spec->mode)},
+                         {"Desired", counts.desired},
+                         {"Running", counts.running},
+                         {"SpecVersion", service.spec_version},
+                         {"Version", service.meta.version}};
+  const auto stack = spec->labels.find("com.docker.stack.namespace");
+  if (stack != spec->labels.end()) json["Stack"] = stack->second;
+  if (service.job) json["Completed"] = counts.completed;
+  for (const auto* ports : {&service.ports, &spec->task.host_ports}) {
+    for (const model::PortConfig& port : *ports) {
+      json["Ports"].push_back((port.published ? std::to_string(port.published) : "*") + ":" +
+                              model::port_text({port.target, port.protocol}));
+    }
+  }
+  if (const auto& update = service.update_status)
+    json["Update"] = {{"State", model::update_state_name(update->state)},
+                      {"Message", update->message}};
+  return json;
+}
+
+nlohmann::json short_row(const Picture& picture, const model::Task& task) {
+  const store::View& view = *picture.view;
+  nlohmann::json json;
+  json["Service"] = task.service.str();
+  json["State"] = model::task_state_name(task.status.state);
+  json["Desired"] = model::task_state_name(task.desired);
+  json["Since"] = model::time_text(task.status.timestamp);
+  if (!task.slot.node) json["Slot"] = task.slot.number;
+  if (const model::NodeId node = task.slot.node ? task.slot.node : task.node)
+    json["Node"] = node.str();
+  if (!task.status.error.empty()) json["Error"] = task.status.error;
+  const store::Row<model::Service> service = view.service(task.service);
+  if (service && service->spec_version != task.spec_version &&
+      update::replaces_tasks(view.spec_of(task)->task, view.spec_of(*service)->task)) {
+    json["Outdated"] = true;
+  }
+  return json;
+}
+
+// The ids of the rows that were made, changed or removed.
+template <class T>
+std::set<store::IdOf<T>> changed_rows(const Picture* before, const Picture& after) {
+  std::vector<const T*> old;  // in the order of their ids
+  if (before) before->view->each<T>([&](const store::Row<T>& row) { old.push_back(row.get()); });
+  std::set<store::IdOf<T>> ids;
+  auto next = old.begin();
+  after.view->each<T>([&](const store::Row<T>& row) {
+    while (next != old.end() && *next != row.get() && (*next)->id <= row->id)
+      ids.insert((*next++)->id);
+    if (next != old.end() && *next == row.get()) {
+      ++next;
+    } else {
+      ids.insert(row->id);
+    }
+  });
+  for (; next != old.end(); ++next) ids.insert((*next)->id);
+  return ids;
+}
+
+// `,"NAME":{ID:row}`, or nothing without ids.
+template <class Id>
+std::string rows_member(const std::string& name, const Picture& picture, const std::set<Id>& ids) {
+  std::string text;
+  for (const Id id : ids) {
+    const auto row = picture.view->get(id);
+    text += (text.empty() ? ",\"" + name + "\":{\"" : ",\"") + id.str() +
+            "\":" + (row ? json_text(short_row(picture, *row)) : "null");
+  }
+  return text.empty() ? text : std::move(text) + "}";
+}
+
+std::string changed_lists_member(const Picture* before, const Picture& after) {
+  nlohmann::json names;
+  if (!changed_rows<model::Network>(before, after).empty()) names.push_back("networks");
+  if (!changed_rows<model::Secret>(before, after).empty()) names.push_back("secrets");
+  if (!changed_rows<model::Config>(before, after).empty()) names.push_back("configs");
+  if (!changed_rows<model::ClusterVolume>(before, after).empty() ||
+      !changed_rows<model::VolumeClaim>(before, after).empty()) {
+    names.push_back("volumes");
+  }
+  return names.empty() ? "" : ",\"Changed\":" + json_text(names);
+}
+
+}  // namespace
+
+Picture take_picture(std::shared_ptr<const store::View> view, const status::Facts& facts,
+                     model::NodeId self) {
+  status::Report report = status::assess(*view, facts);
+  nlohmann::json json = status_json(report);
+  json["Self"] = self.str();
+  if (facts.leader) json["Leader"] = facts.leader.str();
+  return {std::move(view), facts.now, std::move(report.counts), json_text(json)};
+}
+
+std::string difference_line(const Picture* before, const Picture& after) {
+  std::set<model::ServiceId> services = changed_rows<model::Service>(before, after);
+  std::set<model::TaskId> tasks = changed_rows<model::Task>(before, after);
+  // Short rows also depend on other rows: a service's on its tasks, and a task's on its service.
+  for (const auto& [id, counts] : after.counts) {
+    if (!before || !before->counts.contains(id)) continue;
+    if (counts != before->counts.at(id)) services.insert(id);
+    if (!services.contains(id) ||
+        before->view->service(id)->spec_version == after.view->service(id)->spec_version)
+      continue;
+    after.view->each_task_of_service(id, [&](const auto& task) { tasks.insert(task->id); });
+  }
+  std::string members = before ? changed_lists_member(before, after) : ",\"Reset\":true";
+  if (!before || before->status != after.status) members += ",\"Status\":" + after.status;
+  members += rows_member("Nodes", after, changed_rows<model::Node>(before, after));
+  members += rows_member("Services", after, services);
+  members += rows_member("Tasks", after, tasks);
+  if (members.empty()) return {};
+  return "{\"Time\":\"" + model::time_text(after.time) + "\"" + members + "}\n";
+}
+
+}  // namespace skep::api

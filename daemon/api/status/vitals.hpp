@@ -1,0 +1,21 @@
+// What only a node knows about its health: its disks and its networks.
+//
+// These change too often for the store, so a manager asks for them, and only when they are wanted.
+// Both functions run on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/status/status.hpp"
+#include "daemon/api/context.hpp"
+
+namespace skep::api {
+
+// The handler of GET /skep/v1/status/node.
+asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, Exchange&);
+
+// Asks the nodes that are ready, for 20 s at most. Without a leader it asks none. Errors: those of
+// need_store(). Requires: it isn't cancelled.
+using NodeVitals = std::map<model::NodeId, status::Vitals>;
+asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context);
+
+}  // namespace skep::api

@@ -1,0 +1,172 @@
+// GET /skep/v1/status, and GET /skep/v1/watch, which streams the cluster's changes.
+//
+// All watchers share one feed, which exists only while one is connected. It takes a picture when the
+// store has changed, and prints the difference once. So ten pages cost little more than one. It rests
+// for a multiple of the time that this took, so a large, busy cluster is shown later instead of slowing
+// its manager down. A watcher that falls behind gets everything again, and holds no old state.
+//
+// Neither needs a leader: they matter most when there is none.
+// SPDX-License-Identifier: Apache-2.0
+#include <deque>
+
+#include "daemon/api/status/picture.hpp"
+#include "daemon/api/status/vitals.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/async/spawn.hpp"
+#include "daemon/base/clock.hpp"
+
+namespace skep::api {
+
+struct ClusterFeed {
+  explicit ClusterFeed(asio::any_io_executor loop) : changed(std::move(loop)) {}
+
+  async::Signal changed;
+  Status state;                            // an error has ended the feed
+  std::shared_ptr<const Picture> picture;  // the newest; null before the first
+  std::deque<std::string> lines;           // the last differences, which lead to `picture`
+  uint64_t lines_made = 0;
+  NodeVitals vitals;
+  // A picture is due when the store's index or the leader is no longer this, or at this time.
+  std::pair<uint64_t, model::NodeId> pictured;
+  base::MonoTime due_at;
+};
+
+namespace {
+
+constexpr long kWatchersMax = 64;  // each may hold a line with everything
+constexpr size_t kFeedLinesKept = 16;
+constexpr model::Nanoseconds kFeedRestMin = std::chrono::milliseconds(100);
+constexpr int kFeedRestFactor = 4;
+constexpr std::chrono::seconds kPictureAgeMax{10};  // some problems come with time alone
+constexpr std::chrono::seconds kWatchSilenceMax{5};
+// Asking a node takes a TLS handshake.
+constexpr std::chrono::seconds kVitalsRestMin{15};
+constexpr std::chrono::milliseconds kVitalsRestPerNode{200};
+
+// Takes a picture, and passes it to `use` on a worker thread.
+asio::awaitable<Status> with_picture(Context& context, NodeVitals vitals,
+                                     std::function<void(Picture)> use) {
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY(read.store());
+  std::shared_ptr<const store::View> view = read.shared_store();
+  const status::Facts facts{context.options.now(), context.control.leader(), std::move(vitals)};
+  const model::NodeId self = context.control.membership().node;
+  const auto take = [&] {
+    use(take_picture(std::move(view), facts, self));
+    return Status();
+  };
+  co_return co_await read.run(take);
+}
+
+// A step of a feed's work. Returns how long to rest after it.
+using FeedStep = asio::awaitable<Result<model::Nanoseconds>>;
+
+FeedStep renew_picture(Context& context, ClusterFeed& feed) {
+  SKEP_CO_TRY(need_store(context));
+  const base::MonoTime begun = base::mono_time();
+  const std::pair present(context.control.store()->applied_index(), context.control.leader());
+  if (std::exchange(feed.pictured, present) == present && begun < feed.due_at)
+    co_return kFeedRestMin;
+  feed.due_at = begun + kPictureAgeMax;
+  std::shared_ptr<const Picture> next;
+  std::string line;
+  const auto compare = [&next, &line, before = feed.picture.get()](Picture picture) {
+    if (before) line = difference_line(before, picture);
+    next = std::make_shared<const Picture>(std::move(picture));
+  };
+  SKEP_CO_TRY(co_await with_picture(context, feed.vitals, compare));
+  feed.picture = std::move(next);
+  feed.lines_made += !line.empty();
+  if (!line.empty()) feed.lines.push_back(std::move(line));
+  if (feed.lines.size() > kFeedLinesKept) feed.lines.pop_front();
+  feed.changed.notify();
+  co_return std::max(kFeedRestMin, (base::mono_time() - begun) * kFeedRestFactor);
+}
+
+FeedStep renew_vitals(Context& context, ClusterFeed& feed) {
+  SKEP_CO_TRY_ASSIGN(feed.vitals, co_await gather_vitals(context));
+  feed.due_at = {};
+  co_return kVitalsRestMin + kVitalsRestPerNode* std::ssize(feed.vitals);
+}
+
+asio::awaitable<void> repeat_while_watched(Context& context, std::weak_ptr<ClusterFeed> watched,
+                                           FeedStep (*step)(Context&, ClusterFeed&)) {
+  while (std::shared_ptr<ClusterFeed> feed = watched.lock()) {
+    const Result<model::Nanoseconds> rest = co_await async::catching(step(context, *feed));
+    if (!rest) {
+      feed->state = fail(rest.error());
+      co_return feed->changed.notify();
+    }
+    feed.reset();
+    co_await async::sleep_for(*rest);
+  }
+}
+
+// The line with everything. Sets `lines_seen` to the number of differences that it includes.
+asio::awaitable<Result<std::string>> whole_picture(Context& context, ClusterFeed& feed,
+                                                   std::optional<uint64_t>& lines_seen) {
+  LargeRead read = co_await LargeRead::begin(context);
+  lines_seen = feed.lines_made;
+  std::string line;
+  const auto print = [&line, picture = feed.picture] {
+    line = difference_line(nullptr, *picture);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(print));
+  co_return line;
+}
+
+// Ends when the client leaves or the feed fails.
+asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange& exchange) {
+  while (feed.state && !feed.picture) co_await feed.changed.changed();
+  std::optional<uint64_t> seen;
+  while (feed.state) {
+    if (seen == feed.lines_made) co_await feed.changed.changed_within(kWatchSilenceMax);
+    std::string line = "{}\n";
+    if (!seen || feed.lines_made - *seen > feed.lines.size()) {
+      SKEP_CO_TRY_ASSIGN(line, co_await whole_picture(context, feed, seen));
+    } else if (seen != feed.lines_made) {
+      line = feed.lines[feed.lines.size() - (feed.lines_made - (*seen)++)];
+    }
+    if (!co_await exchange.write(std::move(line))) break;
+  }
+  co_return feed.state;
+}
+
+asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request&,
+                                                Exchange& exchange) {
+  SKEP_CO_TRY(need_store(context));
+  if (context.feed.use_count() >= kWatchersMax)
+    co_return fail(ErrorKind::unavailable, "too many clients are watching this manager");
+  std::shared_ptr<ClusterFeed> feed = context.feed.lock();
+  if (!feed || !feed->state) {
+    context.feed = feed = std::make_shared<ClusterFeed>(context.loop.get_executor());
+    for (const auto step : {&renew_picture, &renew_vitals})
+      async::spawn(context.loop.get_executor(), repeat_while_watched(context, feed, step));
+  }
+  if (!co_await exchange.begin_stream(200, "application/x-ndjson")) co_return Response::sent();
+  SKEP_CO_TRY(co_await while_connected(exchange, send_feed(context, *feed, exchange)));
+  co_return Response::sent();
+}
+
+asio::awaitable<Result<Response>> cluster_status(Context& context, const Request&, Exchange&) {
+  SKEP_CO_TRY_ASSIGN(NodeVitals vitals, co_await gather_vitals(context));
+  std::string text;
+  const auto keep = [&text](Picture picture) { text = std::move(picture.status); };
+  SKEP_CO_TRY(co_await with_picture(context, std::move(vitals), keep));
+  co_return Response::json(std::move(text));
+}
+
+}  // namespace
+
+std::span<const Route> status_routes() {
+  static const Route routes[] = {
+      {"GET", "/skep/v1/watch", &watch_cluster, Role::read},
+      {"GET", "/skep/v1/status", &cluster_status, Role::read, Fresh::preferred},
+      {"GET", "/skep/v1/status/node", &own_vitals, Role::read},
+  };
+  return routes;
+}
+
+}  // namespace skep::api
