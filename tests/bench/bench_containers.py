@@ -167,18 +167,22 @@ def measure(options):
         sys.exit(f"bench: over the goal: {'; '.join(missed)}")
 
 
-def main():
-    parser = argparse.ArgumentParser(description="docker run, service logs and streams, beside dockerd")
-    parser.add_argument("--runs", type=int, default=15)
-    parser.add_argument("--stream-runs", type=int, default=5)
-    parser.add_argument("--tasks", type=int, default=50)
-    options = parser.parse_args()
+def enter_namespaces():
     need_root()
     if os.getppid() != 1 or "SKEP_PLAYGROUND_DIR" not in os.environ:
         # Whatever dockerd leaves behind ends with these namespaces.
         os.execv(f"{ROOT}/tests/isolated.sh", ["isolated.sh", sys.executable, *sys.argv])
     group.DIR = os.environ["SKEP_PLAYGROUND_DIR"]
     os.environ["PATH"] += f":{ROOT}/out/docker-cli/usr/bin"
+
+
+def main():
+    parser = argparse.ArgumentParser(description="docker run, service logs and streams, beside dockerd")
+    parser.add_argument("--runs", type=int, default=15)
+    parser.add_argument("--stream-runs", type=int, default=5)
+    parser.add_argument("--tasks", type=int, default=50)
+    options = parser.parse_args()
+    enter_namespaces()
     measure(options)
 
 
