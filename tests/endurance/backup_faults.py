@@ -152,7 +152,7 @@ def a_target_without_room_is_refused_before_anything_stops():
 def users_come_back_if_the_old_files_cannot_be_deleted():
     root = filled_volume("deep", 2, 1)
     skep(f"volume backup deep {ARCHIVE}")
-    skep(f"run -d --stop-timeout 0 -v deep:/deep {IMAGES[0]}", node=2)
+    skep(f"run -d -v deep:/deep {IMAGES[0]}", node=2)
     (root / "folder/busy").mkdir(parents=True)
     playground("exec", 2, "--", "mount", "-t", "tmpfs", "busy", root / "folder/busy")
     refused(f"volume restore --stop --replace deep {ARCHIVE}", "the new files are in place: .* can't be deleted")

@@ -78,7 +78,7 @@ def a_restore_takes_the_room_of_an_abandoned_one():
     new_volume("tight", 2, "-o type=tmpfs -o device=tmpfs -o o=size=3m")
     (new_volume("source", 2) / ".skep-restore-mine").write_bytes(os.urandom(2 << 20))
     skep(f"volume backup source {ARCHIVE}")
-    skep(f"run -d --name tight --stop-timeout 0 -v tight:/tight {IMAGES[0]}", node=2)
+    skep(f"run -d --name tight -v tight:/tight {IMAGES[0]}", node=2)
     left = f"/tight/.skep-restore-{'0' * 25}"
     skep(f"exec tight mkdir -p {left}/old {left}/new", node=2)
     skep(f"exec tight dd if=/dev/zero of={left}/new/file bs=1M count=2", node=2)
