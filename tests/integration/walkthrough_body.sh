@@ -174,9 +174,9 @@ reach_it() {
   before=$(type 1 service ps -q web_server)
   says 'converged$' type 1 service update --publish-add 8080:80 web_server
   expect "$before" type 1 service ps -q web_server
-  # Two replicas and three nodes: one node answers without a replica.
+  # Two replicas and three nodes: one node answers without a replica. No task was replaced, so "converged" waited for no node.
   for node in 1 2 3; do
-    says 'It works!' web "10.77.0.1$node:8080"
+    wait_until 30 says 'It works!' web "10.77.0.1$node:8080"
     says 'It works!' on $node curl -sS --max-time 3 http://127.0.0.1:8080
     says ' ingress +overlay +swarm$' type $node network ls
   done
