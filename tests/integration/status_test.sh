@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: Apache-2.0
 source "$(dirname "$0")/lib.sh"
 node=$SKEP_PLAYGROUND_PREFIX
-lines=$SKEP_PLAYGROUND_DIR/lines
+lines=$SKEP_PLAYGROUND_DIR/${node}1/lines
 status() { at "${1:-1}" status && echo "exit 0" || echo "exit $?"; }
 watch() { curl -sN --max-time "$1" --unix-socket "$SKEP_PLAYGROUND_DIR/${node}1/skep.sock" http://skep/skep/v1/watch || true; }
 rows() { jq -cSs 'map(.Nodes + .Services + .Tasks) | add | del(.[] | nulls)'; }
@@ -19,7 +19,6 @@ at 1 service create -dq --name web --replicas 2 --stop-signal KILL busybox:1.28.
 at 1 service create -dq --name broken --restart-condition none busybox:1.28.3 sh -c 'exit 7'
 wait_until 30 expect_match 'services +critical +broken runs 0 of 1 task: .*exit \(7\)' status
 expect_match 'exit 2' status
-status
 
 at 1 service rm broken
 at 1 service update -dq --env-add A=1 --constraint-add node.hostname==nowhere web
