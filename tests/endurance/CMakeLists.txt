@@ -2,6 +2,8 @@
 skep_script_tests(1200)
 # This holds skep to deadlines of a few seconds, so it gets the processors to itself.
 set_tests_properties(endurance_load PROPERTIES RUN_SERIAL ON)
+# Another cluster could stall a skepd, and so raise an alert before its fault.
+set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
 # These start containers as fast as they can, which would starve another cluster.
 set_tests_properties(endurance_chaos endurance_managers_chaos PROPERTIES PROCESSORS 2)
 # This starts sixteen Ceph clients at once.
