@@ -44,14 +44,13 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
                                       &model::FileReference::id) > 0;
   };
   if (named_in(service.spec_version)) return true;
-  if (!service.update_status) return false;
+  const bool is_changing = service.update_status && !service.update_status->completed_at;
   // A global service's update completes without the tasks of paused and silent nodes.
-  if (service.update_status->completed_at && !model::is_global(view.spec_of(service)->mode))
-    return false;
+  if (!is_changing && !model::is_global(view.spec_of(service)->mode)) return false;
   const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
-  const bool may_roll_back = service.update_status->state == model::UpdateState::updating &&
-                             update &&
-                             update->failure_action == model::UpdateFailureAction::rollback;
+  const bool may_roll_back =
+      is_changing && service.update_status->state == model::UpdateState::updating && update &&
+      update->failure_action == model::UpdateFailureAction::rollback;
   bool used = may_roll_back && named_in(service.previous_spec_version);
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     used = used || (task->wanted() && !task->ended() && named_in(task->spec_version));

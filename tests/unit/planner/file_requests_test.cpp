@@ -216,3 +216,25 @@ TEST_CASE_METHOD(SecretWorld,
   });
   CHECK(store().get(old->id)->spec == model::FileSpec{"old", {{"a", "b"}}, "password", ""});
 }
+
+// Bug: the second change cleared the update's status, and with it the check of older tasks.
+TEST_CASE("a config stays while a paused node's task has it, also after further changes") {
+  World world(1);
+  const model::ConfigId config = *create(world, spec("old"));
+  model::ServiceSpec wanted = World::spec("agent", 1);
+  wanted.mode = model::Global();
+  wanted.task.container.configs = {{config.str(), "old", "/old"}};
+  const model::ServiceId service = world.create(wanted);
+  REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
+  wanted.task.container.configs.clear();
+  for (const char* label : {"first", "second"}) {
+    wanted.labels[label] = "";
+    REQUIRE(world.ask([&](store::Draft& draft) {
+      return planner::update_service(draft, service, draft.service(service)->meta.version, wanted);
+    }));
+    world.pass(std::chrono::minutes(1));
+  }
+  REQUIRE_FALSE(world.store().service(service)->update_status);
+  CHECK_FALSE(world.ask(
+      [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, config); }));
+}
