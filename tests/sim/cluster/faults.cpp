@@ -113,9 +113,10 @@ void Faults::restart(size_t host, Time until) {
   nodes_[host]->stop([this, host, until] { start_at(host, std::max(until, machines_.now())); });
 }
 
-// A single manager's lag stops all leases, also that of its own node.
+// A single manager's lag stops all leases, also that of its own node. A leader that was replaced
+// meanwhile still answers its own node's heartbeat, until it hears of that.
 void Faults::stall(size_t host, Time until) {
-  if (host != 0 || managers_ > 1) checks_.excuse(host, until);
+  if (host != 0 || managers_ > 1) checks_.excuse(host, host < managers_ ? until + 1s : until);
   hit_[host] = machines_.host(host).process->stalled = true;
   at(until, [this, host] {
     machines_.note(What::fault, host, "the stall ends");
