@@ -219,7 +219,7 @@ TEST_CASE_METHOD(SecretWorld,
 
 // Bug: the second change cleared the update's status, and with it the check of older tasks.
 TEST_CASE("a config stays while a paused node's task has it, also after further changes") {
-  World world(1);
+  World world(2);
   const model::ConfigId config = *create(world, spec("old"));
   model::ServiceSpec wanted = World::spec("agent", 1);
   wanted.mode = model::Global();
@@ -232,6 +232,7 @@ TEST_CASE("a config stays while a paused node's task has it, also after further 
     REQUIRE(world.ask([&](store::Draft& draft) {
       return planner::update_service(draft, service, draft.service(service)->meta.version, wanted);
     }));
+    for (int step = 0; step < 3; ++step) world.agents_obey();  // prepare, stop, start
     world.pass(std::chrono::minutes(1));
   }
   REQUIRE_FALSE(world.store().service(service)->update_status);
