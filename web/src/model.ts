@@ -46,7 +46,8 @@ const colours = new Map<string, number>();
 /** Colours are handed out in turn, so a few services never share one. Each keeps its own while the page is open. */
 export function colourOf(serviceId: string) {
   if (!colours.has(serviceId)) {
-    for (const id of [...cluster.services.keys(), serviceId]) if (!colours.has(id)) colours.set(id, colours.size);
+    const largestFirst = [...cluster.services.values()].sort((a, b) => b.Desired - a.Desired).map(({ ID }) => ID);
+    for (const id of [...largestFirst, serviceId]) if (!colours.has(id)) colours.set(id, colours.size);
   }
   return hue(colours.get(serviceId)!);
 }
@@ -57,6 +58,7 @@ export function taskState(task: Task): State {
   if (!isLive(task)) return { tone: text === "failed" || text === "rejected" ? "critical" : "idle", text };
   if (cluster.nodes.get(task.Node ?? "")?.State === "down") return { tone: "idle", text: "lost" };
   if (!isWanted(task)) return { tone: "idle", text: "stopping" };
+  if (text === "ready" && !task.Error) return { tone: "busy", text: "waits to start" };
   return { tone: text === "running" ? "ok" : task.Error ? "warning" : "busy", text };
 }
 

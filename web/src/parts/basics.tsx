@@ -91,11 +91,20 @@ export const Missing = ({ what }: { what: string }) => (
   </Empty>
 );
 
+/** A message of the API as a sentence. It quotes commands in backticks. */
+export const Message = ({ text }: { text: string }) => (
+  <>
+    {sentence(text)
+      .split(/`([^`]+)`/)
+      .map((part, index) => (index % 2 ? <code>{part}</code> : part))}
+  </>
+);
+
 /** Nothing without an error. */
 export const Failure = ({ error, children }: { error?: string } & Children) =>
   error ? (
     <p class="notice" role="alert">
-      {sentence(error)} {children}
+      <Message text={error} /> {children}
     </p>
   ) : null;
 

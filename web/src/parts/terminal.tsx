@@ -20,6 +20,7 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
     Cmd: SHELL,
     Env: ["TERM=xterm-256color"],
     Tty: true,
+    DetachKeys: "ctrl-^,ctrl-_", // the default would hold back Ctrl+P, which shells use
     AttachStdin: true,
     AttachStdout: true,
     AttachStderr: true,

@@ -29,7 +29,8 @@ export const NodeDrivers = ({ node }: { node: Node }) => (
             </>
           ),
           State: state,
-          Provides: (driver) => <code>{driver.interfaces.join(", ")}</code>,
+          Kind: (driver) =>
+            driver.interfaces.flatMap((name) => /^skep\.(?!base)(\w+)\//.exec(name)?.[1] ?? []).join(", "),
           Details: ({ name, reason, probe, restarts }) =>
             printable(
               [

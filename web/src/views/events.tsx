@@ -23,17 +23,22 @@ const VERBS: Labels = {
 const REQUESTS: Labels = {
   "POST /swarm/init": "created the cluster",
   "POST /skep/v1/ui/links": "made a link to this page",
-  "POST /skep/v1/ui/login": "logged in",
 };
 
-type Event = { Type: string; Action: string; Actor: { ID: string; Attributes: Labels }; timeNano: number };
+type Event = {
+  Type: string;
+  Action: string;
+  Actor: { ID: string; Attributes: Labels };
+  time: number;
+  timeNano: number;
+};
 
 /** "replicas 2 → 3" for a pair of attributes, and "image web:2" for a single one. */
 function detailsOf(attributes: Labels): string {
   const describe = ([key, value]: [string, string]) => {
     const name = key.replace(/\.new$/, "");
     const old = attributes[`${name}.old`];
-    return `${name} ${old ? `${imageName(old)} → ` : ""}${imageName(value)}`;
+    return `${name.replace("updatestate", "state")} ${old ? `${imageName(old)} → ` : ""}${imageName(value)}`;
   };
   return Object.entries(attributes)
     .filter(([key]) => !key.endsWith(".old"))
@@ -56,11 +61,15 @@ function changeEntry({ Type, Action, Actor }: Event) {
   return { who: "", what: `${Type} ${name || Actor.ID} was ${VERBS[Action]}`, details: detailsOf(rest) };
 }
 
-/** Newest first, and without the mounts and connections of containers. */
+/** Newest first. Leaves out the mounts and connections of containers, and what only repeats a request. */
 function entriesOf(events: Event[]) {
   const changes = events.filter(({ Type, Action }) => Type !== "audit" && VERBS[Action]);
+  const requests = events.filter(({ Type, Action }) => Type === "audit" && !Action.startsWith("POST /exec/"));
   const names = new Map(changes.map(({ Actor }) => [Actor.ID, Actor.Attributes.name])); // of removed objects too
-  return [...changes, ...events.filter(({ Type }) => Type === "audit")]
+  const moment = ({ Actor, time }: Event) => `${names.get(Actor.ID) ?? Actor.ID} ${time}`;
+  const requested = new Set(requests.map(moment));
+  const news = changes.filter((event) => changeEntry(event).details || !requested.has(moment(event)));
+  return [...news, ...requests]
     .sort((a, b) => b.timeNano - a.timeNano)
     .map((event) => ({
       time: event.timeNano / 1e6,
