@@ -1,0 +1,383 @@
+"""What a user does with the web page, and what a hostile page or a hostile container tries.
+
+Each case starts in a new login as admin, beside the service `web`, and fails if the page throws. The last one leaves the
+cluster without a leader. tests/integration/logins.py has the server's side of logins.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import http.server
+import sys
+import threading
+import urllib.parse
+
+from selenium.webdriver.common.keys import Keys
+
+from browser import PATIENCE_S, Browser, link, skep
+from playground import engine, playground, wait_until
+
+HTML = "<img/src=x/onerror=alert(1)>"
+CASES = []
+case = CASES.append
+
+
+def create(name, options, script):
+    skep(f"service create -d --init --name {name} {options} busybox:1.28.3 sh -c", script)
+
+
+def spec(name="web"):
+    return engine().get(f"/services/{name}")["Spec"]
+
+
+def confirm(page, verb):
+    page.click(verb, "dialog button")
+    page.counts(0, "dialog")
+
+
+def open_shell(page):
+    page.click("Open a shell")
+    page.sees("#", ".xterm-rows")
+
+
+@case
+def a_link_logs_in_once_and_the_first_load_is_small(page):
+    address = link()
+    page.execute_cdp_cmd("Network.clearBrowserCache", {})
+    page.log_in(address)
+    assert "code" not in page.current_url and not page.get_cookies()
+    loaded = page.execute_script("return performance.getEntries().reduce((sum, one) => sum + (one.transferSize ?? 0), 0)")
+    assert 10_000 < loaded <= 150_000, loaded
+    page.click("web")
+    page.refresh()
+    page.sees("web.3")
+    first, view = page.current_window_handle, page.current_url
+    page.switch_to.new_window()
+    page.get(view)
+    page.sees("web.3")
+    page.click("Log out", "button")
+    page.sees("You have logged out")
+    page.close()
+    page.switch_to.window(first)
+    page.sees("Your login has ended")
+    page.get(address)
+    page.sees("link", ".login .notice")
+
+
+@case
+def the_overview_says_why_each_of_five_services_does_not_run(page):
+    create("crashes", "", "echo DATABASE_URL is not set >&2; exit 3")
+    create("picky", "--constraint node.labels.gpu==yes", "sleep 999")
+    create("greedy", "--reserve-memory 9000G", "sleep 999")
+    create("sick", "--health-cmd 'echo no answer on 5432; false' --health-interval 1s --health-retries 1", "sleep 999")
+    skep("service create -d --name typo httpd:9.9")
+    for reason in ("DATABASE_URL is not set", "node.labels.gpu==yes", "8.79 TiB", "no answer on 5432", "httpd:9.9"):
+        page.sees(reason, ".problems")
+    skep("service rm crashes picky greedy sick typo")
+    page.counts(0, ".problems a[href*=services]")
+
+
+@case
+def the_logs_of_all_replicas_are_followed_and_searched(page):
+    for name, options in (("framed", ""), ("raw", "--tty")):
+        create(name, f"--replicas 2 {options}", "echo hello >/said; exec tail -f /said")
+        page.go(f"services/{name}/logs")
+        page.counts(2, ".line")
+        page.sees("2 of 2")
+        skep(f"exec {name}.2 sh -c", "echo a Needle ü >>/said")
+        page.sees(f"{name}.2\na Needle ü", ".line")
+        page.type("/needle")
+        page.counts(1, ".line")
+        page.sees("Needle", "mark")
+        skep(f"service rm {name}")
+        page.sees(f"There is no service {name}")
+
+
+@case
+def a_flood_of_lines_is_bounded_and_scrolling_up_holds_it(page):
+    create("flood", "", "echo ready >/said; exec tail -f /said")
+    page.go("services/flood/logs")
+    page.sees("ready", ".line")
+    page.sees("1 of 1")
+    skep("exec flood.1 sh -c", "seq 30000 >>/said")
+    page.sees("30000", ".line:last-child")
+    page.sees("the last 5000 lines; 500 are shown")
+    page.execute_script("document.querySelector('.log').scrollTop = 0")
+    page.click("Follow again")
+    page.counts(0, ".toolbar button")
+    skep("service rm flood")
+
+
+@case
+def html_and_escape_codes_are_shown_as_text(page):
+    create("hostile", f"--label 'com.docker.stack.namespace={HTML}'",
+           rf"printf '{HTML} \033[31mred\033[0m \033]0;title\007 \342\200\256end\n'; sleep 999")
+    for view in ("stacks", "stacks/" + urllib.parse.quote(HTML, safe=""), "services/hostile/settings",
+                 "services/hostile/logs"):
+        page.go(view)
+        page.sees(HTML, "td, h1, dd, .line")
+        page.counts(0, "main img")
+    page.sees(f"{HTML} red ␛]0;title␇ \ufffdend", ".line")
+    for view in ("services/%E0%", "constructor", "services/web/constructor", "tasks/x"):
+        page.go(view)
+        page.sees("There is no")
+    skep("service rm hostile")
+
+
+@case
+def a_terminal_on_another_node_takes_keys_and_follows_the_window(page):
+    create("far", "--constraint node.hostname==node3", "sleep 999")
+    page.go("services/far/terminal")
+    open_shell(page)
+    page.type("echo $((6 * 7))nd; s=$(stty size); echo ${s:+known}.; ",
+              'while [ "$(stty size)" = "$s" ]; do sleep 1; done; echo re""sized\n')
+    page.sees("42nd", ".xterm-rows")
+    page.sees("known.", ".xterm-rows")
+    page.emulate(900, 700)
+    page.sees("resized", ".xterm-rows")
+    page.type("exit\n")
+    page.sees("The shell has ended")
+    page.click("Summary")
+    page.counts(0, ".xterm")
+    page.click("Terminal")
+    open_shell(page)
+    page.type("exec cat -v\n")
+    wait_until(PATIENCE_S, "the command", lambda: "cat -v" not in skep("exec far.1 ps"))
+    page.click("Summary")
+    wait_until(PATIENCE_S, "the end of its input", lambda: "cat -v" in skep("exec far.1 ps"))
+    skep("service rm far")
+
+
+@case
+def an_image_is_changed_and_rolled_back(page):
+    before = spec()
+    page.go("services/web")
+    page.click("Change image")
+    page.type("httpd:2.4.3")
+    page.sees("httpd:2.4.3", "ins")
+    page.type(Keys.ENTER)
+    page.sees("can't be looked up", "dialog")
+    page.type("5")
+    page.sees("skep service update --image httpd:2.4.35 web", "dialog")
+    assert spec() == before
+    confirm(page, "Change image")
+    page.sees("1 new\n0 starting\n2 old", ".rollout")  # it stays there, for the update's delay
+    after = spec()
+    container = after["TaskTemplate"]["ContainerSpec"]
+    assert container["Image"].startswith("httpd:2.4.35@sha256:"), container
+    container["Image"] = before["TaskTemplate"]["ContainerSpec"]["Image"]
+    assert after == before, after
+    page.click("Roll back")
+    page.sees("httpd:2.4.35", "del")
+    page.sees("httpd:2.4.34", "ins")
+    confirm(page, "Roll back")
+    page.sees("was rolled back to httpd:2.4.34")
+    assert spec() == before
+    page.go("events")
+    page.sees("rolled back service web")
+
+
+@case
+def deploy_scales_restarts_and_removes_but_overwrites_no_other_change(page):
+    create("mine", "", "sleep 999")
+    page.log_in(link("--role", "deploy"))
+    page.go("services/mine/terminal")
+    open_shell(page)
+    page.click("Summary")
+    page.click("Scale")
+    page.type("-1")
+    page.sees("Enter a whole number")
+    page.type(Keys.BACKSPACE * 2, "2")
+    page.sees("This starts 1 task")
+    skep("service update -d --label-add by=another mine")
+    page.type(Keys.ENTER)
+    page.sees("Someone has just changed mine")
+    confirm(page, "Scale")
+    page.sees("2 of 2", ".heading")
+    assert spec("mine")["Labels"] == {"by": "another"}
+    page.click("Restart")
+    confirm(page, "Restart")
+    page.sees("shutdown", ".tasks")
+    page.click("Remove")
+    confirm(page, "Remove")
+    assert engine().call("GET", "/services/mine")[0] == 404
+
+
+@case
+def a_role_that_may_not_is_told_so(page):
+    create("bound", "--replicas 0 --mount type=bind,source=/etc,target=/host", "true")
+    page.log_in(link("--role", "deploy"))
+    page.go("services/bound")
+    page.click("Restart")
+    page.click("Restart", "dialog button")
+    page.sees("needs the role admin", "dialog")
+    skep("service rm bound")
+    page.go("nodes/node2")
+    page.click("Drain")
+    page.sees("needs the role admin", "dialog")
+    page.log_in(link("--role", "read"))
+    page.go("services/web/terminal")
+    page.sees("needs the role deploy")
+    # The manager refuses too, whatever the page believes.
+    page.execute_script("""sessionStorage.login = sessionStorage.login.replace('"Role":"read"', '"Role":"admin"')""")
+    page.refresh()
+    page.click("Open a shell")
+    page.sees("has the role read")
+    page.click("Remove")
+    page.click("Remove", "dialog button")
+    page.sees("has the role read", "dialog")
+
+
+@case
+def read_sees_every_view_and_each_fits_a_phone(page):
+    page.log_in(link("--role", "read"))
+    page.emulate(360, 740, "dark")
+    page.go("secrets")
+    page.sees("no secrets yet")
+    skep("secret create api_key -", stdin="hush")
+    page.sees("api_key")
+    skep("network create -d overlay back")
+    create("shop_db", "--label com.docker.stack.namespace=shop --network back --secret api_key -p 5432:5432 -e KEY=hush "
+           "--mount source=rows,target=/rows --health-cmd true --health-interval 1s", "sleep 999")
+    task = skep("service ps -q --no-trunc shop_db")
+    views = {"": ["node3"], f"tasks/{task}": ["sleep 999"], f"tasks/{task}/logs": ["Nothing was written"],
+             "services": ["shop_db"], "services/shop_db": ["healthy"], "services/web": ["Memory", "iB"],
+             "services/shop_db/settings": ["rows at /rows"], "stacks/shop": ["5432", "back", "rows", "api_key"],
+             "nodes": ["leader"], "nodes/node2/settings": ["active"], "volumes": ["rows", "shop_db.1"],
+             "drivers": ["runtime-containerd"], "events": ["uid:0\ncreated secret api_key"]}
+    for view, texts in views.items():
+        page.go(view)
+        for text in texts:
+            page.sees(text, "main")
+        page.counts(0, ".notice, .loading")
+        assert "hush" not in page.page_source, view
+        assert page.execute_script("return document.documentElement.scrollWidth <= innerWidth"), view
+    skep("service rm shop_db")
+
+
+# It even has a token and a ticket, so only its origin can stop it.
+ATTACK = """
+const [origin, token, ticket, done] = arguments;
+const attempt = (path, options) => fetch(origin + path, options).then((answer) => answer.type, () => "refused");
+const socket = new WebSocket(`${origin.replace("http", "ws")}/skep/v1/ui/socket?ticket=${ticket}`);
+const frame = document.body.appendChild(Object.assign(document.createElement("iframe"), {src: origin}));
+Promise.all([
+  attempt("/services", {headers: {Authorization: `Bearer ${token}`}}),
+  new Promise((resolve) => (socket.onopen = socket.onerror = (event) => resolve(event.type))),
+  attempt("/volumes/create", {method: "POST", mode: "no-cors", credentials: "include", body: '{"Name":"forged"}'}),
+  new Promise((resolve) => (frame.onload = () => resolve())),
+]).then(done);
+"""
+TICKET = """
+const [path, done] = arguments, {Token} = JSON.parse(sessionStorage.login);
+const body = JSON.stringify({Method: "POST", Path: path, Body: '{"Tty":true}'});
+fetch("/skep/v1/ui/tickets", {method: "POST", headers: {Authorization: `Bearer ${Token}`}, body})
+  .then((answer) => answer.json()).then(({Ticket}) => done([origin, Token, Ticket]));
+"""
+
+
+class HostileSite(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n<body>hostile</body>")
+
+
+@case
+def a_page_on_another_port_or_host_name_gets_nothing(page):
+    _, made = engine().call("POST", "/containers/web.1/exec", {"Cmd": ["sh"], "Tty": True, "AttachStdin": True})
+    origin, token, ticket = page.execute_async_script(TICKET, f"/exec/{made['Id']}/start")
+    assert ticket
+    site = http.server.ThreadingHTTPServer(("127.0.0.1", 0), HostileSite)
+    threading.Thread(target=site.serve_forever, daemon=True).start()
+    page.get(f"http://127.0.0.1:{site.server_port}/")
+    assert page.execute_async_script(ATTACK, origin, token, ticket)[:2] == ["refused", "error"]
+    assert engine().call("GET", "/volumes/forged")[0] == 404
+    assert not engine().get(f"/exec/{made['Id']}/json")["Running"]
+    assert any("frame-ancestors" in error for error in page.errors())
+    page.get(link().replace("127.0.0.1", "rebound.test"))
+    assert page.execute_script("return performance.getEntriesByType('navigation')[0].responseStatus") == 403
+    page.errors()  # not our page's
+
+
+@case
+def the_tasks_of_a_killed_node_are_seen_to_move(page):
+    skep("service update -d --force --update-delay 0s --update-parallelism 0 web")  # spreads them
+    wait_until(PATIENCE_S, "the update", lambda: engine().get("/services/web")["UpdateStatus"]["State"] != "completed")
+    page.counts(3, ".cell")
+    page.counts(1, "[aria-label=node2] .cell.ok")
+    page.execute_script("""new MutationObserver(() => (window.moved ||= document.getAnimations().some(({id}) => id === "move")))
+        .observe(document.body, {childList: true, subtree: true})""")
+    playground("crash", 2)
+    page.sees("node2 is down", ".problems")
+    page.counts(3, ".hive .ready .cell.ok")
+    page.counts(0, "[aria-label=node2] .cell.ok")
+    assert page.execute_script("return window.moved")
+    playground("start", 2)
+    page.sees("ready", "[aria-label=node2]")
+    page.counts(3, ".cell")
+
+
+@case
+def a_node_is_drained_and_activated(page):
+    page.click("node3")
+    page.click("Drain")
+    page.sees("skep node update --availability drain node3", "dialog")
+    page.sees("web.", "dialog")
+    confirm(page, "Drain")
+    page.sees("No tasks")
+    page.click("Activate")
+    confirm(page, "Activate")
+    page.sees("ready", ".heading")
+
+
+@case
+def a_lost_connection_is_shown_and_comes_back(page):
+    for fault, repair in (("kill", "start"), ("pause", "resume")):
+        playground(fault, 1)
+        page.sees("No connection", ".banner")
+        page.sees("web", "main.stale")
+        playground(repair, 1)
+        page.sees("live", ".top")
+
+
+@case
+def a_dead_node_holds_up_no_list_and_is_removed(page):
+    playground("crash", 3)
+    page.sees("node3 is down")
+    page.go("drivers")
+    page.counts(2, "table")
+    page.sees("node3", ".notice")
+    page.go("nodes/node3")
+    page.click("Remove")
+    confirm(page, "Remove")
+    assert "node3" not in skep("node ls")
+
+
+@case
+def a_manager_without_a_leader_says_so_and_shows_what_it_knows(page):
+    page.sees("ready", "[aria-label=node2]")
+    skep("node promote node2")
+    wait_until(PATIENCE_S, "a second manager", lambda: "Reachable" not in skep("node ls"))
+    playground("crash", 2)
+    page.sees("no leader", ".banner")
+    page.refresh()
+    page.click("web")
+    page.sees("web.3")
+    page.click("Scale")
+    page.sees("leader", "dialog .notice")
+
+
+def main():
+    cases = {one.__name__: one for one in CASES}
+    with Browser("--host-resolver-rules=MAP rebound.test 127.0.0.1") as page:
+        page.log_in(link())
+        page.sees("There are no services yet")
+        skep("service create -q --name web --replicas 3 -e A=b --update-delay 1h --update-monitor 1s "
+             "--rollback-monitor 1s httpd:2.4.34")
+        for name in sys.argv[1:] or cases:
+            print(name.replace("_", " "), flush=True)
+            page.emulate(1280, 900)
+            page.log_in(link())
+            cases[name](page)
+            assert not (errors := page.errors()), errors
+
+
+if __name__ == "__main__":
+    main()
