@@ -73,9 +73,12 @@ class Side:
             out.write(f'[plugins.runtime-containerd]\npath = "runtime-containerd.so"\n'
                       f'config.address = "{place}/no-containerd.sock"\n[plugins.net-bridge]\npath = "net-bridge.so"\n'
                       f'config.bridge = "skep{number}"\nconfig.subnet = "172.30.{number}.0/24"\n')
+        # Audit lines are written at any log level, and would bury the figures.
+        log = stack.enter_context(subprocess.Popen(["grep", "--line-buffered", "-vF", "[audit]"], stdin=subprocess.PIPE))
+        stack.callback(log.terminate)  # skepd's helpers may hold the pipe open
         self.daemon = stack.enter_context(subprocess.Popen(
             [programs + "/skepd", "--config", place + "/skepd.toml", "--data-dir", place + "/data", "--run-dir",
-             place + "/run", "--log-level", "error"]))
+             place + "/run", "--log-level", "error"], stdout=log.stdin, stderr=log.stdin))
         stack.callback(self.daemon.terminate)
         wait_until(PATIENCE_S, "skepd", lambda: not os.path.exists(self.path) and "it has no socket")
         self.engine = Engine(self.path, PATIENCE_S)
