@@ -29,7 +29,7 @@ waits() { soon says "$2" type 1 service ps --no-trunc "$1"; }
 within() {
   local node
   node=$(type 1 service ps -f desired-state=running -f "name=$1" --format '{{.Node}}' "${1%.*}" | sed -n "1s/^$prefix//p")
-  type "$node" exec "$(type "$node" ps -q -f "name=$1")" sh -c "$2"
+  type "$node" exec "$(type "$node" ps -q -f "name=^/?$1\.")" sh -c "$2"
 }
 save() { within "$1" "echo $2 | dd of=/data/file conv=fsync 2>/dev/null"; }
 holds() { expect "$2" within "$1" 'cat /data/file'; }
