@@ -317,13 +317,22 @@ def turning_the_page_off_ends_all_logins_for_good():
     same([ask("GET", "/_ping", one).status for one in (log_in(), token)] + [use(unused).status], [200, 401, 401])
 
 
+def a_login_does_not_reach_the_next_cluster():
+    token = log_in()
+    skep("swarm leave --force")
+    same(ask("GET", "/containers/json", token).status, 503)
+    skep("swarm init --advertise-addr 10.77.0.11")
+    same([ask("GET", "/swarm", one).status for one in (token, log_in())], [401, 200])
+
+
 for case in (the_port_is_closed_until_an_administrator_asks, a_code_works_once_and_a_login_survives_a_restart,
              every_route_refuses_strangers_and_lower_roles, other_sites_are_refused_even_with_a_token,
              a_ticket_runs_one_request_once, expiry_and_logout_end_codes_tickets_and_streams,
              a_socket_carries_an_exec_on_another_node, audit_events_come_from_all_managers_and_only_on_request,
              a_link_has_no_more_rights_than_its_maker_and_ends_with_them,
              strangers_get_few_connections_and_displace_no_login, another_address_needs_tls,
-             without_a_leader_only_links_of_the_socket_work, turning_the_page_off_ends_all_logins_for_good):
+             without_a_leader_only_links_of_the_socket_work, turning_the_page_off_ends_all_logins_for_good,
+             a_login_does_not_reach_the_next_cluster):
     began = time.monotonic()
     case()
     print(f"{case.__name__.replace('_', ' ')}: {time.monotonic() - began:.1f} s", flush=True)

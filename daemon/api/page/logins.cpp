@@ -88,6 +88,7 @@ std::string Logins::text() const {
     row["name"] = pass.login.principal.name;
     row["role"] = std::string(model::role_name(pass.login.principal.role));
     row["expires"] = pass.expires.unix_ns;
+    row["node"] = pass.login.node;
     row["users"] = pass.login.users;
   }
   return rows.dump();
@@ -103,6 +104,7 @@ Result<Logins> Logins::parse(std::string_view text) {
       row.at("sha256").get_to(saved.id);
       row.at("name").get_to(saved.principal.name);
       row.at("expires").get_to(saved.expires.unix_ns);
+      row.at("node").get_to(saved.node);
       row.at("users").get_to(saved.users);
       logins.passes_[saved.id] = {
           .kind = PassKind::token, .login = saved, .expires = saved.expires};

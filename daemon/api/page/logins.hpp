@@ -26,6 +26,7 @@ struct Login {
   // The users whose removal ends it: who made the link, and for whom. The value is the time of the
   // user's creation, so a new user of the same name inherits nothing.
   std::map<std::string, int64_t> users;
+  std::string node;  // the manager's id, which it loses when it leaves its cluster
 };
 
 enum class PassKind : uint8_t { code, token, ticket };

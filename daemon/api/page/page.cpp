@@ -224,7 +224,7 @@ Result<const Route*> Page::admit(Client& client, Request& request, std::string_v
                        : logins_.find(PassKind::token, request.bearer_token, now));
   // A logout must be answered after its login has ended, and needs no leader.
   const bool leaves = target == kPageLogoutPath;
-  if (!leaves) SKEP_TRY(check_users(pass.login));
+  if (!leaves) SKEP_TRY(check_login(pass.login));
   SKEP_TRY(assign(client, leaves ? nullptr : &pass.login));
   return open ? open : admit_as(pass.login, request, target);
 }
@@ -250,10 +250,12 @@ Status Page::check_site(const Request& request) const {
   return fail(ErrorKind::denied, "requests from another origin are refused");
 }
 
-Status Page::check_users(const Login& login) const {
+Status Page::check_login(const Login& login) const {
+  if (!control_.store()) return fail(ErrorKind::unavailable, "this node isn't a manager now");
+  if (login.node != control_.membership().node.str())
+    return fail(ErrorKind::unauthenticated, "this node has left the cluster of your login");
   if (login.users.empty()) return {};
-  const store::Store* state = control_.store();
-  const store::Row<model::Cluster> cluster = state ? state->cluster() : nullptr;
+  const store::Row<model::Cluster> cluster = control_.store()->cluster();
   if (!cluster || base::mono_time() > users_trusted_until_) {
     return fail(ErrorKind::unavailable,
                 "this node can't confirm its users without a leader; a link from `skep ui` without "
@@ -279,7 +281,7 @@ void Page::close_unwanted() {
   for (Client& client : clients_) {
     const Login* login = logins_.login(client.login, options_.now());
     const bool wanted = client.login.empty() ? base::mono_time() - client.since < kPageStrangerMax
-                                             : login && check_users(*login);
+                                             : login && check_login(*login);
     if (!wanted || !is_on()) client.stream.close();
   }
 }
@@ -293,7 +295,7 @@ asio::awaitable<void> Page::keep_closing() {
 
 asio::awaitable<void> Page::keep_confirming() {
   while (server_) {
-    // check_users() reports a failure that lasts.
+    // check_login() reports a failure that lasts.
     if (logins_.names_users(options_.now())) std::ignore = co_await confirm_users();
     co_await async::sleep_for(kUsersConfirmPeriod);
   }

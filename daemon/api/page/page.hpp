@@ -61,8 +61,9 @@ class Page {
 
   // Catches up with the leader, so that this manager knows of every removed user.
   asio::awaitable<Status> confirm_users();
-  // Errors: unauthenticated if a user of `login` was removed; unavailable if that isn't known.
-  Status check_users(const Login& login) const;
+  // Errors: unauthenticated if a user of `login` was removed, or this node has left its cluster;
+  // unavailable if that isn't known, as on a worker.
+  Status check_login(const Login& login) const;
   // Router::admit() for a request of `login` to the API.
   Result<const Route*> admit_as(const Login& login, Request& request,
                                 std::string_view target) const;

@@ -69,7 +69,7 @@ Result<Login> login_for_link(const Context& context, const Request& request) {
   }
   SKEP_TRY_ASSIGN(const store::View* store, need_store(context));
   const model::Principal& maker = request.principal;
-  Login login{.principal = maker};
+  Login login{.principal = maker, .node = context.control.membership().node.str()};
   if (maker.name.starts_with("user:")) {
     SKEP_TRY(bind_to_user(login, *store->cluster(), maker.name.substr(maker.name.find(':') + 1)));
   } else {
@@ -125,7 +125,7 @@ asio::awaitable<Result<Response>> log_in_to_page(Context& context, const Request
   const model::WallTime now = context.options.now();
   SKEP_CO_TRY_ASSIGN(TextMembers asked, text_members(request));
   SKEP_CO_TRY_ASSIGN(Pass pass, logins.take(PassKind::code, asked["Code"], now));
-  SKEP_CO_TRY(context.page.check_users(pass.login));
+  SKEP_CO_TRY(context.page.check_login(pass.login));
   pass.kind = PassKind::token;
   nlohmann::json answer;
   SKEP_CO_TRY_ASSIGN(answer["Token"], logins.issue(pass, now));
