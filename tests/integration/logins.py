@@ -277,6 +277,12 @@ def strangers_get_few_connections_and_displace_no_login():
     same(json.loads(stream.receive()[1])["Action"], f"POST {UI}/links")
 
 
+def readers_leave_room_for_an_administrators_watch():
+    reader = log_in("--role read")
+    held = [Socket(ticket(reader, "/skep/v1/watch")) for _ in range(64)]
+    same([one.head["Status"] for one in (held[0], held[-1], Socket(ticket(log_in(), "/skep/v1/watch")))], [200, 503, 200])
+
+
 def another_address_needs_tls():
     place = folder(2)
     config = pathlib.Path(place, "skepd.toml")
@@ -330,7 +336,8 @@ for case in (the_port_is_closed_until_an_administrator_asks, a_code_works_once_a
              a_ticket_runs_one_request_once, expiry_and_logout_end_codes_tickets_and_streams,
              a_socket_carries_an_exec_on_another_node, audit_events_come_from_all_managers_and_only_on_request,
              a_link_has_no_more_rights_than_its_maker_and_ends_with_them,
-             strangers_get_few_connections_and_displace_no_login, another_address_needs_tls,
+             strangers_get_few_connections_and_displace_no_login, readers_leave_room_for_an_administrators_watch,
+             another_address_needs_tls,
              without_a_leader_only_links_of_the_socket_work, turning_the_page_off_ends_all_logins_for_good,
              a_login_does_not_reach_the_next_cluster):
     began = time.monotonic()

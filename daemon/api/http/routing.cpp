@@ -322,8 +322,10 @@ asio::awaitable<Response> run_handler(const Route& route, Context& context, cons
   if (route.method == "GET" || (route.needs == Role::read && response.audited.empty()))
     co_return response;
   audit(request, audit_text(request, response));
-  // A forwarded request has its event on the manager. Dragging a terminal's window would displace all others.
-  if (response.status < 300 && !request.forwarded && !route.pattern.ends_with("/resize")) {
+  // A forwarded request has its event on the manager. Dragging a terminal's window would displace all
+  // others, and so would a reader's links.
+  if (response.status < 300 && request.principal.role != Role::read && !request.forwarded &&
+      !route.pattern.ends_with("/resize")) {
     record_audit_event(context.events, request, response);
   }
   co_return response;

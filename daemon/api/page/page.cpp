@@ -26,6 +26,11 @@ constexpr std::chrono::seconds kPageStrangerMax{20};  // to load the files and l
 constexpr transport::SlotLimits kPageStrangerSlots{128, 64, 8, std::chrono::milliseconds(2000)};
 constexpr transport::SlotLimits kPageLoginSlots{512, 256, 16, std::nullopt};
 
+// A link with a lower role has its maker's name, but must not use up the maker's connections.
+std::string quota_of(const model::Principal& who) {
+  return who.name + " " + std::string(model::role_name(who.role));
+}
+
 // Blocks. Errors: not_found, unavailable.
 Result<std::string> read_small_file(const std::string& path) {
   SKEP_TRY_ASSIGN(const auto file, storage::machine_files()->open(path));
@@ -200,7 +205,7 @@ Status Page::assign(Client& client, const Login* login) {
   client.login = id;
   client.since = base::mono_time();
   const auto evict = [&client] { client.stream.close(); };
-  client.slot = login ? known_.acquire(login->principal.name, client.since, evict)
+  client.slot = login ? known_.acquire(quota_of(login->principal), client.since, evict)
                       : strangers_.acquire(client.source, client.since, evict);
   if (client.slot) return {};
   evict();

@@ -28,9 +28,10 @@ status::Vitals parse_vitals(const Result<std::string>& body) {
   }
 }
 
-asio::awaitable<void> ask_vitals(Context& context, model::NodeId node, status::Vitals& vitals) {
+asio::awaitable<void> ask_vitals(Context& context, Role role, model::NodeId node,
+                                 status::Vitals& vitals) {
   Request asker;
-  asker.principal = {"the status", Role::read};
+  asker.principal = {"the status", role};
   const Result<std::string> body = co_await fetch_from_node(
       context, asker, node, "GET", "/skep/v1/status/node", kVitalsBytesMax);
   vitals = parse_vitals(body);
@@ -53,7 +54,7 @@ asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, E
   co_return Response::json(json_text(json));
 }
 
-asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context) {
+asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role) {
   NodeVitals all;
   std::vector<model::NodeId> nodes;
   LargeRead read = co_await LargeRead::begin(context);
@@ -68,7 +69,9 @@ asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context) {
     return Status();
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
-  const auto ask = [&](size_t at) { return ask_vitals(context, nodes[at], all.at(nodes[at])); };
+  const auto ask = [&](size_t at) {
+    return ask_vitals(context, role, nodes[at], all.at(nodes[at]));
+  };
   co_await for_many_nodes(context, nodes.size(), ask);
   co_return all;
 }

@@ -1,4 +1,4 @@
-// What only a node knows about its health: its disks and its networks.
+// What only a node knows about its health: its drivers, disks and networks.
 //
 // These change too often for the store, so a manager asks for them, and only when they are wanted.
 // Both functions run on the loop.
@@ -13,9 +13,11 @@ namespace skep::api {
 // The handler of GET /skep/v1/status/node.
 asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, Exchange&);
 
+using NodeVitals = std::map<model::NodeId, status::Vitals>;
+
 // Asks the nodes that are ready, for 20 s at most. Without a leader it asks none. Errors: those of
 // need_store(). Requires: it isn't cancelled.
-using NodeVitals = std::map<model::NodeId, status::Vitals>;
-asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context);
+// A `role` above read can use the tunnels that are kept back from readers.
+asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role);
 
 }  // namespace skep::api

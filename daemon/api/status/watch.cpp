@@ -85,7 +85,7 @@ FeedStep renew_picture(Context& context, ClusterFeed& feed) {
 }
 
 FeedStep renew_vitals(Context& context, ClusterFeed& feed) {
-  SKEP_CO_TRY_ASSIGN(feed.vitals, co_await gather_vitals(context));
+  SKEP_CO_TRY_ASSIGN(feed.vitals, co_await gather_vitals(context, Role::deploy));
   feed.due_at = {};
   co_return kVitalsRestMin + kVitalsRestPerNode* std::ssize(feed.vitals);
 }
@@ -134,10 +134,12 @@ asio::awaitable<Status> send_feed(Context& context, ClusterFeed& feed, Exchange&
   co_return feed.state;
 }
 
-asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request&,
+asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request& request,
                                                 Exchange& exchange) {
   SKEP_CO_TRY(need_store(context));
-  if (context.feed.use_count() >= kWatchersMax)
+  // A task that may only read must not keep the pages out, nor a reader's pages an administrator's.
+  const long quarters = request.principal.role != Role::read ? 4 : request.login.empty() ? 2 : 3;
+  if (context.feed.use_count() >= kWatchersMax / 4 * quarters)
     co_return fail(ErrorKind::unavailable, "too many clients are watching this manager");
   std::shared_ptr<ClusterFeed> feed = context.feed.lock();
   if (!feed || !feed->state) {
@@ -150,8 +152,9 @@ asio::awaitable<Result<Response>> watch_cluster(Context& context, const Request&
   co_return Response::sent();
 }
 
-asio::awaitable<Result<Response>> cluster_status(Context& context, const Request&, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(NodeVitals vitals, co_await gather_vitals(context));
+asio::awaitable<Result<Response>> cluster_status(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(NodeVitals vitals, co_await gather_vitals(context, request.principal.role));
   std::string text;
   const auto keep = [&text](Picture picture) { text = std::move(picture.status); };
   SKEP_CO_TRY(co_await with_picture(context, std::move(vitals), keep));
