@@ -71,14 +71,16 @@ Result<int> show_status(const StatusOptions& options, const Session& session) {
 }  // namespace
 
 void add_status_command(Command root, const Session& session) {
-  const Command command =
-      root.command("status", "Say whether the cluster is well (exit code 0), or what is wrong", {});
+  const Command command = root.command(
+      "status", "Say what is wrong (exit code 0: nothing, 1: warning, 2: critical, 3: unknown)",
+      {});
   StatusOptions& options = command.own<StatusOptions>();
   command.flag("-a,--all", options.all, "List all problems, not only each check's worst");
   command.text("--format", options.format, "string", "Format output: 'json', or a Go template");
   command.run([&](const Words&) -> Result<int> {
     const Result<int> code = show_status(options, session);
-    if (!code) std::printf("UNKNOWN: %s\n", code.error().message.c_str());
+    if (!code)
+      std::fprintf(options.format ? stderr : stdout, "UNKNOWN: %s\n", code.error().message.c_str());
     return code.value_or(kStatusUnknown);
   });
 }

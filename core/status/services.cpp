@@ -32,6 +32,7 @@ struct SlotStory {
   const Task* waiting = nullptr;  // is wanted, but isn't known to run
   const Task* failed = nullptr;   // the last of the present template that ended by itself
   size_t recent_failures = 0;
+  bool has_completed = false;  // its last task ended with 0
 };
 
 model::WallTime changed_at(const Task& task) {
@@ -64,6 +65,7 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
       if (last && changed_at(*task) < changed_at(*last)) continue;
       last = task.get();
       story.failed = has_failed ? last : nullptr;
+      story.has_completed = state == TaskState::complete;
     }
   }
   return story;
@@ -72,8 +74,14 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
 Reason failure_of(const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
-  return {task.status.error.empty() ? "a task has failed" : task.status.error,
-          task.status.state == TaskState::failed ? task.id : model::TaskId()};
+  // The task's own error keeps Docker's wording, which scripts match.
+  const std::string code =
+      std::to_string(task.status.container.value_or(model::ContainerStatus()).exit_code);
+  const std::string exit = "task: non-zero exit (" + code + ")";
+  std::string text = task.status.error.empty() ? "a task has failed" : task.status.error;
+  if (text.starts_with(exit))
+    text.replace(0, exit.size(), "its program ended with exit code " + code);
+  return {text, task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
 // Nullopt while the slot is only starting, or is done.
@@ -87,6 +95,11 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
   // A failure from long before the task was made explains nothing.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepPatience))
     return failure_of(*story.failed);
+  if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
+  if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
+  // The cluster may keep no history.
+  if (task->start_at > now && !task->by_update && !task->start_after)
+    return Reason{"a task has ended, and waits for its restart"};
   if (!node || now - std::max(changed_at(*task), task->start_at) < kStepPatience)
     return std::nullopt;
   if (task->status.state == TaskState::ready) return std::nullopt;  // it waits for its turn
@@ -94,6 +107,19 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
     return Reason{"its health check hasn't passed yet", task->id};
   return Reason{"a task is still " + std::string(model::task_state_name(task->status.state)) +
                 " on " + node->description.hostname};
+}
+
+// The last failure under the present spec or the one before it. Requires: it has an update status.
+Reason failure_of_update(const store::View& view, const model::Service& service) {
+  const Task* last = nullptr;
+  view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
+    const bool has_failed =
+        task->status.state == TaskState::failed || task->status.state == TaskState::rejected;
+    const bool is_recent = task->spec_version + 1 >= service.spec_version;
+    if (has_failed && is_recent && (!last || changed_at(*last) <= changed_at(*task)))
+      last = task.get();
+  });
+  return last ? failure_of(*last) : Reason{service.update_status->message};
 }
 
 bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
@@ -141,8 +167,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   std::optional<Reason> missing;  // of a slot that runs nothing
   std::optional<Reason> stuck;    // of one whose next task doesn't start
-  std::optional<Reason> failure;  // of one whose last task has failed
-  bool keeps_failing = false;
+  std::optional<Reason> failure;  // of one that keeps failing
   for (const auto& [slot, rows] : orchestrator::slots_of(view, service, {}, now)) {
     if (rows.state == orchestrator::SlotState::vacant ||
         rows.state == orchestrator::SlotState::completed)
@@ -151,9 +176,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
     if (!missing && !story.runs) missing = reason_of(view, story, now);
     if (!stuck && story.runs && story.waiting) stuck = reason_of(view, story, now);
-    if (keeps_failing || !story.failed) continue;
-    failure = failure_of(*story.failed);
-    keeps_failing = story.recent_failures >= kFailuresOfALoop;
+    if (story.failed && story.recent_failures >= kFailuresOfALoop)
+      failure = failure_of(*story.failed);
   }
   std::vector<Problem> problems;
   const auto add = [&](Level level, Check check, const std::string& what, const Reason& reason) {
@@ -173,24 +197,29 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
         service.name + " runs " + std::to_string(counts.running) + " of " +
             std::to_string(desired) + (desired == 1 ? " task" : " tasks"),
         *missing);
-  } else if (keeps_failing && !stuck) {
+  } else if (failure && !stuck) {
     add(Level::warning, Check::services, service.name + " keeps failing", *failure);
   } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
              !fits_any_node(view, *spec)) {
-    add(Level::warning, Check::services, service.name + " runs nowhere",
-        {"no active node meets its constraints"});
+    add(Level::critical, Check::services, service.name + " runs nowhere",
+        {"no node that is up and active meets its constraints"});
   }
+  if (service.job) return problems;
   const model::UpdateStatus update = service.update_status.value_or(model::UpdateStatus());
-  const std::string change =
-      (update.state >= model::UpdateState::rollback_started ? "the rollback of "
-                                                            : "the update of ") +
-      service.name;
+  const bool rolls_back = update.state >= model::UpdateState::rollback_started;
+  const std::string change = (rolls_back ? "the rollback of " : "the update of ") + service.name;
   if (update.state == model::UpdateState::paused ||
       update.state == model::UpdateState::rollback_paused) {
     add(Level::warning, Check::updates, change + " is paused",
-        failure.value_or(Reason{update.message}));
+        missing ? Reason{"correct the service, or roll it back"}
+                : failure_of_update(view, service));
   } else if (stuck) {
     add(Level::warning, Check::updates, change + " is stuck", *stuck);
+  } else if (rolls_back && service.previous_spec_version == 0 &&  // a rollback by hand keeps one
+             (!update.completed_at || now - update.completed_at < kFailureMemory)) {
+    add(Level::warning, Check::updates,
+        "the update of " + service.name + " failed, and was taken back",
+        failure_of_update(view, service));
   }
   return problems;
 }

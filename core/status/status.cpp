@@ -15,6 +15,8 @@ constexpr int64_t kDiskWarningPercent = 90;
 constexpr int64_t kDiskCriticalPercent = 97;
 // A node renews its certificate long before this part of its life is left.
 constexpr int kCertificateLastPart = 10;
+// Older certificates keep their shorter life when the setting is raised.
+constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
   return std::to_string(some) + " of " + std::to_string(all) + " " + what;
@@ -102,6 +104,9 @@ class Assessment {
         add(Check::nodes, *node,
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",
             node->description.trouble);
+      } else if (const Vitals* vitals = vitals_of(*node);
+                 vitals && !vitals->driver_trouble.empty()) {
+        add(Check::nodes, *node, "has a driver that doesn't work", vitals->driver_trouble);
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
@@ -117,7 +122,9 @@ class Assessment {
       for (Problem& problem : problems_of(view_, *service, counts, facts_.now))
         report_.problems.push_back(std::move(problem));
     });
-    return all == 0 ? "none" : share(full, all, "run all their tasks");
+    return all == 0 ? "none"
+                    : share(full, all, "run all their tasks") +
+                          (all < report_.counts.size() ? ", not counting jobs" : "");
   }
 
   // services() finds their problems.
@@ -128,7 +135,9 @@ class Assessment {
       rolling += update && (update->state == model::UpdateState::updating ||
                             update->state == model::UpdateState::rollback_started);
     });
-    return (rolling ? std::to_string(rolling) : "none") + " in progress";
+    const auto troubled = std::ranges::count(report_.problems, Check::updates, &Problem::check);
+    return (rolling ? std::to_string(rolling) : "none") + " in progress" +
+           (troubled ? "; " + std::to_string(troubled) + " in trouble" : "");
   }
 
   std::string volumes() {
@@ -161,7 +170,8 @@ class Assessment {
       if (end <= facts_.now) {
         add(Check::certificates, *node, "has an expired certificate",
             "it must leave the cluster and join again", Level::critical);
-      } else if (end - facts_.now < cluster->spec.node_cert_expiry / kCertificateLastPart) {
+      } else if (end - facts_.now < std::min(cluster->spec.node_cert_expiry / kCertificateLastPart,
+                                             kCertificateNoticeMax)) {
         add(Check::certificates, *node, "hasn't renewed its certificate",
             "it expires at " + model::time_text(end));
       }

@@ -56,6 +56,7 @@ struct Vitals {
   std::string disk_trouble{};     // of a manager's log
   int64_t drift = 0;              // differences in its networks that aren't repaired yet
   std::string network_trouble{};  // from its probes
+  std::string driver_trouble{};   // of one that it needs
 };
 
 // What a manager knows beside its store.

@@ -12,12 +12,13 @@ watchers_agree() { expect "$(watch 0.5 | rows)" rows <"$lines"; }
 playground_up --nodes 2 >/dev/null
 watch 120 >"$lines" &
 wait_until 30 expect_match 'networks +ok +no drift on 2 of 2' status
+wait_until 30 expect_match 'nodes +ok' status
 expect_match 'disks .* [0-9]+ %' status
 expect_match 'UNKNOWN: .*not a swarm manager.*exit 3' eval 'status 2 | tr "\n" " "'
 
 at 1 service create -dq --name web --replicas 2 --stop-signal KILL busybox:1.28.3 sleep 900
 at 1 service create -dq --name broken --restart-condition none busybox:1.28.3 sh -c 'exit 7'
-wait_until 30 expect_match 'services +critical +broken runs 0 of 1 task: .*exit \(7\)' status
+wait_until 30 expect_match 'services +critical +broken runs 0 of 1 task: its program ended with exit code 7' status
 expect_match 'exit 2' status
 
 at 1 service rm broken
@@ -26,3 +27,6 @@ wait_until 30 expect_match 'updates +warning +the update of web is stuck: no sui
 wait_until 30 watchers_agree
 expect_match '"Outdated":true' rows <"$lines"
 expect 1 grep -c '"Reset"' "$lines"
+
+kill -KILL "$(playground pids 2 | sed -n 's/^containerd //p')"
+wait_until 30 expect_match "nodes +warning +${node}2 has a driver that doesn't work" status

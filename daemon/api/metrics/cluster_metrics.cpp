@@ -49,7 +49,8 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
            : Figure("skep_service_tasks_desired", counts.desired, "Tasks that should run."),
        {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
         "When a task last failed or was rejected, or 0."}});
-  if (!service.update_status) return;
+  if (!service.update_status || service.job)
+    return;  // a failed job is "paused" for Docker's client
   out.add(labels.with("state", model::update_state_name(service.update_status->state)),
           {{"skep_service_update", 1, "The state of the service's latest update."}});
 }

@@ -20,6 +20,11 @@ struct NodeReadings {
     drivers::DriverState state;
     bool needed = true;  // false for a balancer, while another one is in use
     std::map<std::string, drivers::OperationMetrics> operations{};
+
+    bool is_up() const {
+      return !state.refused && state.run.state == drivers::RunState::serving &&
+             state.probe == drivers::ProbeState::ready;
+    }
   };
 
   std::string version;
@@ -31,6 +36,9 @@ struct NodeReadings {
   ContainerRows containers;
   std::vector<Driver> drivers{};
 };
+
+// Copies the drivers' states. Call it on the loop.
+std::vector<NodeReadings::Driver> read_drivers(Context& context);
 
 // This node's own series.
 void add_node_metrics(Exposition& out, const NodeReadings& node);

@@ -59,9 +59,8 @@ void add_manager_metrics(Exposition& out, const manager::ManagerFigures& own) {
 void add_driver_metrics(Exposition& out, const NodeReadings::Driver& driver) {
   const drivers::DriverState& state = driver.state;
   const MetricLabels labels = MetricLabels().with("driver", state.name);
-  const bool up = !state.refused && state.run.state == drivers::RunState::serving &&
-                  state.probe == drivers::ProbeState::ready;
-  if (driver.needed) out.add(labels, {{"skep_driver_up", up, "1 if the driver is ready."}});
+  if (driver.needed)
+    out.add(labels, {{"skep_driver_up", driver.is_up(), "1 if the driver is ready."}});
   out.add(labels, {{"skep_driver_restarts_total", state.run.restarts, "Restarts of its process."}});
   for (const auto& [name, calls] : driver.operations) {
     const MetricLabels operation = labels.with("operation", name);

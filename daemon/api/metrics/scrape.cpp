@@ -24,18 +24,9 @@ asio::awaitable<void> refresh_traffic(Context& context) {
 }
 
 NodeReadings read_node(Context& context, Disks disks) {
-  NodeReadings node{context.options.version,   context.control.membership(),
-                    context.control.figures(), context.records.loop_lag,
-                    context.records.traffic,   std::move(disks),
-                    context.containers.list()};
-  auto spare = context.drivers.balancers();
-  if (spare.erase(context.drivers.lb_choice().name) == 0) spare.clear();
-  for (const drivers::DriverState& state : context.drivers.states()) {
-    node.drivers.push_back({state, !spare.contains(state.name)});
-    if (const Result<drivers::Plugin*> plugin = context.drivers.plugin(state.name))
-      node.drivers.back().operations = (*plugin)->metrics().operations();
-  }
-  return node;
+  return {context.options.version,   context.control.membership(), context.control.figures(),
+          context.records.loop_lag,  context.records.traffic,      std::move(disks),
+          context.containers.list(), read_drivers(context)};
 }
 
 asio::awaitable<Result<Response>> expose(LargeRead& read, std::function<void(Exposition&)> fill) {
@@ -76,6 +67,18 @@ asio::awaitable<Result<Response>> scrape_containers(Context& context, const Requ
 }
 
 }  // namespace
+
+std::vector<NodeReadings::Driver> read_drivers(Context& context) {
+  std::vector<NodeReadings::Driver> all;
+  auto spare = context.drivers.balancers();
+  if (spare.erase(context.drivers.lb_choice().name) == 0) spare.clear();
+  for (const drivers::DriverState& state : context.drivers.states()) {
+    all.push_back({state, !spare.contains(state.name)});
+    if (const Result<drivers::Plugin*> plugin = context.drivers.plugin(state.name))
+      all.back().operations = (*plugin)->metrics().operations();
+  }
+  return all;
+}
 
 std::span<const Route> metrics_routes() {
   static const Route routes[] = {

@@ -87,7 +87,7 @@ nlohmann::json short_row(const Picture& picture, const model::Service& service) 
                               model::port_text({port.target, port.protocol}));
     }
   }
-  if (const auto& update = service.update_status)
+  if (const auto& update = service.update_status; update && !service.job)
     json["Update"] = {{"State", model::update_state_name(update->state)},
                       {"Message", update->message}};
   return json;

@@ -5,11 +5,12 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/json_text.hpp"
+#include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
-#include "daemon/api/usage/disks.hpp"
 
 namespace skep::status {
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_trouble, drift, network_trouble)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_trouble, drift, network_trouble,
+                                   driver_trouble)
 }
 
 namespace skep::api {
@@ -44,6 +45,11 @@ asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, E
   status::Vitals vitals{.network_trouble = membership.network_trouble};
   if (membership.is_manager || membership.log_lost) vitals.disk_trouble = membership.error;
   vitals.drift = static_cast<int64_t>(context.control.figures().drift.open);
+  vitals.driver_trouble = context.containers.runtime_problem();
+  for (const NodeReadings::Driver& driver : read_drivers(context)) {
+    if (vitals.driver_trouble.empty() && driver.needed && !driver.is_up())
+      vitals.driver_trouble = driver.state.name + " isn't ready; see `skep plugin ls` there";
+  }
   const Disks disks = co_await measure_disks(context);
   if (disks.empty()) co_return fail(ErrorKind::internal, "its disks can't be measured");
   for (const auto& [name, disk] : disks) {
