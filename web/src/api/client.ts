@@ -68,16 +68,16 @@ export function failure(status: number, body: string): Error {
 /** Sends a request. Rejects with a sentence for the user. */
 export async function call<T>(method: string, path: string, body?: unknown): Promise<T> {
   const { login } = session;
-  const response = await fetch(path, {
-    method,
-    headers: { "Content-Type": "application/json", ...(login && { Authorization: `Bearer ${login.Token}` }) },
-    body: JSON.stringify(body),
-    signal: AbortSignal.timeout(REQUEST_MS_MAX),
-  }).catch(() => Promise.reject(new Error("the manager doesn't answer")));
+  const headers = { "Content-Type": "application/json", ...(login && { Authorization: `Bearer ${login.Token}` }) };
+  const send = (to: string, options?: RequestInit) =>
+    fetch(to, { ...options, headers, signal: AbortSignal.timeout(REQUEST_MS_MAX) }).catch(() =>
+      Promise.reject(new Error("the manager doesn't answer")),
+    );
+  const response = await send(path, { method, body: JSON.stringify(body) });
   const text = await response.text();
   if (response.ok) return JSON.parse(text || "null");
-  // A registry's refusal is a 401 too.
-  if (response.status === 401 && login === session.login && !path.startsWith("/distribution/")) {
+  // A 401 may be relayed from a registry or a worker. Only the manager itself answers a ping.
+  if (response.status === 401 && (await send("/_ping")).status === 401 && login === session.login) {
     setLogin(undefined, "your login has ended");
   }
   throw failure(response.status, text);
