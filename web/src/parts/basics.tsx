@@ -1,7 +1,7 @@
 // The small elements that all views are made of.
 // SPDX-License-Identifier: Apache-2.0
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import type { Answer } from "../api/hooks";
 import type { Labels, Service } from "../api/types";
 import { printable, sentence } from "../format";
@@ -46,19 +46,26 @@ export const Section = ({ title, children }: { title: ComponentChildren } & Chil
 
 type TabsProps = { base: string[]; current: string; views: Record<string, ComponentChildren> };
 
-/** Links to the views below the address `base`, and the current one of them. */
-export const Tabs = ({ base, current, views }: TabsProps) => (
-  <>
-    <nav class="tabs" aria-label="Details">
-      {Object.keys(views).map((name) => (
-        <a href={href(...base, name)} aria-current={name === current && "page"}>
-          {name}
-        </a>
-      ))}
-    </nav>
-    {Object.hasOwn(views, current) ? views[current] : <Missing what={`view ${current}`} />}
-  </>
-);
+/** Links to the views below the address `base`, and the current one of them. A terminal lives on behind the others. */
+export function Tabs({ base, current, views }: TabsProps) {
+  const hasTerminal = useRef(false);
+  hasTerminal.current ||= current === "terminal";
+  return (
+    <>
+      <nav class="tabs" aria-label="Details">
+        {Object.keys(views).map((name) => (
+          <a href={href(...base, name)} aria-current={name === current && "page"}>
+            {name}
+          </a>
+        ))}
+      </nav>
+      {Object.hasOwn(views, current) ? current !== "terminal" && views[current] : <Missing what={`view ${current}`} />}
+      <div key="terminal" hidden={current !== "terminal"}>
+        {hasTerminal.current && views.terminal}
+      </div>
+    </>
+  );
+}
 
 /** A command for a shell, to copy. */
 export function Command({ text }: { text: string }) {

@@ -41,7 +41,7 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
   terminal.attachCustomKeyEventHandler((event) => !(event.shiftKey && event.key === "Tab"));
   signal.addEventListener("abort", () => terminal.dispose());
   fit.fit();
-  const observer = new ResizeObserver(() => fit.fit());
+  const observer = new ResizeObserver(() => box.clientWidth > 0 && fit.fit()); // not while it is hidden
 
   function open(_: string, socket: WebSocket) {
     terminal.onData((text) => {
@@ -68,7 +68,7 @@ export function Terminal({ tasks }: { tasks: Task[] }) {
     (signal) => {
       if (!shell) return;
       const report = (why: unknown) => void (signal.aborted || setNote(sentence(messageOf(why))));
-      report("Shift+Tab leaves the terminal");
+      report("Shift+Tab moves the focus out. The shell stays open behind the tabs above");
       runShell(shell.taskId, box.current!, signal, report).then(() => report("the shell has ended"), report);
     },
     [shell],
@@ -100,7 +100,7 @@ export function Terminal({ tasks }: { tasks: Task[] }) {
           {note}
         </span>
       </div>
-      <div class="console screen shell">
+      <div class="console screen shell" hidden={!shell}>
         <div ref={box} />
       </div>
     </>
