@@ -322,10 +322,17 @@ def the_tasks_of_a_killed_node_are_seen_to_move(page):
 
 @case
 def a_node_is_drained_and_activated(page):
+    for name, label in (("db", ""), ("cache", "--label skep.volumes=move")):
+        create(name, f"--constraint node.hostname==node3 --mount source={name},target=/data {label}", "sleep 999")
+        page.go(f"services/{name}")
+        page.sees("1 of 1", ".heading")
     page.click("node3")
     page.click("Drain")
     page.sees("skep node update --availability drain node3", "dialog")
     page.sees("web.", "dialog")
+    page.sees("db.1 (volume db) will stay down", "dialog")
+    page.sees("cache.1 (volume cache) will start elsewhere without", "dialog")
+    skep("service rm db cache")
     confirm(page, "Drain")
     page.sees("No tasks")
     page.click("Activate")

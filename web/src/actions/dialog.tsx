@@ -14,6 +14,8 @@ import { Difference, differences } from "./difference";
 /** What an action would do. */
 export interface Plan<Spec> {
   effect: string;
+  /** More about the effect, which needs requests of its own. */
+  details?: preact.ComponentChildren;
   command: string;
   /** Absent for a removal. */
   after?: Spec;
@@ -84,6 +86,7 @@ function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; targe
           </label>
         )}
         <Loaded answer={answer}>{() => <p>{sentence(plan?.effect ?? String(planned))}</p>}</Loaded>
+        {plan?.details}
         {changes && <Difference changes={changes} />}
         {plan && <Command text={plan.command} />}
         <Failure error={refused ?? outcome.message} />

@@ -1,13 +1,16 @@
 // What can be done to a node: drain it, let it take tasks again, and remove it once it is down.
 // SPDX-License-Identifier: Apache-2.0
-import { call } from "../api/client";
+import { call, filters } from "../api/client";
 import { cluster, tasksOf } from "../api/cluster";
-import type { Node, NodeSpec } from "../api/types";
+import { useGet } from "../api/hooks";
+import type { Inspected, Node, NodeSpec, ServiceSpec } from "../api/types";
 import { count, naturally, shell } from "../format";
 import { isWanted, taskName } from "../model";
+import { Failure, Loaded } from "../parts/basics";
 import type { Action } from "./dialog";
 
 const TASKS_NAMED = 8;
+const FATES = { pin: "stay down until this node is active again", move: "start elsewhere without the data" };
 
 const othersThan = (node: Node) => [...cluster.nodes.values()].filter((other) => other.ID !== node.ID);
 
@@ -16,14 +19,40 @@ function argumentFor(node: Node): string {
   return /^\w/.test(node.Name) && othersThan(node).every((other) => other.Name !== node.Name) ? node.Name : node.ID;
 }
 
+const some = (names: string[]) =>
+  names.sort(naturally).slice(0, TASKS_NAMED).join(", ") + (names.length > TASKS_NAMED ? " and others" : "");
+
+/** What a drain does to the replicas whose data is on the node (docs/semantics.md#local-volumes). */
+function LocalVolumes({ node }: { node: Node }) {
+  const homes = useGet<{ Volume: string; Node: string; User: string }[]>("/skep/v1/volume-homes");
+  const labelled = useGet<Inspected<ServiceSpec>[]>(`/services?${filters({ label: ["skep.volumes"] })}`);
+  const serviceOf = new Map(
+    tasksOf(node.ID)
+      .filter(isWanted)
+      .map((task) => [taskName(task), cluster.services.get(task.Service)]),
+  );
+  function policyOf(user: string) {
+    const service = serviceOf.get(user);
+    if (!service) return undefined;
+    const label = labelled.data!.find(({ ID }) => ID === service.ID)?.Spec.Labels?.["skep.volumes"];
+    return label ?? (service.Mode === "replicated" && service.Desired === 1 ? "pin" : "move");
+  }
+  function warning([policy, fate]: [string, string]) {
+    const here = homes.data!.filter(({ Node, User }) => Node === node.ID && policyOf(User) === policy);
+    const names = some(here.map(({ User, Volume }) => `${User} (volume ${Volume})`));
+    return <Failure error={names && `${names} will ${fate}`} />;
+  }
+  const answer = { data: homes.data && labelled.data, error: homes.error ?? labelled.error };
+  return <Loaded answer={answer}>{() => Object.entries(FATES).map(warning)}</Loaded>;
+}
+
 function drainEffect(node: Node): string {
-  const names = tasksOf(node.ID).filter(isWanted).map(taskName).sort(naturally);
+  const names = tasksOf(node.ID).filter(isWanted).map(taskName);
   if (names.length === 0) return "it has no tasks, and will get none";
-  const some = names.slice(0, TASKS_NAMED).join(", ") + (names.length > TASKS_NAMED ? " and others" : "");
   const next = othersThan(node).some((other) => other.State === "ready" && other.Availability === "active")
     ? "Replicas move to other nodes, unless a constraint or a local volume ties them to this one"
     : "No other node can take them";
-  return `this stops ${count(names.length, "task")}: ${some}. ${next}`;
+  return `this stops ${count(names.length, "task")}: ${some(names)}. ${next}`;
 }
 
 const setAvailability = (node: Node, Availability: "drain" | "active"): Action<NodeSpec> => ({
@@ -32,6 +61,7 @@ const setAvailability = (node: Node, Availability: "drain" | "active"): Action<N
     after: { ...Spec, Availability },
     effect:
       Availability === "drain" ? drainEffect(node) : "it takes new tasks again. Running tasks stay where they are",
+    details: Availability === "drain" && <LocalVolumes node={node} />,
     command: shell("skep", "node", "update", "--availability", Availability, argumentFor(node)),
     run: (version) => call("POST", `/nodes/${node.ID}/update?version=${version}`, { ...Spec, Availability }),
   }),
