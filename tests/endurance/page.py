@@ -71,6 +71,7 @@ def the_overview_says_why_each_of_five_services_does_not_run(page):
     skep("service create -d --name typo httpd:9.9")
     for reason in ("DATABASE_URL is not set", "node.labels.gpu==yes", "8.79 TiB", "no answer on 5432", "httpd:9.9"):
         page.sees(reason, ".problems")
+    page.sees("The check is echo no answer", ".problems")
     skep("service rm crashes picky greedy sick typo")
     page.counts(0, ".problems a[href*=services]")
 
@@ -177,6 +178,9 @@ def an_image_is_changed_and_rolled_back(page):
     confirm(page, "Roll back")
     page.sees("was rolled back to httpd:2.4.34")
     assert spec() == before
+    page.click("Settings")
+    page.sees("Environment\nA", ".facts")
+    assert "A=b" not in page.text(".facts")
     page.go("events")
     page.sees("rolled back service web")
 

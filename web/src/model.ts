@@ -35,6 +35,9 @@ export const taskName = (task: Task) => `${cluster.services.get(task.Service)?.N
 /** The problems of a service or a node, worst first. */
 export const problemsOf = (id: string) => cluster.status.Problems.filter((problem) => problem.ID === id);
 
+/** Whether its tasks are meant to end. */
+export const isJob = (service: Service) => service.Mode.endsWith("job");
+
 /** Whether an update or a rollback is under way. */
 export const isRolling = (service: Service) => ["updating", "rollback_started"].includes(service.Update?.State ?? "");
 
@@ -66,8 +69,7 @@ export function taskState(task: Task): State {
 export function serviceState(service: Service): State {
   const { Running, Desired, Completed = 0 } = service;
   const level = problemsOf(service.ID)[0]?.Level;
-  if (service.Mode.endsWith("job"))
-    return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
+  if (isJob(service)) return { tone: level ?? (Running ? "busy" : "idle"), text: `${Completed} completed` };
   const tone = isRolling(service) || Running !== Desired ? "busy" : Desired ? "ok" : "idle";
   return { tone: level ?? tone, text: `${Running} of ${Desired}` };
 }

@@ -58,7 +58,7 @@ function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; targe
       throw new Error(`someone has just changed ${target.name}. Check the difference, and confirm again`);
     }
     const warnings = await plan!.run(now.Version.Index);
-    if (warnings?.length) setOutcome({ state: "done", message: `it is done, but ${warnings.join("; ")}` });
+    if (warnings?.length) setOutcome({ state: "done", message: `the change has begun, but ${warnings.join("; ")}` });
     else dialog.current?.close();
   }
   function submit(event: Event) {

@@ -4,6 +4,7 @@
 import { call, messageOf } from "../api/client";
 import type { Service, ServiceSpec, TaskSpec } from "../api/types";
 import { count, imageName, shell } from "../format";
+import { isJob } from "../model";
 import type { Action } from "./dialog";
 import { differences } from "./difference";
 
@@ -36,7 +37,7 @@ async function pinImage(template: TaskSpec) {
 }
 
 function replacement(service: Service, { UpdateConfig }: ServiceSpec): string {
-  if (service.Mode.endsWith("job")) return "this runs the job again";
+  if (isJob(service)) return "this runs the job again";
   const parallelism = UpdateConfig ? UpdateConfig.Parallelism : 1;
   return `this replaces ${count(service.Desired, "task")}, ${parallelism ? `${parallelism} at a time` : "all at once"}`;
 }

@@ -67,6 +67,7 @@ export interface TaskSpec {
   ContainerSpec: {
     Image: string;
     Command?: string[];
+    Env?: string[];
     Args?: string[];
     Healthcheck?: { Test?: string[] };
     Mounts?: { Type: string; Source?: string; Target: string }[];

@@ -11,8 +11,10 @@ import { useFirst } from "./lists";
 const NODES_ASKED = 5; // leaves one of the browser's connections free
 
 /** Polls `path` at a node. */
-export const useNodeGet = <T,>(node: Node, path: string) =>
-  useGet<T>(`/skep/v1/nodes/${node.ID}/engine${path}`, { version: node.State, poll: true });
+export function useNodeGet<T>(node: Node, path: string) {
+  const answer = useGet<T>(`/skep/v1/nodes/${node.ID}/engine${path}`, { version: node.State, poll: true });
+  return node.State === "down" ? { ...answer, error: `${node.Name} is down` } : answer;
+}
 
 /** A section for each node. */
 export function EachNode({ Part }: { Part: ComponentType<{ node: Node }> }) {

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
-import type { Inspected, Problem, ServiceSpec } from "../api/types";
+import type { Problem, ServiceSpec, TaskSpec } from "../api/types";
 import { printable, resources } from "../format";
 import { href, Message } from "./basics";
 import { useFirst } from "./lists";
@@ -19,16 +19,36 @@ function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
 /** The API keeps Docker's wording, which scripts match. */
 const plainly = (why: string) => why.replace(/^task: non-zero exit \((\d+)\)/, "its program ended with exit code $1");
 
-/** What a service asks of a node. The scheduler says only which kind of demand isn't met. */
-function Demands({ serviceId }: { serviceId: string }) {
-  const version = cluster.services.get(serviceId)?.SpecVersion;
-  const { data, error } = useGet<Inspected<ServiceSpec>>(`/services/${serviceId}`, { version });
+/** A cause names only the kind of setting that is involved. These find its value. */
+const SETTINGS: { cause: RegExp; words: string; of(template: TaskSpec): string | undefined }[] = [
+  {
+    cause: /unhealthy|health check/,
+    words: "The check is",
+    of: ({ ContainerSpec }) => ContainerSpec.Healthcheck?.Test?.slice(1).join(" "),
+  },
+  {
+    cause: /lack of memory/,
+    words: "The limit is",
+    of: ({ Resources }) => resources({ MemoryBytes: Resources?.Limits?.MemoryBytes }),
+  },
+  {
+    cause: /constraints|insufficient resources/,
+    words: "Each task needs",
+    of: ({ Placement, Resources }) =>
+      [...(Placement?.Constraints ?? []), resources(Resources?.Reservations)].filter(Boolean).join(", "),
+  },
+];
+
+/** That of the failed task, if there is one: the service may have been rolled back since. */
+function Setting({ problem: { ID = "", Task }, words, of }: { problem: Problem } & (typeof SETTINGS)[number]) {
+  const version = cluster.services.get(ID)?.SpecVersion;
+  const path = Task ? `/tasks/${Task}` : `/services/${ID}`;
+  const { data, error } = useGet<{ Spec: ServiceSpec | TaskSpec }>(path, { version });
   if (error) return <p class="muted">Its settings can't be read: {printable(error)}</p>;
-  const { Placement, Resources } = data?.Spec.TaskTemplate ?? {};
-  const demands = [...(Placement?.Constraints ?? []), resources(Resources?.Reservations)].filter(Boolean).join(", ");
-  return demands ? (
+  const value = data && of("TaskTemplate" in data.Spec ? data.Spec.TaskTemplate : data.Spec);
+  return value ? (
     <p class="muted">
-      Each task needs <code>{printable(demands)}</code>.
+      {words} <code>{printable(value)}</code>.
     </p>
   ) : null;
 }
@@ -52,8 +72,10 @@ export function Problems({ problems }: { problems: Problem[] }) {
                 <Message text={plainly(problem.Why)} />
               </p>
             )}
-            {/constraints|insufficient resources/.test(problem.Why ?? "") && problem.Kind === "service" && (
-              <Demands serviceId={problem.ID!} />
+            {SETTINGS.map(
+              (setting) =>
+                problem.Kind === "service" &&
+                setting.cause.test(problem.Why ?? "") && <Setting problem={problem} {...setting} />,
             )}
             {problem.Task && <LastLines taskId={problem.Task} />}
           </div>

@@ -1,11 +1,13 @@
 // An update or a rollback as it goes: how many old and new tasks there are.
 // SPDX-License-Identifier: Apache-2.0
 import { tasksOf } from "../api/cluster";
+import { useGet } from "../api/hooks";
 import type { Service } from "../api/types";
-import { imageName, sentence } from "../format";
-import { isRolling, isWanted, runs } from "../model";
+import { ago, imageName, sentence } from "../format";
+import { isJob, isRolling, isWanted, newestFirst, runs, taskName } from "../model";
 import { Badge, ServiceLink } from "./basics";
 
+const CAUSE_AGE_MS_MAX = 60_000; // a failure from longer before a rollback explains nothing
 const PHRASES: Record<string, string> = {
   updating: "is updating to",
   paused: "has paused its update to",
@@ -14,10 +16,23 @@ const PHRASES: Record<string, string> = {
   rollback_completed: "was rolled back to",
 };
 
-/** Nothing after an update that went well. */
+/** When it was, and the failure that led to it, while the history has that task. */
+function RolledBack({ service: { ID, SpecVersion } }: { service: Service }) {
+  const { data, error } = useGet<{ UpdateStatus?: { StartedAt?: string } }>(`/services/${ID}`, {
+    version: SpecVersion,
+  });
+  const start = data?.UpdateStatus?.StartedAt;
+  if (!start) return <>{error && sentence(error)}</>;
+  const [failed] = tasksOf(ID)
+    .filter((task) => task.Outdated && task.Error && Date.parse(start) - Date.parse(task.Since) < CAUSE_AGE_MS_MAX)
+    .sort(newestFirst);
+  return <>{sentence(ago(start) + (failed ? `, after ${taskName(failed)} failed: ${failed.Error}` : ""))}</>;
+}
+
+/** Nothing after an update that went well, nor for a job. */
 export function Rollout({ service }: { service: Service }) {
   const { State = "", Message } = service.Update ?? {};
-  if (!PHRASES[State]) return null;
+  if (!PHRASES[State] || isJob(service)) return null;
   const tasks = tasksOf(service.ID).filter(isWanted);
   const fresh = tasks.filter((task) => !task.Outdated);
   const running = fresh.filter(runs).length;
@@ -45,7 +60,9 @@ export function Rollout({ service }: { service: Service }) {
           </div>
         </>
       )}
-      {Message && !isRolling(service) && <p class="muted">{sentence(Message)}</p>}
+      {Message && !isRolling(service) && (
+        <p class="muted">{State === "rollback_completed" ? <RolledBack service={service} /> : sentence(Message)}</p>
+      )}
     </section>
   );
 }

@@ -40,12 +40,17 @@ function Health({ task }: { task: Task }) {
 const COLUMNS: Record<string, (task: Task) => preact.ComponentChildren> = {
   Task: (task) => (
     <>
-      <a href={href("tasks", task.ID)}>{taskName(task)}</a> {task.Outdated && <small>old version</small>}
+      <a href={href("tasks", task.ID)}>{taskName(task)}</a> {task.Outdated && <small>other version</small>}
     </>
   ),
   State: (task) => <Badge {...taskState(task)} />,
   Node: (task) => <NodeLink id={task.Node} />,
-  Since: (task) => <time title={task.Since}>{ago(task.Since)}</time>,
+  Since: (task) => (
+    <time title={task.Since}>
+      {taskState(task).text === "lost" && "started "}
+      {ago(task.Since)}
+    </time>
+  ),
   Details: (task) =>
     task.Error ? printable(task.Error) : (runs(task) || taskState(task).text === "starting") && <Health task={task} />,
 };

@@ -20,6 +20,14 @@ const VERBS: Labels = {
   destroy: "removed",
   exec: "ran a command in",
 };
+const UPDATE_STATES: Labels = {
+  updating: "began an update",
+  paused: "paused its update",
+  completed: "finished its update",
+  rollback_started: "began to roll back",
+  rollback_paused: "paused its rollback",
+  rollback_completed: "was rolled back",
+};
 const REQUESTS: Labels = {
   "POST /swarm/init": "created the cluster",
   "POST /skep/v1/ui/links": "made a link to this page",
@@ -38,7 +46,7 @@ function detailsOf(attributes: Labels): string {
   const describe = ([key, value]: [string, string]) => {
     const name = key.replace(/\.new$/, "");
     const old = attributes[`${name}.old`];
-    return `${name.replace("updatestate", "state")} ${old ? `${imageName(old)} → ` : ""}${imageName(value)}`;
+    return `${name} ${old ? `${imageName(old)} → ` : ""}${imageName(value)}`;
   };
   return Object.entries(attributes)
     .filter(([key]) => !key.endsWith(".old"))
@@ -51,14 +59,16 @@ function requestEntry({ Action, Actor }: Event, names: Map<string, string | unde
   const { user, status: _, service, rollback, ...rest } = Actor.Attributes;
   const [, method, noun, last = ""] = /^(\w+) \/(\w+)s\/(?:[^/]+\/)?([^/]+)$/.exec(Action) ?? [];
   const verb = rollback === "previous" ? "rolled back" : VERBS[method === "DELETE" ? "remove" : last];
+  if (last === "update") delete rest.image; // it is sent even if it stays; a new one has an event of its own
   const task = cluster.tasks.get(Actor.ID);
   const name = service ?? (task ? taskName(task) : (names.get(Actor.ID) ?? Actor.ID));
   return { who: user, what: verb ? `${verb} ${noun} ${name}` : (REQUESTS[Action] ?? Action), details: detailsOf(rest) };
 }
 
 function changeEntry({ Type, Action, Actor }: Event) {
-  const { name, ...rest } = Actor.Attributes;
-  return { who: "", what: `${Type} ${name || Actor.ID} was ${VERBS[Action]}`, details: detailsOf(rest) };
+  const { name, "updatestate.new": state = "", ...rest } = Actor.Attributes;
+  const happened = UPDATE_STATES[state] ?? `was ${VERBS[Action]}`;
+  return { who: "", what: `${Type} ${name || Actor.ID} ${happened}`, details: detailsOf(rest) };
 }
 
 /** Newest first. Leaves out the mounts and connections of containers, and what only repeats a request. */
@@ -68,7 +78,9 @@ function entriesOf(events: Event[]) {
   const names = new Map(changes.map(({ Actor }) => [Actor.ID, Actor.Attributes.name])); // of removed objects too
   const moment = ({ Actor, time }: Event) => `${names.get(Actor.ID) ?? Actor.ID} ${time}`;
   const requested = new Set(requests.map(moment));
-  const news = changes.filter((event) => changeEntry(event).details || !requested.has(moment(event)));
+  const news = changes.filter(
+    (event) => Object.keys(event.Actor.Attributes).some((key) => key !== "name") || !requested.has(moment(event)),
+  );
   return [...news, ...requests]
     .sort((a, b) => b.timeNano - a.timeNano)
     .map((event) => ({

@@ -6,7 +6,7 @@ import { cluster, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Service, ServiceSpec } from "../api/types";
 import { byName, count, imageName, printable } from "../format";
-import { problemsOf, serviceState } from "../model";
+import { isJob, problemsOf, serviceState } from "../model";
 import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs } from "../parts/basics";
 import { Table, useSearch } from "../parts/lists";
 import { Logs } from "../parts/logs";
@@ -86,6 +86,12 @@ const Settings = ({ service }: { service: Service }) => (
   </Loaded>
 );
 
+function whyNoTask(service: Service): string {
+  if (service.Mode === "replicated" && service.Desired === 0) return "It is scaled to 0. Scale it up to get a task.";
+  if (problemsOf(service.ID).length > 0) return "No task runs at the moment. The reason is above.";
+  return isJob(service) ? "The job isn't running. Restart runs it again." : "No task runs at the moment.";
+}
+
 /** At #/services/NAME/TAB. */
 export function ServiceView({ name, tab }: { name: string; tab: string }) {
   const service = cluster.services.get(name) ?? [...cluster.services.values()].find(({ Name }) => Name === name);
@@ -97,7 +103,7 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
       <Problems problems={problemsOf(ID)} />
       <Rollout service={service} />
       <Usage of="service" id={ID} />
-      <TasksAndHistory tasks={tasks} empty="No task is meant to run now. Scale or restart the service to get one." />
+      <TasksAndHistory tasks={tasks} empty={whyNoTask(service)} />
     </>
   );
   const about = (

@@ -12,10 +12,11 @@ import { Terminal } from "../parts/terminal";
 
 type Details = { Spec: TaskSpec; NetworksAttachments?: { Addresses?: string[] }[] };
 
-/** What most often explains a task's behaviour. Not the environment: others may see a page that is left open. */
+/** What most often explains a task's behaviour. No values of variables: others may see a page that is left open. */
 export const templateFacts = ({ ContainerSpec: container, Placement, Resources }: TaskSpec) => ({
   Image: container.Image,
   Command: shell(...(container.Command ?? []), ...(container.Args ?? [])),
+  Environment: container.Env?.map((variable) => variable.split("=")[0]).join("\n"),
   "Health check": container.Healthcheck?.Test?.slice(1).join(" "),
   Constraints: Placement?.Constraints?.join("\n"),
   Reserves: resources(Resources?.Reservations),
