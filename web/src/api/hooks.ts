@@ -7,6 +7,7 @@ import { follow, stream, type Reader } from "./stream";
 
 const POLL_MS = 10_000;
 const BATCH_MS = 100;
+const FIRST_BATCH_MS = 500; // a stream starts with its oldest items, and doesn't say when it has caught up
 /** How many lines of a log, or events, are kept. */
 export const FEED_ITEMS_MAX = 5000;
 
@@ -66,7 +67,7 @@ export function useFeed<T>(path: string, parser: Parser<T>, { endless }: { endle
       function open(contentType: string) {
         items = [];
         error = undefined;
-        if (endless) timer ??= setTimeout(show, BATCH_MS);
+        timer ??= setTimeout(show, FIRST_BATCH_MS);
         return parser(add, contentType);
       }
       function lost(why: unknown) {

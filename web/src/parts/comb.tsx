@@ -75,7 +75,7 @@ function Cell({ task, at, animated, labelled }: { task: Task; at: Point; animate
       >
         <title>{printable(`${taskName(task)}: ${task.Error ?? text}`)}</title>
         <path d={`M0 0${HEXAGON}`} />
-        {labelled && <text>{service?.Name.replace(`${service.Stack}_`, "").slice(0, 5)}</text>}
+        {labelled && <text>{service?.Name.replace(`${service.Stack}_`, "").replace(/^(.{4}).{2,}/, "$1…")}</text>}
       </g>
     </a>
   );

@@ -7,7 +7,7 @@ import { cluster } from "../api/cluster";
 import { FEED_ITEMS_MAX, useFeed, type Parser } from "../api/hooks";
 import { frameReader, lineReader } from "../api/stream";
 import { clock, count, printable } from "../format";
-import { hue, taskName } from "../model";
+import { hue, isLive, taskName } from "../model";
 import { Failure, href } from "./basics";
 import { useSearch } from "./lists";
 
@@ -45,6 +45,7 @@ function LogLine({ line: { time, taskId = "", text, isStderr }, query }: { line:
         <time title={time}>{time && clock(time)}</time>
         <a href={href("tasks", taskId)} tabindex={-1} style={hue(task?.Slot ?? taskId.charCodeAt(1))}>
           {task ? taskName(task) : taskId.slice(0, 8)}
+          {task && !isLive(task) && ` (${task.State})`}
         </a>
         <span>{start < 0 ? text : [text.slice(0, start), <mark>{text.slice(start, end)}</mark>, text.slice(end)]}</span>
       </div>
@@ -71,7 +72,9 @@ export function Logs({ of, sources, endless }: { of: string; sources: number; en
       <div class="controls toolbar">
         {field}
         <span class="muted">
-          {query && `${found.length} of `}the last {count(lines.length, "line")}
+          {query && `${found.length} of `}
+          {lines.length >= tail && "the last "}
+          {data ? count(lines.length, "line") : !error && "Loading…"}
           {found.length > LINES_SHOWN && `; ${LINES_SHOWN} are shown`}
         </span>
         {frozen && endless && <button onClick={() => setFrozen(undefined)}>Follow again</button>}

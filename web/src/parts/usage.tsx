@@ -29,6 +29,10 @@ const MEMORY = {
 type Values = (number | null)[];
 type History = { Times: number[]; NanoCPUs: Values; MemoryBytes: Values; Missing?: string[] };
 
+/** The indexes of samples without a neighbour. They get a dot, since they make no line. */
+const loneSamples = ({ data: [, values = []] }: uPlot) =>
+  [...values.keys()].filter((at) => values[at] != null && values[at - 1] == null && values[at + 1] == null);
+
 function Chart({ kind, times, values }: { kind: typeof CPU | typeof MEMORY; times: number[]; values: Values }) {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>();
@@ -41,11 +45,20 @@ function Chart({ kind, times, values }: { kind: typeof CPU | typeof MEMORY; time
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
       scales: { y: { range: (_, _min, max) => [0, Math.max(max * 1.15, kind.topMin)] } },
-      series: [{}, { stroke: kind.colour, fill: `${kind.colour}22`, width: 2, points: { show: false } }],
+      series: [
+        {},
+        {
+          stroke: kind.colour,
+          fill: `${kind.colour}22`,
+          width: 2,
+          points: { show: false, filter: loneSamples, fill: kind.colour },
+        },
+      ],
       axes: [
         {
           ...AXIS,
-          size: 24,
+          size: 30,
+          gap: 11,
           space: 70,
           incrs: [60, 120, 300, 600, 1200, 1800],
           grid: { show: false },
