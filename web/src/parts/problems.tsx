@@ -16,9 +16,6 @@ function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
   ];
 }
 
-/** The API keeps Docker's wording, which scripts match. */
-const plainly = (why: string) => why.replace(/^task: non-zero exit \((\d+)\)/, "its program ended with exit code $1");
-
 /** A cause names only the kind of setting that is involved. These find its value. */
 const SETTINGS: { cause: RegExp; words: string; of(template: TaskSpec): string | undefined }[] = [
   {
@@ -69,7 +66,7 @@ export function Problems({ problems }: { problems: Problem[] }) {
           <div>
             {problem.Why && (
               <p>
-                <Message text={plainly(problem.Why)} />
+                <Message text={problem.Why} />
               </p>
             )}
             {SETTINGS.map(
