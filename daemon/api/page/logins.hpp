@@ -23,7 +23,7 @@ struct Login {
   std::string id;  // the hash of its token; empty until the code is used
   model::Principal principal;
   model::WallTime expires;
-  // The users whose removal ends it: who made the link, and for whom. The value is the time of the
+  // The users whose removal ends it: the link's maker and its user. The value is the time of the
   // user's creation, so a new user of the same name inherits nothing.
   std::map<std::string, int64_t> users;
   std::string node;  // the manager's id, which it loses when it leaves its cluster

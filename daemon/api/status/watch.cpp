@@ -5,7 +5,7 @@
 // for a multiple of the time that this took, so a large, busy cluster is shown later instead of slowing
 // its manager down. A watcher that falls behind gets everything again, and holds no old state.
 //
-// Neither needs a leader: they matter most when there is none.
+// Both work without a leader, since that is when they matter most.
 // SPDX-License-Identifier: Apache-2.0
 #include <deque>
 
