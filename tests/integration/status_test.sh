@@ -5,12 +5,13 @@ source "$(dirname "$0")/lib.sh"
 node=$SKEP_PLAYGROUND_PREFIX
 lines=$SKEP_PLAYGROUND_DIR/${node}1/lines
 status() { at "${1:-1}" status && echo "exit 0" || echo "exit $?"; }
-watch() { curl -sN --max-time "$1" --unix-socket "$SKEP_PLAYGROUND_DIR/${node}1/skep.sock" http://skep/skep/v1/watch || true; }
+# watch SECONDS: fails unless the stream lasts until curl times out.
+watch() { curl -sN --max-time "$1" --unix-socket "$SKEP_PLAYGROUND_DIR/${node}1/skep.sock" http://skep/skep/v1/watch || (($? == 28)); }
 rows() { jq -cSs 'map(.Nodes + .Services + .Tasks) | add | del(.[] | nulls)'; }
-watchers_agree() { expect "$(watch 0.5 | rows)" rows <"$lines"; }
+watchers_agree() { fresh=$(watch 0.5) && [[ $fresh ]] && expect "$(rows <<<"$fresh")" rows <"$lines"; }
 
 playground_up --nodes 2 >/dev/null
-watch 120 >"$lines" &
+! watch 120 >"$lines" &  # ends with the playground
 wait_until 30 expect_match 'networks +ok +no drift on 2 of 2' status
 wait_until 30 expect_match 'nodes +ok' status
 expect_match 'disks .* [0-9]+ %' status
