@@ -18,6 +18,7 @@
 #include <cstring>
 
 #include "core/model/printable.hpp"
+#include "daemon/base/async/within.hpp"
 
 namespace skep::agent {
 namespace {
@@ -27,10 +28,7 @@ constexpr int kArchiveSocketBytes = 1 << 20;  // lets the program work while the
 
 asio::awaitable<Status> unless_silent(asio::awaitable<Status> work, std::chrono::minutes limit,
                                       const char* who = "its storage") {
-  using asio::experimental::awaitable_operators::operator||;
-  asio::steady_timer deadline(co_await asio::this_coro::executor, limit);
-  auto first = co_await (std::move(work) || deadline.async_wait(asio::use_awaitable));
-  if (first.index() == 0) co_return std::get<0>(std::move(first));
+  if (std::optional<Status> done = co_await async::within(limit, std::move(work))) co_return *done;
   co_return fail(ErrorKind::deadline, std::string(who) + " hasn't responded for " +
                                           std::to_string(limit.count()) + " minutes");
 }
