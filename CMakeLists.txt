@@ -7,7 +7,7 @@ cmake_minimum_required(VERSION 3.25)
 # The clang versions in Debian 12 and 13.
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
-project(skep VERSION 0.9.0 LANGUAGES C CXX)
+project(skep VERSION 0.10.0 LANGUAGES C CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -25,10 +25,11 @@ enum class FeatureLevel : uint32_t {
   operations = 6,       // tunnels to nodes, users, the last lines of a failed task
   networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
   volumes = 8,          // claims on local volumes, cluster volumes, holds
+  deploys = 9,          // revisions of stacks, dependencies, canaries, shared local volumes
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::volumes;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::deploys;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -45,6 +46,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.8";
     case FeatureLevel::volumes:
       return "0.9";
+    case FeatureLevel::deploys:
+      return "0.10";
   }
   return "(a newer version than this one)";
 }

@@ -74,7 +74,7 @@ struct PortConfig {
   uint16_t target = 0;     // in the container
   uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator or the task's node chooses
   PublishMode mode = PublishMode::ingress;
-  Ipv4 address = {};  // plain containers only: the node's one address that answers; none: all
+  Ipv4 address = {};  // host mode only: the node's one address that answers; none: all
   auto operator<=>(const PortConfig&) const = default;
 
   Port on_node() const { return {published, protocol}; }
@@ -544,6 +544,7 @@ struct UpdateStatus {
   // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
   // left, or a rollback restored it and it had run before.
   bool reached = false;
+  uint64_t canary = 0;  // it stops after this many slots, until it is promoted; 0: no limit
   bool operator==(const UpdateStatus&) const = default;
 };
 
@@ -551,6 +552,7 @@ struct UpdateStatus {
 struct JobStatus {
   uint64_t iteration = 0;   // the spec version that began it; older tasks belong to earlier runs
   WallTime last_execution;  // when it began, by the leader's clock
+  bool skipped = false;     // it has no tasks: a rollback or an import stored the spec
   bool operator==(const JobStatus&) const = default;
 };
 
@@ -567,6 +569,8 @@ struct Service {
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
   std::optional<JobStatus> job;  // present if and only if the mode is one of the two jobs
+  // The dependency that holds back the tasks of the current spec, in words. Empty: none does.
+  std::string waits_for{};
   bool operator==(const Service&) const = default;
 };
 
@@ -681,6 +685,7 @@ struct Task {
   std::vector<NetworkAddress> addresses;
   std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
+  bool must_move = false;  // a rebalance chose it, so the rolling update replaces it
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.
@@ -702,7 +707,7 @@ struct VolumeClaim {
   std::string service;  // its name
   uint64_t slot = 0;
   std::string volume;
-  NodeId node;
+  NodeId node;           // none: the machine has yet to join
   std::string hostname;  // of `node`, which may have been removed since
   // The slot's last move: the host name of the node that it left, and its first task on `node`.
   // Both are unset if it never moved, and the task also if the data moved along.

@@ -20,6 +20,7 @@
 
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
+#include "core/model/stack.hpp"
 
 namespace skep::proto {
 class Cluster;
@@ -29,6 +30,7 @@ class Network;
 class Node;
 class Secret;
 class Service;
+class StackRevision;
 class Task;
 class VolumeClaim;
 class VolumeHold;
@@ -49,6 +51,7 @@ enum class Kind : uint8_t {
   volume_claim = 9,
   volume = 10,
   volume_hold = 11,
+  stack_revision = 12,
 };
 
 // The traits of a noun T:
@@ -144,14 +147,20 @@ struct Noun<model::VolumeHold> {
   using Message = proto::VolumeHold;
 };
 
+template <>
+struct Noun<model::StackRevision> {
+  static constexpr Kind kKind = Kind::stack_revision;
+  using Message = proto::StackRevision;
+};
+
 template <class... T>
 struct NounList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                       model::Service, model::VolumeClaim, model::VolumeHold, model::ClusterVolume,
-                       model::Task>;
+                       model::Service, model::StackRevision, model::VolumeClaim, model::VolumeHold,
+                       model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

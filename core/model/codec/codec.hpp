@@ -19,6 +19,7 @@
 #include "core/model/files.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
+#include "core/model/stack.hpp"
 
 // The types that other modules convert: the name of both struct and message, and the one in errors.
 #define SKEP_ENCODED_TYPES(X)       \
@@ -41,6 +42,8 @@
   X(PortConfig, "port")             \
   X(Service, "service")             \
   X(ServiceSpec, "service spec")    \
+  X(StackChange, "stack change")    \
+  X(StackRevision, "revision")      \
   X(Task, "task")                   \
   X(TaskSpec, "task spec")          \
   X(TaskStatus, "status")           \

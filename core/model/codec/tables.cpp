@@ -11,6 +11,7 @@
 #include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/required_level.hpp"
+#include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
 
 namespace skep::codec {
@@ -489,11 +490,13 @@ void fields(auto& visit, Is<model::UpdateStatus> auto& value) {
   SKEP_FIELD(slots);
   SKEP_FIELD(failures);
   SKEP_FIELD(reached);
+  SKEP_FIELD(canary);
 }
 
 void fields(auto& visit, Is<model::JobStatus> auto& value) {
   SKEP_FIELD(iteration);
   SKEP_FIELD_AS(last_execution, last_execution_unix_ns);
+  SKEP_FIELD(skipped);
 }
 
 void fields(auto& visit, Is<model::Service> auto& value) {
@@ -506,6 +509,7 @@ void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(ports);
   SKEP_FIELD(virtual_ips);
   SKEP_FIELD(job);
+  SKEP_FIELD(waits_for);
 }
 
 // --- task
@@ -555,6 +559,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(outgoing);
   SKEP_FIELD(is_restart);
   SKEP_FIELD(lost_node);
+  SKEP_FIELD(must_move);
   SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);
   SKEP_FIELD(volumes);
@@ -602,7 +607,7 @@ void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
   SKEP_FIELD(service);
   SKEP_FIELD(slot);
   SKEP_FIELD(volume);
-  SKEP_FIELD(node);
+  visit(OrNone{value.node}, SKEP_WIRE(node));
   SKEP_FIELD(hostname);
   SKEP_FIELD(former_hostname);
   visit(OrNone{value.moved_task}, SKEP_WIRE(moved_task));
@@ -743,6 +748,32 @@ void fields(auto& visit, File& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
   SKEP_FIELD(spec);
+}
+
+// --- stacks
+
+void fields(auto& visit, Is<model::StackRevision> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD(stack);
+  SKEP_FIELD(number);
+  SKEP_FIELD(user);
+  SKEP_FIELD(reason);
+  SKEP_FIELD(services);
+  SKEP_FIELD(changed);
+}
+
+void fields(auto& visit, Is<model::StackChange> auto& value) {
+  SKEP_FIELD(stack);
+  SKEP_FIELD(base);
+  SKEP_FIELD(user);
+  SKEP_FIELD(rollback_to);
+  SKEP_FIELD(skips_jobs);
+  SKEP_FIELD(networks);
+  SKEP_FIELD(configs);
+  SKEP_FIELD(secrets);
+  SKEP_FIELD(services);
+  SKEP_FIELD(removed);
 }
 
 // --- the functions of codec.hpp

@@ -1,0 +1,58 @@
+// A *stack* is the services that carry one value of Docker's namespace label.
+//
+// The label alone says what belongs to a stack, so Docker's clients and ours see the same stacks.
+// skep adds a history: each *revision* holds the specs of all services at one time.
+//
+// The rules: docs/semantics.md#stacks
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+
+namespace skep::model {
+
+inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
+// On a version of a stack's config or secret: the name that the deploy gave it.
+inline constexpr const char* kStackFileLabel = "skep.stack.file";
+
+// The stack that an object with these labels belongs to; empty if it has none.
+inline std::string stack_name(const Labels& labels) {
+  const auto found = labels.find(kStackLabel);
+  return found == labels.end() ? std::string() : found->second;
+}
+
+using StackRevisionId = Id<struct StackRevisionTag>;
+
+// Immutable.
+struct StackRevision {
+  StackRevisionId id;
+  Meta meta;
+  std::string stack;
+  uint64_t number = 0;                // from 1
+  std::string user;                   // empty: unknown
+  std::string reason;                 // "deploy", "rollback to 3"
+  std::vector<ServiceSpec> services;  // as stored, in order of name
+  std::vector<std::string> changed;   // the services that differ from the revision before
+  bool operator==(const StackRevision&) const = default;
+};
+
+// A deploy or a rollback (core/planner/stack_requests.hpp).
+struct StackChange {
+  std::string stack;
+  uint64_t base = 0;  // the fingerprint of the stack that it was planned for
+  std::string user{};
+  uint64_t rollback_to = 0;  // a revision's number; 0: it is a deploy
+  bool skips_jobs = false;   // changed jobs are stored, but don't run
+  // These three are created.
+  std::vector<NetworkSpec> networks{};
+  std::vector<FileSpec> configs{};
+  std::vector<FileSpec> secrets{};
+  std::vector<ServiceSpec> services{};  // created or updated; files are found by name
+  std::vector<std::string> removed{};   // names of services
+  bool operator==(const StackChange&) const = default;
+};
+
+}  // namespace skep::model
