@@ -17,6 +17,10 @@ void Services::reset(const store::View& view) {
   view.each_service([&](const store::Row<model::Service>& service) {
     follow_service(view, {nullptr, service});
   });
+  // A stack's removed service is erased before its tasks, which may have been lost with a leader.
+  view.each_task([&](const store::Row<model::Task>& task) {
+    if (!view.service(task->service)) changed_.insert(task->service);
+  });
 }
 
 void Services::follow(const store::View& view, const store::RowChange& change) {

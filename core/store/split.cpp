@@ -20,15 +20,46 @@ struct KeyOf {
   Key operator()(const Erase& c) const { return {c.kind, c.id}; }
 };
 
-// An answer and the number of changes that must precede it.
+// Changes that go into the same part.
+using Unit = std::vector<Change>;
+
+// Each row with the specs before it. A request's services and revisions join the first of them.
+std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
+  std::map<KeyOf::Key, const Draft::Answer*> requests;
+  for (const Draft::Answer& answer : draft.answers()) {
+    for (const KeyOf::Key& key : answer.required_rows) {
+      if (key.first == Kind::service || key.first == Kind::stack_revision)
+        requests.emplace(key, &answer);
+    }
+  }
+  std::map<const Draft::Answer*, size_t> places;
+  std::vector<Unit> units;
+  Unit next;
+  for (Change& change : changes) {
+    const KeyOf::Key key = std::visit(KeyOf(), change);
+    next.push_back(std::move(change));
+    if (key.first == Kind::spec) continue;
+    size_t place = units.size();
+    if (const auto request = requests.find(key); request != requests.end())
+      place = places.emplace(request->second, place).first->second;
+    if (place == units.size()) units.emplace_back();
+    units[place].insert(units[place].end(), next.begin(), next.end());
+    next.clear();
+  }
+  return units;
+}
+
+// An answer and the number of units that must precede it.
 struct DueAnswer {
   size_t after = 0;
   Row<AnsweredRequest> request;
 };
 
-std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Change>& changes) {
+std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Unit>& units) {
   std::map<KeyOf::Key, size_t> places;
-  for (size_t i = 0; i < changes.size(); ++i) places[std::visit(KeyOf(), changes[i])] = i + 1;
+  for (size_t i = 0; i < units.size(); ++i) {
+    for (const Change& change : units[i]) places[std::visit(KeyOf(), change)] = i + 1;
+  }
   std::vector<DueAnswer> due;
   for (const Draft::Answer& answer : draft.answers()) {
     size_t after = 0;
@@ -48,11 +79,11 @@ class Filling {
  public:
   Filling(model::WallTime time, size_t bytes_max) : bytes_max_(bytes_max) { part_.time = time; }
 
-  void add(const Change* first, size_t count) {
+  void add(const Unit& unit) {
     size_t bytes = 0;
-    for (size_t i = 0; i < count; ++i) bytes += encoded_bytes(first[i]);
+    for (const Change& change : unit) bytes += encoded_bytes(change);
     make_room(bytes);
-    part_.changes.insert(part_.changes.end(), first, first + count);
+    part_.changes.insert(part_.changes.end(), unit.begin(), unit.end());
   }
   void add(const Row<AnsweredRequest>& request) {
     make_room(encoded_bytes(*request));
@@ -95,17 +126,14 @@ std::vector<Part> split(const Draft& draft, model::WallTime time, size_t bytes_m
     parts.push_back({std::move(whole), std::move(bytes)});
     return parts;
   }
-  const std::vector<Change>& changes = whole.changes;
-  const std::vector<DueAnswer> due = due_answers(draft, changes);
+  const std::vector<Unit> units = units_of(draft, std::move(whole.changes));
+  const std::vector<DueAnswer> due = due_answers(draft, units);
   Filling filling(time, bytes_max);
   auto next = due.begin();
-  for (size_t done = 0;;) {
+  for (size_t done = 0;; ++done) {
     for (; next != due.end() && next->after <= done; ++next) filling.add(next->request);
-    if (done == changes.size()) return filling.finish();
-    const bool spec = std::holds_alternative<SpecRow>(changes[done]);
-    const size_t count = spec && done + 1 < changes.size() ? 2 : 1;
-    filling.add(&changes[done], count);
-    done += count;
+    if (done == units.size()) return filling.finish();
+    filling.add(units[done]);
   }
 }
 
