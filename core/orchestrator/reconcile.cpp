@@ -26,6 +26,7 @@ void remove_stale_tasks(store::Draft& draft, model::ServiceId id, const model::S
 // Returns the number of new tasks.
 size_t reconcile_slots(store::Draft& draft, const model::Service& service, const Slots& slots,
                        model::NodeId only, model::WallTime now, model::IdSource& ids) {
+  if (service.job && service.job->skipped) return 0;
   const store::Row<model::ServiceSpec> spec = draft.spec_of(service);
   SKEP_ASSERT(spec != nullptr, "a service's present spec is in the store as long as the service");
   const SlotPlan plan = plan_slots(draft, *spec, slots, only);

@@ -18,6 +18,7 @@
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
+#include "core/planner/stack_requests.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/update/match.hpp"
@@ -228,8 +229,10 @@ Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t versi
 }
 
 Status remove_service(store::Draft& draft, model::ServiceId id) {
-  if (!draft.service(id)) return fail(ErrorKind::not_found, "service " + id.str() + " not found");
+  const store::Row<model::Service> service = draft.service(id);
+  if (!service) return fail(ErrorKind::not_found, "service " + id.str() + " not found");
   draft.erase(id);
+  forget_empty_stack(draft, model::stack_name(draft.spec_of(*service)->labels));
   return {};
 }
 

@@ -1,0 +1,200 @@
+// Reads a stack, and works out what a deploy or a rollback has to change.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <set>
+
+#include "core/model/files.hpp"
+#include "core/model/networks.hpp"
+#include "core/planner/stack_requests.hpp"
+#include "core/store/transaction_codec.hpp"
+
+namespace skep::planner {
+namespace {
+
+// Adds the stack's label. Errors: invalid.
+template <class Spec>
+Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::string& stack) {
+  std::set<std::string> names;
+  for (Spec& spec : specs) {
+    if (spec.name.empty()) return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
+    if (!names.insert(store::lower_case(spec.name)).second)
+      return fail(ErrorKind::invalid, noun + " " + spec.name + " is given twice");
+    spec.labels[model::kStackLabel] = stack;
+  }
+  return {};
+}
+
+// The setting for which `present` can't stand in for `wanted`; empty if it can.
+std::string_view unfit_setting(const model::Network& present, const model::NetworkSpec& wanted) {
+  if (wanted.internal != present.spec.internal) return "internal";
+  if (wanted.subnet && wanted.subnet != present.subnet) return "its subnet";
+  if (!std::ranges::includes(present.spec.options, wanted.options)) return "its driver's options";
+  return {};
+}
+
+Status drop_existing_networks(const store::View& view, model::StackChange& change,
+                              std::vector<std::string>& warnings) {
+  for (model::NetworkSpec& wanted : std::exchange(change.networks, {})) {
+    const store::Row<model::Network> present = view.network_by_name(wanted.name);
+    const std::string network = "network " + wanted.name;
+    if (!present) {
+      change.networks.push_back(std::move(wanted));
+    } else if (const std::string_view setting = unfit_setting(*present, wanted); !setting.empty()) {
+      return fail(ErrorKind::conflict, network + " exists with another value for " +
+                                           std::string(setting) +
+                                           ", and can't be changed; give it a new name");
+    } else if (model::stack_name(present->spec.labels) != change.stack) {
+      warnings.push_back(network + " exists outside this stack, and is used as it is");
+    } else if (present->spec != wanted) {
+      warnings.push_back(network + " keeps its settings; give it a new name to change them");
+    }
+  }
+  return {};
+}
+
+// The name of the file's next version. `versions` is how many it has now.
+template <class File>
+std::string version_name(const store::View& view, const std::string& name, size_t versions,
+                         const std::set<std::string>& taken) {
+  for (size_t number = versions + 1;; ++number) {
+    const std::string suffix = "-v" + std::to_string(number);
+    std::string next = name.substr(0, model::kFileNameLengthMax - suffix.size()) + suffix;
+    if (!view.by_name<File>(next) && !taken.contains(next)) return next;
+  }
+}
+
+// Leaves the new versions in `files`, and points the services at the right ones.
+template <class File>
+void version_files(const store::View& view, model::StackChange& change,
+                   std::vector<model::FileSpec>& files) {
+  std::map<std::string, std::vector<store::Row<File>>> versions;
+  view.each<File>([&](const store::Row<File>& file) {
+    if (model::stack_name(file->spec.labels) != change.stack) return;
+    const auto label = file->spec.labels.find(model::kStackFileLabel);
+    versions[label == file->spec.labels.end() ? file->spec.name : label->second].push_back(file);
+  });
+  const auto each_reference = [&](auto& spec, const auto& visit) {
+    std::ranges::for_each(spec.task.container.*model::kKindOf<File>.references, visit);
+  };
+  std::set<std::string> in_use, taken;
+  for (const auto& [name, service] : read_stack(view, change.stack).services)
+    each_reference(*view.spec_of(*service), [&](const auto& file) { in_use.insert(file.name); });
+
+  std::map<std::string, std::string> chosen;
+  for (model::FileSpec& wanted : std::exchange(files, {})) {
+    std::string& name = chosen[wanted.name];
+    for (const store::Row<File>& version : versions[wanted.name]) {
+      model::Labels labels = version->spec.labels;
+      labels.erase(model::kStackFileLabel);
+      const bool same = version->spec.data == wanted.data && labels == wanted.labels &&
+                        version->spec.templating == wanted.templating;
+      if (same && !in_use.contains(name)) name = version->spec.name;
+    }
+    if (!name.empty()) continue;
+    // Other stacks may refer to a name that the user chose. The usual one stays free for Docker's
+    // client, which fails if a file of that name has other data.
+    const bool plain =
+        !wanted.name.starts_with(change.stack + "_") && !view.by_name<File>(wanted.name);
+    name = plain ? wanted.name
+                 : version_name<File>(view, wanted.name, versions[wanted.name].size(), taken);
+    taken.insert(name);
+    wanted.labels[model::kStackFileLabel] = std::exchange(wanted.name, name);
+    files.push_back(std::move(wanted));
+  }
+  for (model::ServiceSpec& spec : change.services) {
+    each_reference(spec, [&](model::FileReference& reference) {
+      if (const auto own = chosen.find(reference.name); own != chosen.end())
+        reference.name = own->second;
+      const store::Row<File> file = view.by_name<File>(reference.name);
+      reference.id = file ? file->id.str() : "";
+    });
+  }
+}
+
+template <class Object, class Spec>
+size_t bytes_as_rows(const std::vector<Spec>& specs) {
+  size_t bytes = 0;
+  for (const Spec& spec : specs) bytes += store::encoded_bytes(store::upsert(Object{.spec = spec}));
+  return bytes;
+}
+
+// Whether a user has changed the stack since its newest revision. A service that has rolled back by
+// itself doesn't count: undoing that would bring back what failed.
+bool was_edited(const store::View& view, const Stack& stack) {
+  const std::vector<model::ServiceSpec>& recorded = stack.revisions.back()->services;
+  return !std::ranges::equal(stack.services, recorded, [&](const auto& entry, const auto& spec) {
+    const std::optional<model::UpdateStatus>& update = entry.second->update_status;
+    return *view.spec_of(*entry.second) == spec ||
+           (update && update->state >= model::UpdateState::rollback_started);
+  });
+}
+
+}  // namespace
+
+Stack read_stack(const store::View& view, const std::string& name) {
+  Stack stack;
+  view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
+    if (revision->stack == name) stack.revisions.push_back(revision);
+  });
+  std::ranges::sort(stack.revisions, {}, &model::StackRevision::number);
+  stack.fingerprint = stack.newest();
+  view.each_service([&](const store::Row<model::Service>& service) {
+    if (model::stack_name(view.spec_of(*service)->labels) != name) return;
+    stack.services[service->name] = service;
+    stack.fingerprint += (service->id.bits.low | 1) * service->spec_version;  // ids are random
+  });
+  return stack;
+}
+
+Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted) {
+  if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
+  if (wanted.networks.size() + wanted.configs.size() + wanted.secrets.size() > kStackObjectsMax) {
+    return fail(ErrorKind::too_large, "a stack can have at most " +
+                                          std::to_string(kStackObjectsMax) +
+                                          " networks, configs and secrets");
+  }
+  SKEP_TRY(adopt(wanted.services, "service", wanted.stack));
+  SKEP_TRY(adopt(wanted.networks, "network", wanted.stack));
+  SKEP_TRY(adopt(wanted.configs, "config", wanted.stack));
+  SKEP_TRY(adopt(wanted.secrets, "secret", wanted.stack));
+  std::vector<std::string> warnings;
+  SKEP_TRY(drop_existing_networks(view, wanted, warnings));
+  version_files<model::Config>(view, wanted, wanted.configs);
+  version_files<model::Secret>(view, wanted, wanted.secrets);
+  if (bytes_as_rows<model::Config>(wanted.configs) + bytes_as_rows<model::Secret>(wanted.secrets) +
+          bytes_as_rows<model::Network>(wanted.networks) >
+      kStackNewBytesMax) {
+    return fail(ErrorKind::too_large,
+                "the new configs and secrets of one deploy are over 3 MiB; put large files into an "
+                "image or a volume");
+  }
+  for (model::ServiceSpec& spec : wanted.services) {
+    for (model::NetworkAttachment& attachment : spec.task.networks) {
+      if (const auto network = view.network_by_name(attachment.target))
+        attachment.target = network->id.str();
+    }
+  }
+  wanted.base = read_stack(view, wanted.stack).fingerprint;
+  return warnings;
+}
+
+Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
+                                         uint64_t to) {
+  Stack stack = read_stack(view, name);
+  if (stack.services.empty()) return fail(ErrorKind::not_found, "stack " + name + " not found");
+  if (to == 0 && !stack.revisions.empty()) to = stack.newest() - (was_edited(view, stack) ? 0 : 1);
+  if (to == 0) return fail(ErrorKind::precondition, "stack " + name + " has no earlier revision");
+  const auto found = std::ranges::find(stack.revisions, to, &model::StackRevision::number);
+  if (found == stack.revisions.end())
+    return fail(ErrorKind::not_found, "stack " + name + " has no revision " + std::to_string(to));
+  model::StackChange change{.stack = name,
+                            .base = stack.fingerprint,
+                            .rollback_to = to,
+                            .skips_jobs = true,
+                            .services = (*found)->services};
+  for (const model::ServiceSpec& spec : change.services) stack.services.erase(spec.name);
+  for (const auto& [added, service] : stack.services) change.removed.push_back(added);
+  return change;
+}
+
+}  // namespace skep::planner

@@ -1,0 +1,243 @@
+// A change is a series of ordinary requests. It is tried on a scratch draft first, because one of
+// them may fail after others have written their rows.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/stack_requests.hpp"
+
+#include <algorithm>
+#include <set>
+
+#include "core/model/networks.hpp"
+#include "core/planner/feature_level.hpp"
+#include "core/planner/file_requests.hpp"
+#include "core/planner/network_requests.hpp"
+#include "core/planner/requests.hpp"
+#include "core/store/transaction_codec.hpp"
+
+namespace skep::planner {
+namespace {
+
+store::Draft scratch_on(const store::View& view) {
+  return store::Draft(view);
+}
+
+// Erases the oldest revision, and the versions of files that only it needed.
+void drop_oldest(store::Draft& draft, const Stack& stack) {
+  draft.erase(stack.revisions.front()->id);
+  model::each_file_type([&]<class File>() {
+    std::set<std::string> unused;
+    for (const store::Row<model::StackRevision>& revision : stack.revisions) {
+      for (const model::ServiceSpec& spec : revision->services) {
+        for (const auto& reference : spec.task.container.*model::kKindOf<File>.references) {
+          if (revision == stack.revisions.front()) {
+            unused.insert(reference.name);
+          } else {
+            unused.erase(reference.name);
+          }
+        }
+      }
+    }
+    for (const std::string& name : unused) {
+      const store::Row<File> file = draft.by_name<File>(name);
+      if (file && file->spec.labels.contains(model::kStackFileLabel) &&
+          model::stack_name(file->spec.labels) == stack.revisions.front()->stack)
+        std::ignore = remove_file<File>(draft, file->id);  // it stays if another service uses it
+    }
+  });
+}
+
+class StackSwitch {
+ public:
+  StackSwitch(store::Draft& draft, const model::StackChange& change, model::IdSource& ids)
+      : draft_(draft), change_(change), ids_(ids), before_(read_stack(draft, change.stack)) {}
+
+  Status run() {
+    if (before_.fingerprint != change_.base) {
+      return fail(ErrorKind::conflict,
+                  "stack " + change_.stack + " was changed in the meantime; try again");
+    }
+    SKEP_TRY(record("", "changed outside a deploy"));
+    for (const model::NetworkSpec& spec : change_.networks) {
+      const auto made = create_network(draft_, spec, ids_, NetworkRole::overlay);
+      if (!made) return fail(made.error().within("network " + spec.name));
+    }
+    SKEP_TRY(create_files<model::Config>(change_.configs));
+    SKEP_TRY(create_files<model::Secret>(change_.secrets));
+    for (const std::string& name : change_.removed) {
+      if (const store::Row<model::Service> service = own(name)) draft_.erase(service->id);
+    }
+    for (const model::ServiceSpec& spec : change_.services) make_way_for(spec);
+    SKEP_TRY(put_services());
+    SKEP_TRY(record(change_.user, change_.rollback_to == 0
+                                      ? "deploy"
+                                      : "rollback to " + std::to_string(change_.rollback_to)));
+    for (Stack stack = read_stack(draft_, change_.stack);
+         stack.revisions.size() > kStackRevisionsMax;
+         stack.revisions.erase(stack.revisions.begin()))
+      drop_oldest(draft_, stack);
+    return {};
+  }
+
+ private:
+  // The stack's service of that name, unless it is new or was erased.
+  store::Row<model::Service> own(const std::string& name) const {
+    const auto found = before_.services.find(name);
+    return found == before_.services.end() ? nullptr : draft_.service(found->second->id);
+  }
+
+  template <class File>
+  Status create_files(const std::vector<model::FileSpec>& specs) {
+    for (const model::FileSpec& spec : specs) {
+      if (const auto made = create_file<File>(draft_, spec, ids_); !made)
+        return fail(made.error().within(std::string(model::kKindOf<File>.noun) + " " + spec.name));
+    }
+    return {};
+  }
+
+  // Erases a service whose mode changes. Frees the ports that one gives up, so that two can swap.
+  void make_way_for(const model::ServiceSpec& spec) {
+    const store::Row<model::Service> service = own(spec.name);
+    if (!service) return;
+    const store::Row<model::ServiceSpec> present = draft_.spec_of(*service);
+    if (present->mode.index() != spec.mode.index()) return draft_.erase(service->id);
+    const std::vector<model::PortConfig> asked = model::ingress_ports_of(*present);
+    if (asked == model::ingress_ports_of(spec)) return;
+    model::Service freed = *service;
+    for (size_t i = 0; i < asked.size(); ++i) {
+      if (asked[i].published != 0) freed.ports[i].published = 0;
+    }
+    draft_.put(std::move(freed));
+  }
+
+  // A spec may be valid only after another one has changed, as when a dependency is reversed. So those
+  // that fail are tried again while any succeeds.
+  Status put_services() {
+    std::vector<model::ServiceSpec> left = change_.services;
+    for (;;) {
+      Status first;
+      const size_t done = std::erase_if(left, [&](const model::ServiceSpec& spec) {
+        const Status put = put_service(spec);
+        if (!put && first) first = fail(put.error().within("service " + spec.name));
+        return put.has_value();
+      });
+      if (first || done == 0) return first;
+    }
+  }
+
+  Status put_service(model::ServiceSpec spec) {
+    SKEP_TRY(find_files<model::Config>(spec));
+    SKEP_TRY(find_files<model::Secret>(spec));
+    if (const store::Row<model::Service> service = own(spec.name)) {
+      SKEP_TRY_ASSIGN(const bool needed, needs_update(*service, spec));
+      if (!needed) return {};
+      SKEP_TRY(update_service(draft_, service->id, service->meta.version, spec));
+    } else {
+      SKEP_TRY(create_service(draft_, spec, ids_));
+    }
+    model::Service changed = *draft_.service_by_name(spec.name);
+    const bool skipped =
+        change_.skips_jobs && changed.job && changed.job->iteration == changed.spec_version;
+    if (skipped) changed.job->skipped = true;
+    if (skipped || change_.rollback_to != 0) changed.waits_for.clear();
+    if (change_.rollback_to != 0 && changed.update_status) {
+      changed.update_status->state = model::UpdateState::rollback_started;
+      changed.update_status->message = "rollback of the stack";
+    }
+    draft_.put(std::move(changed));
+    return {};
+  }
+
+  // Gives ids to the references to files that didn't exist when the change was planned.
+  template <class File>
+  Status find_files(model::ServiceSpec& spec) const {
+    const model::FileKind& kind = model::kKindOf<File>;
+    for (model::FileReference& reference : spec.task.container.*kind.references) {
+      if (!reference.id.empty()) continue;
+      const store::Row<File> file = draft_.by_name<File>(reference.name);
+      if (!file) {
+        return fail(ErrorKind::invalid, std::string(kind.noun) + " " + reference.name +
+                                            " not found; create it with `skep " +
+                                            std::string(kind.noun) + " create`");
+      }
+      reference.id = file->id.str();
+    }
+    return {};
+  }
+
+  Result<bool> needs_update(const model::Service& service, const model::ServiceSpec& spec) const {
+    const std::optional<model::UpdateStatus>& update = service.update_status;
+    const bool failed = update && (update->state == model::UpdateState::paused ||
+                                   update->state == model::UpdateState::rollback_paused);
+    if (failed && !(service.job && change_.skips_jobs)) return true;
+    store::Draft scratch = scratch_on(draft_);  // an update completes the spec
+    SKEP_TRY(update_service(scratch, service.id, service.meta.version, spec));
+    return *scratch.spec_of(*scratch.service(service.id)) != *draft_.spec_of(service);
+  }
+
+  // Adds the present specs as a revision, unless the newest one has them.
+  Status record(std::string user, std::string reason) {
+    const Stack stack = read_stack(draft_, change_.stack);
+    model::StackRevision next{{ids_.next()},
+                              {},
+                              change_.stack,
+                              stack.newest() + 1,
+                              std::move(user),
+                              std::move(reason),
+                              {},
+                              {}};
+    std::map<std::string, const model::ServiceSpec*> last;
+    if (!stack.revisions.empty()) {
+      for (const model::ServiceSpec& spec : stack.revisions.back()->services)
+        last[spec.name] = &spec;
+    }
+    for (const auto& [name, service] : stack.services) {
+      next.services.push_back(*draft_.spec_of(*service));
+      const auto known = last.extract(name);
+      if (!known || *known.mapped() != next.services.back()) next.changed.push_back(name);
+    }
+    for (const auto& [name, spec] : last) next.changed.push_back(name);
+    if (next.changed.empty() || next.services.empty()) return {};
+    if (store::encoded_bytes(store::upsert(next)) > kStackBytesMax) {
+      return fail(ErrorKind::too_large, "the services of stack " + change_.stack + " are over " +
+                                            std::to_string(kStackBytesMax / 1024) +
+                                            " KiB together; split the stack");
+    }
+    draft_.put(std::move(next));
+    return {};
+  }
+
+  store::Draft& draft_;
+  const model::StackChange& change_;
+  model::IdSource& ids_;
+  const Stack before_;
+};
+
+}  // namespace
+
+Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids) {
+  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a deploy in one step"));
+  store::Draft scratch = scratch_on(draft);
+  SKEP_TRY(StackSwitch(scratch, change, ids).run());
+  for (const store::RowChange& row : scratch.take_journal()) {
+    std::visit(
+        [&]<class T>(const store::Replaced<T>& one) {
+          if (!one.after) return draft.erase(one.before->id);
+          if constexpr (std::is_same_v<T, model::Service>) {
+            const model::SpecKey key{one.after->id, one.after->spec_version};
+            if (!draft.spec(key)) draft.put_spec(key, *scratch.spec(key));
+          }
+          draft.put(*one.after);
+        },
+        row);
+  }
+  return {};
+}
+
+void forget_empty_stack(store::Draft& draft, const std::string& name) {
+  if (name.empty()) return;
+  const Stack stack = read_stack(draft, name);
+  if (!stack.services.empty()) return;
+  for (const store::Row<model::StackRevision>& revision : stack.revisions)
+    draft.erase(revision->id);
+}
+
+}  // namespace skep::planner

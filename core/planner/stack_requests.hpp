@@ -1,0 +1,63 @@
+// Deploys and rollbacks of whole stacks.
+//
+// Any manager *plans* a change on its own copy of the state, which leaves only what has to be
+// created. The leader then applies all of it or nothing, provided that the stack is still as the plan
+// saw it. A dry run is change_stack() on a draft that is dropped.
+//
+// Configs and secrets are immutable, so an edited one becomes a new version: app_conf-v2. Versions are
+// told apart by their data. A hash in the name would let the role `read` guess a password.
+//
+// Each function walks all services once or more. Pure; any thread.
+//
+// The rules: docs/semantics.md#stacks
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/model/id_source.hpp"
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+inline constexpr size_t kStackRevisionsMax = 10;
+inline constexpr size_t kStackServicesMax = 256;
+inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
+// All specs of a stack, encoded. One raft entry (1 MiB) holds them and up to two revisions.
+inline constexpr size_t kStackBytesMax = 320 * 1024;
+// The new files and networks of one deploy. It must fit into one message to the leader (4 MiB).
+inline constexpr size_t kStackNewBytesMax = 3 * 1024 * 1024;
+
+struct Stack {
+  std::map<std::string, store::Row<model::Service>> services;  // by name
+  std::vector<store::Row<model::StackRevision>> revisions;     // oldest first
+  uint64_t fingerprint = 0;  // changes with any spec, and with each revision
+
+  uint64_t newest() const { return revisions.empty() ? 0 : revisions.back()->number; }
+};
+
+// Empty if there is no such stack.
+Stack read_stack(const store::View& view, const std::string& name);
+
+// Turns all that a stack should have into a change: adds the stack's label, drops the networks and
+// files that exist, gives edited files their versions, and sets the base. Returns warnings.
+// Errors: invalid; conflict (a network has other settings); too_large.
+Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted);
+
+// The change that restores revision `to`, or with 0 the state before the present one.
+// Errors: not_found, precondition.
+Result<model::StackChange> plan_rollback(const store::View& view, const std::string& name,
+                                         uint64_t to);
+
+// Applies the change and records a revision, or leaves the draft as it was. It doesn't touch a
+// service whose spec is the same, unless its update or its job has failed.
+// Errors: conflict (the base is outdated), too_large, and those of the single requests.
+Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids);
+
+// Erases the revisions of a stack that has no service left.
+void forget_empty_stack(store::Draft& draft, const std::string& name);
+
+}  // namespace skep::planner
