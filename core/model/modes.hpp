@@ -31,6 +31,14 @@ NodeFit node_fit(const ServiceSpec& spec, const Node& node);
 // Whether the two differ in anything that node_fit() reads.
 bool fit_may_differ(const Node& before, const Node& after);
 
+// As in `service ls`.
+struct TaskCounts {
+  uint64_t running = 0;
+  uint64_t desired = 0;
+  uint64_t completed = 0;  // of a job; 0 for other services
+  bool operator==(const TaskCounts&) const = default;
+};
+
 // False only for a task of a job's earlier run.
 bool of_current_run(const Service& service, const Task& task);
 

@@ -11,6 +11,7 @@
 #include <array>
 #include <map>
 
+#include "core/model/modes.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::status {
@@ -66,13 +67,7 @@ struct Facts {
   std::map<model::NodeId, Vitals> vitals{};  // without the nodes that weren't asked
 };
 
-// As in `service ls`.
-struct TaskCounts {
-  uint64_t running = 0;
-  uint64_t desired = 0;
-  uint64_t completed = 0;  // of a job; 0 for other services
-  bool operator==(const TaskCounts&) const = default;
-};
+using model::TaskCounts;
 
 struct Report {
   std::vector<Problem> problems;           // the worst first, then by check and name

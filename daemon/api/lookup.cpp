@@ -9,7 +9,6 @@
 
 #include "core/model/files.hpp"
 #include "core/model/roles.hpp"
-#include "core/status/services.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {
@@ -140,11 +139,6 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
     }
   }
   return view;
-}
-
-docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service) {
-  const status::TaskCounts counts = status::count_tasks(store, service);
-  return {counts.running, counts.desired, counts.completed};
 }
 
 }  // namespace skep::api

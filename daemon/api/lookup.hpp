@@ -29,7 +29,5 @@ docker_json::NodeView node_view(model::NodeId leader, const model::Node& node);
 // Leaves out what `role` may not see.
 docker_json::ServiceView service_view(const store::View& store, const model::Service& service,
                                       Role role);
-// Walks the service's tasks.
-docker_json::ServiceCounts count_tasks(const store::View& store, const model::Service& service);
 
 }  // namespace skep::api

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "core/model/cluster_volume.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 
@@ -47,21 +48,14 @@ Result<model::NodeSpec> parse_node_spec(std::string_view json);
 
 // --- service
 
-struct ServiceCounts {
-  uint64_t running = 0;
-  uint64_t desired = 0;
-  uint64_t completed = 0;  // of a job; 0 for other services
-  bool operator==(const ServiceCounts&) const = default;
-};
-
 struct ServiceView {
   model::ServiceId id;
   model::Meta meta;
   model::ServiceSpec spec;
   std::optional<model::ServiceSpec> previous;
   std::optional<model::UpdateStatus> update;
-  std::optional<ServiceCounts> counts;   // asked for with status=true
-  std::vector<model::PortConfig> ports;  // as allocated; the spec has them as requested
+  std::optional<model::TaskCounts> counts;  // asked for with status=true
+  std::vector<model::PortConfig> ports;     // as allocated; the spec has them as requested
   std::vector<model::NetworkAddress> virtual_ips;
   std::optional<model::JobStatus> job;  // printed only
   bool operator==(const ServiceView&) const = default;

@@ -195,8 +195,8 @@ void Codec<model::ServiceSpec>::print(const model::ServiceSpec& value, Writer& o
   });
 }
 
-std::span<const Field<ServiceCounts>> Table<ServiceCounts>::fields() {
-  using T = ServiceCounts;
+std::span<const Field<model::TaskCounts>> Table<model::TaskCounts>::fields() {
+  using T = model::TaskCounts;
   static const Field<T> rows[] = {
       field<T, &T::running>("RunningTasks"),
       field<T, &T::desired>("DesiredTasks"),

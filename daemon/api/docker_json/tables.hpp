@@ -35,7 +35,7 @@ SKEP_TABLE(model::EndpointSpec);
 SKEP_TABLE(model::NetworkAttachment);
 SKEP_TABLE(model::NetworkAddress);
 SKEP_TABLE(model::ServiceSpec);
-SKEP_TABLE(ServiceCounts);
+SKEP_TABLE(model::TaskCounts);
 SKEP_TABLE(ServiceView);
 SKEP_TABLE(model::ContainerStatus);
 SKEP_TABLE(TaskView);

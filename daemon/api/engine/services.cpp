@@ -14,6 +14,7 @@
 #include "core/model/roles.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
+#include "core/status/services.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/api/context.hpp"
@@ -106,7 +107,7 @@ Result<List> select_services(const store::View& store, const Request& request) {
   return list_of(std::move(services), [&store, with_counts, role = request.principal.role](
                                           const model::Service* service) {
     docker_json::ServiceView view = service_view(store, *service, role);
-    if (with_counts) view.counts = count_tasks(store, *service);
+    if (with_counts) view.counts = status::count_tasks(store, *service);
     return docker_json::service_to_json(view);
   });
 }

@@ -5,6 +5,7 @@
 
 #include "core/endpoints/entries.hpp"
 #include "core/model/update_state.hpp"
+#include "core/status/services.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/metrics/families.hpp"
 
@@ -39,7 +40,7 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
   MetricLabels labels = MetricLabels().with("service", service.name);
   if (const auto spec = store.spec_of(service); spec->labels.contains(endpoints::kStackLabel))
     labels = labels.with("stack", spec->labels.at(endpoints::kStackLabel));
-  const docker_json::ServiceCounts counts = count_tasks(store, service);
+  const model::TaskCounts counts = status::count_tasks(store, service);
   out.add(
       labels,
       {{"skep_service_tasks_running", counts.running, "Tasks that run on nodes that aren't down."},

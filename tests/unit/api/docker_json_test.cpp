@@ -237,7 +237,7 @@ TEST_CASE("services, nodes, tasks, swarm and networks survive a round trip") {
 
   ServiceView service{*model::ServiceId::parse(id('s')), meta, parsed(kCreate), {}, {}};
   service.previous = service.spec;
-  service.counts = ServiceCounts{1, 2, 0};
+  service.counts = model::TaskCounts{1, 2, 0};
   CHECK(parse_value<ServiceView>(service_to_json(service)).value() == service);
 
   NodeView node;
