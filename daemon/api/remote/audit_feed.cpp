@@ -58,9 +58,10 @@ struct AuditFeed {
 };
 
 asio::awaitable<void> run_audit_feed(AuditFeed feed) {
-  while (true) {
+  for (bool warned = false;;) {
     const Status read = co_await feed.read_to_end();
-    if (!read) base::log_debug("api", "audit events are missing: " + read.error().message);
+    if (!read && !std::exchange(warned, true))
+      base::log_warning("api", "audit events are missing: " + read.error().message);
     if (feed.span.until && feed.span.until <= feed.context.options.now()) co_return;
     co_await async::sleep_for(kAuditRetryPeriod);
   }
