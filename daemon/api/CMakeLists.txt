@@ -18,7 +18,7 @@ skep_library(skep_api
     http/stream.cpp http/tcp_listener.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
     http/stream_exchange.cpp http/websocket.cpp page/logins.cpp page/page.cpp page/routes.cpp remote/audit_feed.cpp
     engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
-    status/picture.cpp status/vitals.cpp status/watch.cpp
+    status/picture.cpp status/vitals.cpp status/watch.cpp service_specs.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads

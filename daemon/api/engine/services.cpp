@@ -6,39 +6,26 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "core/model/docker_paths.hpp"
 #include "core/model/host_grants.hpp"
-#include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
-#include "core/model/service_warnings.hpp"
 #include "core/model/validate.hpp"
 #include "core/status/services.hpp"
-#include "core/update/match.hpp"
-#include "daemon/agent/containers/log_request.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
+#include "daemon/api/service_specs.hpp"
 
 namespace skep::api {
 namespace {
-
-// Rejects, by name, a type of login that nodes don't support yet. An unparseable login is kept,
-// because some clients send arbitrary data.
-Status login_is_usable(const Request& request) {
-  const auto login = docker_json::parse_registry_login(request.registry_auth.value_or(""));
-  if (!login && login.error().kind == ErrorKind::unimplemented) return fail(login.error());
-  return {};
-}
 
 Result<model::ServiceSpec> requested_spec(const Request& request) {
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, docker_json::parse_service_spec(request.body));
   SKEP_TRY(model::validate_service_spec(spec));
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
-  SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
   SKEP_TRY(model::admin_only(request.principal, model::host_access(spec)));
   return spec;
 }
@@ -51,37 +38,17 @@ std::string with_warnings(std::string answer, const std::vector<std::string>& wa
   return json_text(json);
 }
 
-// The last step before a spec is stored. `before` is the service's present spec, or null.
-void settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
-                 const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
-  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
-  spec.task.reads_api_only = model::wants_read_api(spec);
-  // A change of the cluster's default must not make an unchanged service replace its tasks.
-  std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
-  if (before) logs = before->task.cluster_log_driver;
-  if (!before || update::replaces_tasks(before->task, spec.task)) {
-    logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
-    const bool is_nodes_own = model::is_basic(*logs) && logs->options.empty();
-    if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
-    if (logs && !model::log_settings(*logs)) {  // skep 0.5 stored any name
-      warnings.push_back("the cluster's log driver " + logs->name + " is unknown, and isn't used");
-      logs.reset();
-    }
-  }
-  for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
-}
-
 asio::awaitable<Result<Response>> create_service(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Cluster> cluster = store->cluster();
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec spec, requested_spec(request));
-  SKEP_CO_TRY(login_is_usable(request));
+  SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   spec.task.registry_auth = request.registry_auth.value_or("");
   pin_held_image(*store, nullptr, spec.task);
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, nullptr, &spec.task);
-  settle_spec(spec, nullptr, cluster->spec, warnings);
+  SKEP_CO_TRY(settle_spec(spec, nullptr, cluster->spec, warnings));
   manager::CreateService create{spec};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
   co_return Response::json(with_warnings(docker_json::created_to_json(id), warnings), 201)
@@ -132,20 +99,6 @@ asio::awaitable<Result<Response>> inspect_service(Context& context, const Reques
   co_return Response::json(docker_json::service_to_json(view));
 }
 
-// Keeps the stored template if the new one is equivalent, so that the way a client spells a default
-// never makes tasks look outdated.
-void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
-  if (docker_json::first_template_difference(before, spec.task)) return;
-  docker_json::reorder_mounts(spec, before.container.mounts);
-  model::TaskSpec after = std::exchange(spec.task, before);
-  model::TaskSpec& same = spec.task;
-  std::vector<std::string> constraints;
-  if (after.placement) constraints = std::move(after.placement->constraints);
-  if (!constraints.empty() && !same.placement) same.placement.emplace();
-  if (same.placement) same.placement->constraints = std::move(constraints);
-  same.registry_auth = std::move(after.registry_auth);
-}
-
 // Returns the request's credentials (empty ones clear them), or else those of the spec that the
 // client names.
 Result<std::string> credentials(const store::View& store, const model::Service& service,
@@ -174,7 +127,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
-  SKEP_CO_TRY(login_is_usable(request));
+  SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
   const std::string_view rollback = request.query_value("rollback");
@@ -207,10 +160,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   // The store must not be used after this wait.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
-  keep_template(before->task, after);
-  // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
-  SKEP_CO_TRY(model::apply_host_labels(after.labels, after.task.container));
-  settle_spec(after, before.get(), cluster->spec, warnings);
+  SKEP_CO_TRY(settle_spec(after, before.get(), cluster->spec, warnings));
   manager::UpdateService update{service->id, version, after};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings))

@@ -1,0 +1,64 @@
+// A spec that means the same as the stored one must not replace any task.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/service_specs.hpp"
+
+#include <utility>
+
+#include "core/model/docker_paths.hpp"
+#include "core/model/host_grants.hpp"
+#include "core/model/log_drivers.hpp"
+#include "core/model/service_warnings.hpp"
+#include "core/update/match.hpp"
+#include "daemon/agent/containers/log_request.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+
+namespace skep::api {
+namespace {
+
+// Keeps the stored template if the new one is equivalent, so that the way a client spells a default
+// never makes tasks look outdated.
+void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
+  if (docker_json::first_template_difference(before, spec.task)) return;
+  docker_json::reorder_mounts(spec, before.container.mounts);
+  model::TaskSpec after = std::exchange(spec.task, before);
+  model::TaskSpec& same = spec.task;
+  std::vector<std::string> constraints;
+  if (after.placement) constraints = std::move(after.placement->constraints);
+  if (!constraints.empty() && !same.placement) same.placement.emplace();
+  if (same.placement) same.placement->constraints = std::move(constraints);
+  same.registry_auth = std::move(after.registry_auth);
+}
+
+}  // namespace
+
+Status login_is_usable(const std::string& registry_auth) {
+  const auto login = docker_json::parse_registry_login(registry_auth);
+  if (!login && login.error().kind == ErrorKind::unimplemented) return fail(login.error());
+  return {};
+}
+
+Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
+                   const model::ClusterSpec& cluster, std::vector<std::string>& warnings) {
+  SKEP_TRY(agent::check_log_patterns("TaskTemplate.LogDriver", model::log_driver_of(spec.task)));
+  if (before) keep_template(before->task, spec);
+  // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
+  SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
+  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
+  spec.task.reads_api_only = model::wants_read_api(spec);
+  // A change of the cluster's default must not make an unchanged service replace its tasks.
+  std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
+  if (before) logs = before->task.cluster_log_driver;
+  if (!before || update::replaces_tasks(before->task, spec.task)) {
+    logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
+    const bool is_nodes_own = model::is_basic(*logs) && logs->options.empty();
+    if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
+    if (logs && !model::log_settings(*logs)) {  // skep 0.5 stored any name
+      warnings.push_back("the cluster's log driver " + logs->name + " is unknown, and isn't used");
+      logs.reset();
+    }
+  }
+  for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
+  return {};
+}
+
+}  // namespace skep::api

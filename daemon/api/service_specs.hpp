@@ -1,0 +1,24 @@
+// Turns the spec that a client sent into the one to store, for a single service and for a stack.
+//
+// Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "core/model/objects.hpp"
+#include "core/model/result.hpp"
+
+namespace skep::api {
+
+// Rejects, by name, a type of login that nodes don't support yet. An unparseable login is kept,
+// because some clients send arbitrary data.
+Status login_is_usable(const std::string& registry_auth);
+
+// The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
+// service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.
+Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
+                   const model::ClusterSpec& cluster, std::vector<std::string>& warnings);
+
+}  // namespace skep::api
