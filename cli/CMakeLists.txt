@@ -69,7 +69,15 @@ skep_library(skep_cli_commands
   PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")
 
+skep_library(skep_cli_stack
+  SOURCES stack/commands.cpp
+  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
+
+skep_library(skep_cli_import
+  SOURCES import/commands.cpp
+  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
+
 add_executable(skep main.cpp)
 target_include_directories(skep PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(skep PRIVATE skep_cli_commands skep_playground)
+target_link_libraries(skep PRIVATE skep_cli_import skep_cli_stack skep_cli_commands skep_playground)
 skep_warnings(skep)

@@ -23,6 +23,8 @@ int main(int argc, char** argv) {
   add_snapshot_commands(root, session);
   add_node_commands(root, session);
   add_service_commands(root, session);
+  add_stack_commands(root, session);
+  add_import_commands(root, session);
   add_network_commands(root, session);
   add_net_commands(root, session);
   add_volume_commands(root, session);
@@ -54,8 +56,8 @@ int main(int argc, char** argv) {
       "update";
   containers.leave_to_docker(of_containers + " prune stats");
   root.leave_to_docker(of_containers +
-                       " build builder buildx checkpoint compose context history import "
-                       "load login logout manifest push save search stack tag trust");
+                       " build builder buildx checkpoint compose context history "
+                       "load login logout manifest push save search tag trust");
 
   add_playground_commands(grammar.library_app());
   return grammar.parse_and_run(argc, argv);

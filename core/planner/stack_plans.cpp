@@ -1,6 +1,7 @@
 // Reads a stack, and works out what a deploy or a rollback has to change.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <cctype>
 #include <set>
 
 #include "core/model/files.hpp"
@@ -10,6 +11,8 @@
 
 namespace skep::planner {
 namespace {
+
+constexpr size_t kStackNameLengthMax = 61;  // a service's name, STACK_x, has at most 63
 
 // Adds the stack's label. Errors: invalid.
 template <class Spec>
@@ -139,20 +142,34 @@ Stack read_stack(const store::View& view, const std::string& name) {
   std::ranges::sort(stack.revisions, {}, &model::StackRevision::number);
   stack.fingerprint = stack.newest();
   view.each_service([&](const store::Row<model::Service>& service) {
-    if (model::stack_name(view.spec_of(*service)->labels) != name) return;
+    if (name.empty() || model::stack_name(view.spec_of(*service)->labels) != name) return;
     stack.services[service->name] = service;
     stack.fingerprint += (service->id.bits.low | 1) * service->spec_version;  // ids are random
   });
   return stack;
 }
 
-Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted) {
+Status check_stack_bounds(const model::StackChange& wanted) {
+  const auto is_plain = [](unsigned char c) {
+    return std::isalnum(c) || c == '-' || c == '_' || c == '.';
+  };
+  if (wanted.stack.empty() || wanted.stack.size() > kStackNameLengthMax ||
+      !std::ranges::all_of(wanted.stack, is_plain))
+    return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
+  if (wanted.services.size() > kStackServicesMax) {
+    return fail(ErrorKind::too_large,
+                "a stack can have at most " + std::to_string(kStackServicesMax) + " services");
+  }
   if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
   if (wanted.networks.size() + wanted.configs.size() + wanted.secrets.size() > kStackObjectsMax) {
     return fail(ErrorKind::too_large, "a stack can have at most " +
                                           std::to_string(kStackObjectsMax) +
                                           " networks, configs and secrets");
   }
+  return {};
+}
+
+Result<std::vector<std::string>> plan_deploy(const store::View& view, model::StackChange& wanted) {
   SKEP_TRY(adopt(wanted.services, "service", wanted.stack));
   SKEP_TRY(adopt(wanted.networks, "network", wanted.stack));
   SKEP_TRY(adopt(wanted.configs, "config", wanted.stack));

@@ -42,6 +42,9 @@ struct Stack {
 // Empty if there is no such stack.
 Stack read_stack(const store::View& view, const std::string& name);
 
+// Checks the name and the numbers of objects, before any work is done. Errors: invalid, too_large.
+Status check_stack_bounds(const model::StackChange& wanted);
+
 // Turns all that a stack should have into a change: adds the stack's label, drops the networks and
 // files that exist, gives edited files their versions, and sets the base. Returns warnings.
 // Errors: invalid; conflict (a network has other settings); too_large.

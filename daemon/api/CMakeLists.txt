@@ -19,6 +19,7 @@ skep_library(skep_api
     http/stream_exchange.cpp http/websocket.cpp page/logins.cpp page/page.cpp page/routes.cpp remote/audit_feed.cpp
     engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
     status/picture.cpp status/vitals.cpp status/watch.cpp service_specs.cpp
+    skep/compose.cpp skep/rollouts.cpp skep/stack_preview.cpp skep/stacks.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads

@@ -42,17 +42,6 @@ void follow_digest(const model::TaskSpec& before, const std::deque<std::string>&
   if (!same && unknown && platforms_of(task) == platforms_of(before)) set_platforms(task, {});
 }
 
-// As clients do, so that their next deploy finds no difference.
-void pin(model::TaskSpec& task, const agent::RemoteImage& found) {
-  task.container.image += "@" + found.digest;
-  std::vector<model::Platform> platforms;
-  for (const agent::RemoteImage::Platform& one : found.platforms) {
-    platforms.push_back(
-        {.architecture = one.architecture == "arm" ? "" : one.architecture, .os = one.os});
-  }
-  set_platforms(task, std::move(platforms));
-}
-
 }  // namespace
 
 Result<std::optional<agent::RegistryAuth>> parse_registry_auth(const std::string& header) {
@@ -76,7 +65,34 @@ std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
 void pin_held_image(const store::View& store, const model::TaskSpec* before,
                     model::TaskSpec& task) {
   if (is_pinned(task) || (before && before->container.image == task.container.image)) return;
-  if (const auto held = resolve_held_image(&store, task.container.image)) pin(task, *held);
+  if (const auto held = resolve_held_image(&store, task.container.image)) pin_image(task, *held);
+}
+
+// As clients do, so that their next deploy finds no difference.
+void pin_image(model::TaskSpec& task, const agent::RemoteImage& found) {
+  task.container.image += "@" + found.digest;
+  std::vector<model::Platform> platforms;
+  for (const agent::RemoteImage::Platform& one : found.platforms) {
+    platforms.push_back(
+        {.architecture = one.architecture == "arm" ? "" : one.architecture, .os = one.os});
+  }
+  set_platforms(task, std::move(platforms));
+}
+
+bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task) {
+  const std::string wanted = model::full_image_name(task.container.image);
+  const std::string recorded = before ? model::full_image_name(before->container.image) : "";
+  if (is_pinned(task) ? recorded != wanted : !recorded.starts_with(wanted + "@")) return false;
+  task.container.image = before->container.image;
+  if (platforms_of(task).empty()) set_platforms(task, platforms_of(*before));
+  return true;
+}
+
+std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task) {
+  const std::string& image = task.container.image;
+  const std::string start = "image " + image + " could not be looked up (" + why.message + "), so ";
+  if (!keep_digest(before, task)) return start + "no digest is recorded";
+  return start + "the service keeps its digest " + image.substr(image.find('@') + 1);
 }
 
 void ImageLookups::note_failure(const std::string& image, Error error) {
@@ -116,21 +132,11 @@ boost::asio::awaitable<std::vector<std::string>> ImageLookups::complete(
       failure && (failure->kind == ErrorKind::denied || failure->kind == ErrorKind::not_found);
   if (refused && before != nullptr && auth && *auth) {
     const Result<agent::RemoteImage> found = co_await images.resolve(image, *auth);
-    if (found) pin(*task, *found);
+    if (found) pin_image(*task, *found);
     failure = found ? std::nullopt : std::optional(found.error());
   }
   std::vector<std::string> warnings;
-  if (failure) {
-    const std::string recorded =
-        before != nullptr && is_pinned(*before) ? before->container.image : "";
-    const bool keeps = !recorded.empty() && model::full_image_name(recorded).starts_with(
-                                                model::full_image_name(image) + "@");
-    if (keeps) task->container.image = recorded;
-    warnings.push_back(
-        "image " + image + " could not be looked up (" + failure->message + "), so " +
-        (keeps ? "the service keeps its digest " + recorded.substr(recorded.find('@') + 1)
-               : "no digest is recorded"));
-  }
+  if (failure) warnings.push_back(without_lookup(*failure, before, *task));
   if (before != nullptr) follow_digest(*before, without_platforms_, *task);
   co_return warnings;
 }

@@ -31,6 +31,13 @@ std::optional<agent::RemoteImage> resolve_held_image(const store::View* store,
 // same image. That asks nobody, so it is also done for a client that looks nothing up.
 void pin_held_image(const store::View& store, const model::TaskSpec* before, model::TaskSpec& task);
 
+// Records the digest and the platforms of `found`. Requires: the task's image has no digest.
+void pin_image(model::TaskSpec& task, const agent::RemoteImage& found);
+// Takes both from `before` (may be null), if it has a digest for the same image. Returns whether it has.
+bool keep_digest(const model::TaskSpec* before, model::TaskSpec& task);
+// The same after a failed lookup. Returns the warning for the user.
+std::string without_lookup(const Error& why, const model::TaskSpec* before, model::TaskSpec& task);
+
 // Runs on the loop.
 class ImageLookups {
  public:

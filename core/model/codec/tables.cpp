@@ -602,7 +602,7 @@ void fields(auto& visit, Is<model::Network> auto& value) {
 // --- volumes
 
 void fields(auto& visit, Is<model::VolumeClaim> auto& value) {
-  SKEP_FIELD(id);
+  visit(OrNone{value.id}, SKEP_WIRE(id));
   SKEP_FIELD(meta);
   SKEP_FIELD(service);
   SKEP_FIELD(slot);

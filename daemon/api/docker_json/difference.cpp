@@ -1,4 +1,4 @@
-// Finds where two task templates differ by comparing the JSON that the field table prints for them.
+// Finds where two specs differ by comparing the JSON that the field table prints for them.
 //
 // The comparison is semantic. Defaults are filled in on both sides first, and null, absent and
 // empty are equal, because clients use them interchangeably. New table rows are compared
@@ -23,33 +23,30 @@ bool means_nothing(const Json& member) {
   return member.is_object() ? std::ranges::all_of(member, means_nothing) : is_empty_value(member);
 }
 
-std::optional<std::string> first_difference(const Json& before, const Json& after,
-                                            const std::string& path) {
+void compare(const Json& before, const Json& after, const std::string& path,
+             std::vector<Difference>& found) {
   if (before.is_object() && after.is_object()) {
     for (const auto& item : before.items()) {
       const std::string inner = below(path, item.key());
-      const auto other = after.find(item.key());
-      if (other == after.end()) {
-        if (!means_nothing(item.value())) return inner;
-      } else if (auto found = first_difference(item.value(), *other, inner)) {
-        return found;
+      if (const auto other = after.find(item.key()); other != after.end()) {
+        compare(item.value(), *other, inner, found);
+      } else if (!means_nothing(item.value())) {
+        found.push_back({inner, document_text(item.value()), ""});
       }
     }
     for (const auto& item : after.items()) {
-      if (before.contains(item.key()) || means_nothing(item.value())) continue;
-      return below(path, item.key());
+      if (!before.contains(item.key()) && !means_nothing(item.value()))
+        found.push_back({below(path, item.key()), "", document_text(item.value())});
     }
-    return std::nullopt;
+  } else if (before != after && !(is_empty_value(before) && is_empty_value(after))) {
+    found.push_back({path, document_text(before), document_text(after)});
   }
-  if (is_empty_value(before) && is_empty_value(after)) return std::nullopt;
-  return before == after ? std::nullopt : std::optional<std::string>(path);
 }
 
-Json normalised(const model::TaskSpec& task) {
-  model::ServiceSpec spec;
-  spec.task = task;
+Json normalised(model::ServiceSpec spec) {
+  spec.as_given.clear();
   spec = with_defaults(std::move(spec));
-  if (spec.task.placement) spec.task.placement->constraints.clear();
+  if (!spec.task.placement) spec.task.placement.emplace();
   // Clients abbreviate names differently, and one may send back what another stored.
   spec.task.container.image = model::full_image_name(spec.task.container.image);
   // Docker's CLI sorts the mounts on every service update.
@@ -59,14 +56,24 @@ Json normalised(const model::TaskSpec& task) {
   }
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();
-  return Json::parse(value_text(spec.task));
+  return Json::parse(value_text(spec));
 }
 
 }  // namespace
 
+std::vector<Difference> spec_differences(const model::ServiceSpec& before,
+                                         const model::ServiceSpec& after) {
+  std::vector<Difference> found;
+  compare(normalised(before), normalised(after), "", found);
+  return found;
+}
+
 std::optional<std::string> first_template_difference(const model::TaskSpec& before,
                                                      const model::TaskSpec& after) {
-  return first_difference(normalised(before), normalised(after), "TaskTemplate");
+  for (Difference& one : spec_differences({.task = before}, {.task = after})) {
+    if (one.path != "TaskTemplate.Placement.Constraints") return std::move(one.path);
+  }
+  return std::nullopt;
 }
 
 }  // namespace skep::docker_json

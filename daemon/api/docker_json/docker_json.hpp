@@ -75,6 +75,14 @@ model::ServiceSpec with_defaults(model::ServiceSpec spec);
 // registry credential is not part of the template.
 std::optional<std::string> first_template_difference(const model::TaskSpec& before,
                                                      const model::TaskSpec& after);
+// A field in which two specs differ.
+struct Difference {
+  std::string path;
+  std::string before, after;  // as JSON; empty: absent
+};
+// All of them, by the same rules, but for whole specs and with the constraints.
+std::vector<Difference> spec_differences(const model::ServiceSpec& before,
+                                         const model::ServiceSpec& after);
 // Puts the mounts into the order of `wanted`, which has the same targets.
 void reorder_mounts(model::ServiceSpec& spec, const std::vector<model::Mount>& wanted);
 

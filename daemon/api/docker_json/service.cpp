@@ -88,6 +88,7 @@ void print_job_status(const ServiceView& service, Writer& out) {
   out.object([&] {
     out.object("JobIteration", [&] { out.member("Index", service.job->iteration); });
     out.member("LastExecution", service.job->last_execution);
+    if (service.job->skipped) out.member("Skipped", service.job->skipped);
   });
 }
 

@@ -161,7 +161,11 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
   SKEP_CO_TRY(settle_spec(after, before.get(), cluster->spec, warnings));
-  manager::UpdateService update{service->id, version, after};
+  SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
+  if (canary.value_or(1) < 1)
+    co_return fail(ErrorKind::invalid, "query canary: must be at least 1");
+  manager::UpdateService update{service->id, version, after,
+                                static_cast<uint64_t>(canary.value_or(0))};
   SKEP_CO_TRY(co_await context.control.write(std::move(update)));
   co_return Response::json(with_warnings("{\"Warnings\":null}", warnings))
       .about("service", after.name)

@@ -257,7 +257,8 @@ Dispatcher::Dispatcher() {
                                               disk_usage_routes(),    volume_copy_routes(),
                                               volume_hold_routes(),   page_routes(),
                                               stats_history_routes(), metrics_routes(),
-                                              absent_routes()}) {
+                                              rollout_routes(),       stack_routes(),
+                                              compose_routes(),       absent_routes()}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

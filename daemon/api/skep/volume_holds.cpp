@@ -7,6 +7,7 @@
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must hold and copy
 //   GET    /volume-homes?volume=         [{"Volume", "Node", "Hostname", "User"}]: where slots have their
 //                                        local volumes. "User" is "db.1", or "" if no service mounts it now
+//   POST   /volume-homes                 {"Service", "Slot", "Volume", "Hostname"}: records one beforehand
 //
 // Nodes go by their ids. With `lost` in place of `from`, a move is from the node that is down or removed
 // and on which a slot has the volume. The value of `lost` is its host name, or empty for any.
@@ -20,6 +21,7 @@
 #include "core/scheduler/homes.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/api/context.hpp"
+#include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
@@ -163,6 +165,14 @@ asio::awaitable<Result<Response>> list_homes(Context& context, const Request& re
   co_return Response::json(std::move(text));
 }
 
+asio::awaitable<Result<Response>> record_home(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(need_store(context));
+  manager::ClaimVolume write;
+  SKEP_CO_TRY_ASSIGN(write.claim, docker_json::parse_volume_home(request.body));
+  SKEP_CO_TRY(co_await context.control.write(write));
+  co_return Response::json("{}").about("volume", write.claim.volume);
+}
+
 }  // namespace
 
 std::span<const Route> volume_hold_routes() {
@@ -173,6 +183,7 @@ std::span<const Route> volume_hold_routes() {
       {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
       {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
       {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
+      {"POST", "/skep/v1/volume-homes", &record_home, Role::admin},
   };
   return routes;
 }

@@ -45,7 +45,20 @@ struct Encoder {
     rpc::UpdateServiceWrite* out = to->mutable_update_service();
     out->set_service(codec::encode_id(from.service));
     out->set_version(from.version);
+    out->set_canary(from.canary);
     codec::encode(from.spec, out->mutable_spec());
+  }
+  void operator()(const PromoteCanary& from) {
+    to->set_promote_canary(codec::encode_id(from.service));
+  }
+  void operator()(const RebalanceService& from) {
+    to->set_rebalance_service(codec::encode_id(from.service));
+  }
+  void operator()(const model::StackChange& from) {
+    codec::encode(from, to->mutable_change_stack());
+  }
+  void operator()(const ClaimVolume& from) {
+    codec::encode(from.claim, to->mutable_claim_volume());
   }
   void operator()(const RollbackService& from) {
     to->mutable_rollback_service()->set_service(codec::encode_id(from.service));
@@ -137,7 +150,7 @@ Result<Write> decode_service(const rpc::UpdateServiceWrite& from) {
   SKEP_TRY_ASSIGN(const auto id,
                   codec::decode_id<model::ServiceId>(from.service(), "forward: service"));
   SKEP_TRY_ASSIGN(model::ServiceSpec spec, codec::decode(from.spec()));
-  return UpdateService{id, from.version(), std::move(spec)};
+  return UpdateService{id, from.version(), std::move(spec), from.canary()};
 }
 
 template <class File>
@@ -247,6 +260,24 @@ Result<Write> decode(const rpc::ForwardRequest& from) {
     case rpc::ForwardRequest::kEndHold: {
       SKEP_TRY_ASSIGN(const model::VolumeHold hold, codec::decode(from.end_hold()));
       return EndHold{hold.id, hold.node};
+    }
+    case rpc::ForwardRequest::kPromoteCanary: {
+      SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::ServiceId>(from.promote_canary(),
+                                                                        "forward: service"));
+      return PromoteCanary{id};
+    }
+    case rpc::ForwardRequest::kRebalanceService: {
+      SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::ServiceId>(from.rebalance_service(),
+                                                                        "forward: service"));
+      return RebalanceService{id};
+    }
+    case rpc::ForwardRequest::kChangeStack: {
+      SKEP_TRY_ASSIGN(model::StackChange change, codec::decode(from.change_stack()));
+      return Write(std::move(change));
+    }
+    case rpc::ForwardRequest::kClaimVolume: {
+      SKEP_TRY_ASSIGN(model::VolumeClaim claim, codec::decode(from.claim_volume()));
+      return ClaimVolume{std::move(claim)};
     }
     case rpc::ForwardRequest::kAdmitNode:
       return decode_admitted(from.admit_node());

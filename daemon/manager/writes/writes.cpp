@@ -5,10 +5,13 @@
 #include <algorithm>
 
 #include "core/model/service_warnings.hpp"
+#include "core/planner/claim_requests.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "core/planner/rollout_requests.hpp"
+#include "core/planner/stack_requests.hpp"
 #include "core/planner/volume_holds.hpp"
 #include "core/planner/volume_requests.hpp"
 #include "daemon/base/log.hpp"
@@ -79,7 +82,24 @@ struct Performer {
     }
     return made.str();
   }
+  Result<std::string> operator()(const model::StackChange& write) {
+    return nothing(planner::change_stack(draft, write, ids));
+  }
+  Result<std::string> operator()(const ClaimVolume& write) {
+    return nothing(planner::claim_volume(draft, write.claim));
+  }
+  Result<std::string> operator()(const PromoteCanary& write) {
+    return nothing(planner::promote_canary(draft, write.service));
+  }
+  Result<std::string> operator()(const RebalanceService& write) {
+    SKEP_TRY_ASSIGN(const size_t moves, planner::rebalance_service(draft, write.service, now));
+    return std::to_string(moves);
+  }
   Result<std::string> operator()(const UpdateService& write) {
+    if (write.canary != 0) {
+      return nothing(
+          planner::begin_canary(draft, write.service, write.version, write.spec, write.canary));
+    }
     return nothing(planner::update_service(draft, write.service, write.version, write.spec));
   }
   Result<std::string> operator()(const RollbackService& write) {
@@ -202,6 +222,8 @@ Status readable_by_all(const Write& write, const store::View& view) {
     return planner::spec_is_readable(view, create->spec);
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
+    if (update->canary != 0)
+      SKEP_TRY(planner::needs_level(view, model::FeatureLevel::deploys, "a canary"));
     return planner::spec_is_readable(view, update->spec);
   }
   if (const auto* create = std::get_if<CreateNetwork>(&write)) {

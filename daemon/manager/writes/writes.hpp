@@ -50,6 +50,13 @@ struct UpdateService {
   model::ServiceId service;
   uint64_t version = 0;
   model::ServiceSpec spec;
+  uint64_t canary = 0;  // slots after which the update stops; 0: no limit
+};
+struct PromoteCanary {
+  model::ServiceId service;
+};
+struct RebalanceService {
+  model::ServiceId service;
 };
 // Restores the service's previous spec.
 struct RollbackService {
@@ -102,6 +109,10 @@ struct EndHold {
   model::VolumeHoldId id;
   model::NodeId moved_to{};  // none: the data stays
 };
+// Records a slot's home before it has run there.
+struct ClaimVolume {
+  model::VolumeClaim claim;  // without id and node
+};
 struct AdmitNode {
   model::NodeId node;
   model::NodeRole role = model::NodeRole::worker;
@@ -126,7 +137,8 @@ struct LeaveGroup {
 using Write =
     std::variant<UpdateCluster, UpdateNode, RemoveNode, CreateService, UpdateService, RemoveService,
                  AdmitNode, JoinGroup, LeaveGroup, AddUser, RemoveUser, AddImage, RemoveImage,
-                 model::VolumeChange, HoldVolumes, EndHold, RollbackService, CreateNetwork,
+                 model::VolumeChange, HoldVolumes, EndHold, ClaimVolume, model::StackChange,
+                 PromoteCanary, RebalanceService, RollbackService, CreateNetwork,
                  RemoveNetwork SKEP_FILE_KINDS(SKEP_FILE_WRITES)>;
 #undef SKEP_FILE_WRITES
 
@@ -137,7 +149,7 @@ struct GroupFacts {
 };
 
 // Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created
-// object, the raft id for JoinGroup, and otherwise an empty string.
+// object, the raft id for JoinGroup, the moves of a rebalance, and otherwise an empty string.
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now);
 

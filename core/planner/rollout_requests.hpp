@@ -1,0 +1,21 @@
+// Requests that steer a rolling update: canaries, and moves that even out a service.
+//
+// Each applies its change, or returns an error with the draft unchanged. Pure; any thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/result.hpp"
+#include "core/store/draft.hpp"
+
+namespace skep::planner {
+
+// As update_service(), but the update stops after `slots` slots. Errors: also invalid, precondition.
+Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
+                    model::ServiceSpec spec, uint64_t slots);
+// Lets that update go on. Errors: not_found; precondition (the service has no canary).
+Status promote_canary(store::Draft& draft, model::ServiceId id);
+// Begins the moves that even out the service, and returns their number.
+// Errors: not_found, invalid, precondition.
+Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now);
+
+}  // namespace skep::planner

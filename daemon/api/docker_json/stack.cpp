@@ -1,0 +1,89 @@
+// Hands each object to the parser of its own route, so that both accept the same.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/docker_json/stack.hpp"
+
+#include "daemon/api/docker_json/tables.hpp"
+
+namespace skep::docker_json {
+namespace {
+
+template <class Spec, class Parse>
+Status parse_objects(const Json& list, const Path& path, const std::string& noun,
+                     std::vector<Spec>& specs, Parse parse) {
+  if (!list.is_array()) return wrong_type(path, "a list", list);
+  for (const Json& object : list) {
+    const Json* name = find_member(object, "Name");
+    if (!name || !name->is_string())
+      return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
+    Result<Spec> spec = parse(document_text(object));
+    if (!spec) return fail(spec.error().within(noun + " " + name->get<std::string>()));
+    specs.push_back(std::move(*spec));
+  }
+  return {};
+}
+
+Result<model::NetworkSpec> parse_overlay(std::string_view text) {
+  SKEP_TRY_ASSIGN(NetworkCreate asked, parse_network_create(text));
+  if (asked.spec.driver == "overlay" && !asked.ingress) return std::move(asked.spec);
+  return fail(ErrorKind::invalid, "a stack's network must be an overlay, and not the ingress");
+}
+
+Status parse_deploy_member(const std::string& key, const Json& json, StackDeploy& deploy,
+                           model::Labels& logins) {
+  const Path path{nullptr, key};
+  model::StackChange& change = deploy.change;
+  if (key == "Services")
+    return parse_objects(json, path, "service", change.services, &parse_service_spec);
+  if (key == "Networks")
+    return parse_objects(json, path, "network", change.networks, &parse_overlay);
+  if (key == "Configs")
+    return parse_objects(json, path, "config", change.configs, &parse_file_spec);
+  if (key == "Secrets")
+    return parse_objects(json, path, "secret", change.secrets, &parse_file_spec);
+  if (key == "RegistryAuth") return Codec<model::Labels>::parse(json, logins, path);
+  if (key == "ResolveImage") return Codec<std::string>::parse(json, deploy.resolve_image, path);
+  if (key == "Prune") return Codec<bool>::parse(json, deploy.prune, path);
+  if (key == "Keep") return Codec<std::vector<std::string>>::parse(json, deploy.keep, path);
+  if (key == "SkipJobs") return Codec<bool>::parse(json, change.skips_jobs, path);
+  return fail(ErrorKind::invalid, "a deploy has no member " + key);
+}
+
+}  // namespace
+
+Result<StackDeploy> parse_stack_deploy(std::string_view text) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  if (!json.is_object()) return wrong_type(Path{}, "an object", json);
+  StackDeploy deploy;
+  model::Labels logins;
+  for (const auto& item : json.items()) {
+    if (!item.value().is_null())
+      SKEP_TRY(parse_deploy_member(item.key(), item.value(), deploy, logins));
+  }
+  if (const std::string& when = deploy.resolve_image;
+      when != "always" && when != "changed" && when != "never")
+    return fail(ErrorKind::invalid, "ResolveImage: must be always, changed or never");
+  for (size_t i = 0; i < deploy.change.services.size(); ++i) {
+    model::ServiceSpec& spec = deploy.change.services[i];
+    spec.task.registry_auth = logins[spec.name];
+    if (!std::holds_alternative<model::Replicated>(spec.mode) ||
+        find_path(json["Services"][i], "Mode.Replicated.Replicas"))
+      continue;
+    deploy.keeps_replicas.insert(spec.name);
+    std::erase_if(spec.as_given,
+                  [](const auto& entry) { return entry.first.starts_with("/Mode"); });
+  }
+  return deploy;
+}
+
+Result<model::VolumeClaim> parse_volume_home(std::string_view text) {
+  using T = model::VolumeClaim;
+  static const Field<T> rows[] = {field<T, &T::service>("Service"), field<T, &T::slot>("Slot"),
+                                  field<T, &T::volume>("Volume"),
+                                  field<T, &T::hostname>("Hostname")};
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  T claim;
+  SKEP_TRY(parse_fields<T>(json, claim, Path{}, rows));
+  return claim;
+}
+
+}  // namespace skep::docker_json

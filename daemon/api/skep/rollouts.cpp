@@ -1,0 +1,41 @@
+// skep's own endpoints that steer a rolling update (core/planner/rollout_requests.hpp), below /skep/v1.
+//
+//   POST /services/ID/promote?version=    lets an update go on after its canaries
+//   POST /services/ID/rebalance           {"Moves"}: how many tasks will move
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/context.hpp"
+#include "daemon/api/lookup.hpp"
+
+namespace skep::api {
+namespace {
+
+asio::awaitable<Result<Response>> promote_canary(Context& context, const Request& request,
+                                                 Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
+  const manager::PromoteCanary write{service->id};
+  SKEP_CO_TRY(co_await context.control.write(write));
+  co_return Response::json("{}").about("service", service->name);
+}
+
+asio::awaitable<Result<Response>> rebalance_service(Context& context, const Request& request,
+                                                    Exchange&) {
+  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
+  const manager::RebalanceService write{service->id};
+  SKEP_CO_TRY_ASSIGN(const std::string moves, co_await context.control.write(write));
+  co_return Response::json("{\"Moves\":" + moves + "}").about("service", service->name);
+}
+
+}  // namespace
+
+std::span<const Route> rollout_routes() {
+  static const Route routes[] = {
+      {"POST", "/skep/v1/services/{id}/promote", &promote_canary, Role::deploy, Fresh::required},
+      {"POST", "/skep/v1/services/{id}/rebalance", &rebalance_service, Role::deploy,
+       Fresh::required},
+  };
+  return routes;
+}
+
+}  // namespace skep::api

@@ -1,0 +1,140 @@
+// Completes each spec as an update of a single service would, and describes the outcome.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/skep/stack_preview.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "core/model/files.hpp"
+#include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
+#include "core/planner/stack_requests.hpp"
+#include "core/update/match.hpp"
+#include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/json_text.hpp"
+#include "daemon/api/service_specs.hpp"
+#include "daemon/base/random_ids.hpp"
+
+namespace skep::api {
+namespace {
+
+nlohmann::json change_json(const char* kind, const std::string& name, const char* action) {
+  return {{"Kind", kind}, {"Name", name}, {"Action", action}};
+}
+
+// For people: the ids of new objects are a draft's, and never come to exist.
+model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec) {
+  for (model::NetworkAttachment& attachment : spec.task.networks) {
+    const auto id = model::NetworkId::parse(attachment.target);
+    if (const auto network = id ? view.network(*id) : nullptr)
+      attachment.target = network->spec.name;
+  }
+  for (const model::FileKind* kind : model::kFileKinds) {
+    for (model::FileReference& reference : spec.task.container.*kind->references)
+      reference.id.clear();
+  }
+  return spec;
+}
+
+// `before` is null for a new service.
+nlohmann::json service_change(const store::View& draft, const model::Service* before,
+                              const model::Service& after) {
+  if (!before) return change_json("service", after.name, "create");
+  const bool replaced = before->id != after.id;
+  if (!replaced && before->spec_version == after.spec_version)
+    return change_json("service", after.name, "keep");
+  const store::Row<model::ServiceSpec> old = draft.spec_of(*before), next = draft.spec_of(after);
+  nlohmann::json json = change_json("service", after.name,
+                                    replaced        ? "replace"
+                                    : *old == *next ? "retry"
+                                                    : "update");
+  if (after.job ? after.job->iteration == after.spec_version && !after.job->skipped
+                : replaced || after.update_status.has_value())
+    json["Restarts"] = true;
+  for (const docker_json::Difference& one :
+       docker_json::spec_differences(without_ids(draft, *old), without_ids(draft, *next))) {
+    nlohmann::json& field = json["Fields"].emplace_back();
+    field["Path"] = one.path;
+    if (!one.before.empty()) field["Before"] = nlohmann::json::parse(one.before);
+    if (!one.after.empty()) field["After"] = nlohmann::json::parse(one.after);
+  }
+  return json;
+}
+
+// Keeps what a file can't know of a running service, and the whole spec if it means the same.
+Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
+                       const model::ServiceSpec* before, model::ServiceSpec& spec,
+                       std::vector<std::string>& warnings) {
+  if (before && before->mode.index() != spec.mode.index()) before = nullptr;
+  if (before) spec.task.force_update = before->task.force_update;
+  if (before && deploy.keeps_replicas.contains(spec.name)) spec.mode = before->mode;
+  std::vector<std::string> own;
+  SKEP_TRY(settle_spec(spec, before, store.cluster()->spec, own));
+  if (before && before->task == spec.task && docker_json::spec_differences(*before, spec).empty()) {
+    spec = *before;
+    return {};
+  }
+  for (const std::string& warning : own) warnings.push_back(spec.name + ": " + warning);
+  return {};
+}
+
+}  // namespace
+
+Result<StackPreview> preview_deploy(const store::View& store, const model::Principal& principal,
+                                    docker_json::StackDeploy deploy,
+                                    std::vector<std::string> warnings) {
+  model::StackChange& change = deploy.change;
+  SKEP_TRY_ASSIGN(const std::vector<std::string> more, planner::plan_deploy(store, change));
+  warnings.insert(warnings.end(), more.begin(), more.end());
+  auto others = planner::read_stack(store, change.stack).services;
+  for (model::ServiceSpec& spec : change.services) {
+    const auto present = others.extract(spec.name);
+    const auto before = present ? store.spec_of(*present.mapped()) : nullptr;
+    const Status settled = settle_in_stack(store, deploy, before.get(), spec, warnings);
+    if (!settled) return fail(settled.error().within("service " + spec.name));
+  }
+  for (const std::string& name : deploy.keep) others.erase(name);
+  for (const auto& [name, service] : others) {
+    if (deploy.prune) {
+      change.removed.push_back(name);
+    } else {
+      warnings.push_back(name + " isn't in the file, and stays; --prune removes it");
+    }
+  }
+  return preview_change(store, principal, std::move(change), std::move(warnings));
+}
+
+Result<StackPreview> preview_change(const store::View& store, const model::Principal& principal,
+                                    model::StackChange change, std::vector<std::string> warnings) {
+  change.user = principal.name;
+  store::Draft draft(store);
+  base::RandomIds ids;
+  SKEP_TRY(planner::change_stack(draft, change, ids));
+  planner::Stack before = planner::read_stack(store, change.stack);
+  const planner::Stack after = planner::read_stack(draft, change.stack);
+
+  nlohmann::json json;
+  nlohmann::json& changes = json["Changes"];
+  for (const auto& one : change.networks) changes += change_json("network", one.name, "create");
+  for (const auto& one : change.configs) changes += change_json("config", one.name, "create");
+  for (const auto& one : change.secrets) changes += change_json("secret", one.name, "create");
+  for (const std::string& name : change.removed) changes += change_json("service", name, "remove");
+  bool switches = !change.removed.empty();
+  for (const model::ServiceSpec& spec : change.services) {
+    const model::Service& service = *after.services.at(spec.name);
+    changes += service_change(draft, before.services[spec.name].get(), service);
+    const std::string action = changes.back()["Action"];
+    if (action == "keep") continue;
+    switches = switches || action != "retry";
+    if (const Status may = model::admin_only(principal, model::host_access(spec)); !may)
+      return fail(may.error().within("service " + spec.name));
+    if (change.rollback_to != 0 && service.job)
+      warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
+  }
+  json["Revision"] = after.newest();
+  json["Before"] = after.newest() - (switches ? 1 : 0);
+  json["Base"] = std::to_string(change.base);
+  json["Warnings"] = warnings;
+  return StackPreview{std::move(change), json_text(json), !draft.empty()};
+}
+
+}  // namespace skep::api
