@@ -17,7 +17,7 @@ constexpr char kOpenToRead[] = R"(
   GET:/containers/json GET:/containers/{id}/json GET:/containers/{id}/logs GET:/containers/{id}/top
   GET:/containers/{id}/stats POST:/containers/{id}/wait GET:/images/json GET:/images/{name...}/json
   GET:/networks GET:/networks/{id} GET:/volumes GET:/volumes/{name...} GET:/configs GET:/configs/{id}
-  GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node
+  GET:/skep/v1/watch GET:/skep/v1/status GET:/skep/v1/status/node GET:/skep/v1/stacks/{name}/history
   GET:/skep/v1/volume-homes POST:/skep/v1/ui/links POST:/skep/v1/ui/logout POST:/skep/v1/ui/tickets
   GET:/secrets GET:/secrets/{id} GET:/plugins GET:/plugins/{name...}/json GET:/skep/v1/plugins
   GET:/skep/v1/images GET:/skep/v1/logs GET:/skep/v1/stats GET:/skep/v1/stats/node
@@ -38,6 +38,8 @@ constexpr char kOpenToDeploy[] = R"(
   POST:/volumes/create POST:/volumes/prune DELETE:/volumes/{name...}
   POST:/configs/create POST:/configs/{id}/update DELETE:/configs/{id}
   POST:/secrets/create POST:/secrets/{id}/update DELETE:/secrets/{id}
+  POST:/skep/v1/stacks/{name}/deploy POST:/skep/v1/stacks/{name}/rollback
+  POST:/skep/v1/services/{id}/promote POST:/skep/v1/services/{id}/rebalance
   POST:/skep/v1/net/audit POST:/skep/v1/net/check POST:/skep/v1/net/trace
   POST:/build POST:/build/cancel POST:/commit POST:/session POST:/grpc
 )";

@@ -180,8 +180,9 @@ inline model::ServiceSpec service_spec() {
 
 inline model::Service service() {
   const model::UpdateStatus update{
-      model::UpdateState::rollback_paused, {7}, {8}, "rollback paused", 9, 2, true};
-  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, model::JobStatus{4, {5}}};
+      model::UpdateState::rollback_paused, {7}, {8}, "rollback paused", 9, 2, true, 3};
+  return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, model::JobStatus{4, {5}, true},
+          "db"};
 }
 
 inline model::Task task() {
@@ -207,6 +208,7 @@ inline model::Task task() {
   t.outgoing = true;
   t.is_restart = true;
   t.lost_node = true;
+  t.must_move = true;
   t.volumes = {{{{1, 2}}, "data", 1}};
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;

@@ -1,0 +1,224 @@
+// Tests deploys and rollbacks of whole stacks.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/stack_requests.hpp"
+
+#include <catch2/catch.hpp>
+
+#include "core/store/split.hpp"
+#include "core/store/transaction_codec.hpp"
+#include "tests/unit/planner/world.hpp"
+
+using namespace skep;
+
+namespace {
+
+// A stack of two services with a network and a secret. Tests edit `file`, and deploy it.
+struct StackWorld : test::World {
+  StackWorld() : World(2) {
+    file.networks = {{.name = "app_net"}};
+    file.secrets = {{"app_key", {}, "one", ""}};
+    file.services = {spec("app_web", 1), spec("app_db", 1)};
+    web().task.networks = {{.target = "app_net"}};
+    web().task.container.secrets = {{.name = "app_key", .target = "key"}};
+  }
+  model::ServiceSpec& web() { return file.services[0]; }
+  model::ServiceSpec& db() { return file.services[1]; }
+  static void publish(model::ServiceSpec& service, uint16_t port) {
+    service.endpoint.emplace().ports = {{.target = 80, .published = port}};
+  }
+
+  model::StackChange planned() const {
+    model::StackChange change = file;
+    REQUIRE(planner::plan_deploy(store(), change));
+    return change;
+  }
+  // Returns the error, or "". The change then runs its course.
+  std::string apply(const Result<model::StackChange>& change) {
+    if (!change) return change.error().message;
+    const Status done =
+        ask([&](store::Draft& draft) { return planner::change_stack(draft, *change, ids()); });
+    for (int step = 0; step < 6; ++step) {
+      agents_obey();
+      pass(std::chrono::seconds(3));
+    }
+    return done ? "" : done.error().message;
+  }
+  std::string deploy() { return apply(planned()); }
+  std::string roll_back(uint64_t to = 0) {
+    return apply(planner::plan_rollback(store(), "app", to));
+  }
+
+  model::Service service(const std::string& name) const { return *stack().services.at(name); }
+  model::ServiceSpec stored(const std::string& name) const {
+    return *store().spec_of(service(name));
+  }
+  planner::Stack stack() const { return planner::read_stack(store(), "app"); }
+  std::string history() const {
+    std::string text;
+    for (const auto& revision : stack().revisions) {
+      text += revision->reason + ":";
+      for (const std::string& name : revision->changed) text += " " + name;
+      text += "; ";
+    }
+    return text;
+  }
+
+  model::StackChange file{.stack = "app"};
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(StackWorld, "a second deploy of the same file writes nothing") {
+  publish(web(), 0);
+  REQUIRE(deploy() == "");
+  CHECK(running(service("app_web").id) == 1);
+  const uint64_t before = entries();
+  REQUIRE(deploy() == "");
+  CHECK(entries() == before);
+  CHECK(history() == "deploy: app_db app_web; ");
+}
+
+TEST_CASE_METHOD(StackWorld, "a deploy whose last service is refused leaves nothing behind") {
+  model::ServiceSpec other = spec("other", 0);
+  publish(other, 8080);
+  create(other);
+  const uint64_t before = entries();
+  SECTION("its port is taken") {
+    publish(db(), 8080);
+    CHECK_THAT(deploy(), Catch::StartsWith("service app_db: port '8080' is already in use"));
+  }
+  SECTION("its name is taken outside the stack") {
+    db().name = "other";
+    CHECK_THAT(deploy(), Catch::Contains("service other already exists"));
+  }
+  SECTION("its secret is missing") {
+    db().task.container.secrets = {{.name = "pw", .target = "pw"}};
+    CHECK_THAT(deploy(), Catch::Contains("secret pw not found"));
+  }
+  SECTION("it is too large") {
+    db().task.container.env.assign(6, "A=" + std::string(60'000, 'x'));
+    CHECK_THAT(deploy(), Catch::Contains("split the stack"));
+  }
+  CHECK(entries() == before);
+}
+
+TEST_CASE_METHOD(StackWorld, "two services of a stack swap their ports") {
+  publish(web(), 80);
+  publish(db(), 81);
+  REQUIRE(deploy() == "");
+  std::swap(web().endpoint, db().endpoint);
+  REQUIRE(deploy() == "");
+  CHECK(service("app_web").ports.at(0).published == 81);
+  CHECK(service("app_db").ports.at(0).published == 80);
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "an edited secret rolls its service, and lives as long as its revision") {
+  for (size_t edit = 0; edit < planner::kStackRevisionsMax + 3; ++edit) {
+    file.secrets[0].data = std::to_string(edit);
+    REQUIRE(deploy() == "");
+  }
+  CHECK(stored("app_web").task.container.secrets.at(0).name == "app_key-v13");
+  CHECK(service("app_db").spec_version == 1);
+  CHECK(!store().by_name<model::Secret>("app_key-v3"));
+  CHECK(roll_back(3) == "stack app has no revision 3");
+  REQUIRE(roll_back(4) == "");
+  CHECK(stored("app_web").task.container.secrets.at(0).name == "app_key-v4");
+  CHECK(store().by_name<model::Secret>("app_key-v4"));
+}
+
+TEST_CASE_METHOD(StackWorld, "a rollback undoes additions, removals and a change of mode") {
+  REQUIRE(deploy() == "");
+  CHECK(roll_back() == "stack app has no earlier revision");
+  web().mode = model::Global();
+  db().name = "app_cache";
+  file.removed = {"app_db"};
+  REQUIRE(deploy() == "");
+  CHECK(running(service("app_web").id) == 2);
+  REQUIRE(roll_back() == "");
+  CHECK(stack().revisions.back()->services == stack().revisions.front()->services);
+  CHECK(running(service("app_db").id) == 1);
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "a rollback stops a job, and neither it nor the old file runs it again") {
+  db().mode = GENERATE(model::Mode(model::ReplicatedJob()), model::Mode(model::GlobalJob()));
+  REQUIRE(deploy() == "");
+  const std::string image = std::exchange(db().task.container.image, "migrate:2");
+  REQUIRE(deploy() == "");
+  REQUIRE(roll_back() == "");
+  CHECK(stored("app_db").task.container.image == image);
+  db().task.container.image = image;
+  REQUIRE(deploy() == "");
+  join();
+  forget_and_replan();
+  CHECK(tasks(service("app_db").id).empty());
+  db().task.container.image = "migrate:3";
+  REQUIRE(deploy() == "");
+  CHECK(running(service("app_db").id) > 0);
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "a change by hand outdates a plan, and is what a rollback returns to") {
+  REQUIRE(deploy() == "");
+  web().task.container.image = "web:2";
+  const model::StackChange outdated = planned();
+  REQUIRE(scale(service("app_db").id, 3));
+  CHECK(apply(outdated) == "stack app was changed in the meantime; try again");
+  REQUIRE(deploy() == "");
+  REQUIRE(roll_back() == "");
+  CHECK(running(service("app_db").id) == 3);
+  CHECK(history() ==
+        "deploy: app_db app_web; changed outside a deploy: app_db; "
+        "deploy: app_db app_web; rollback to 2: app_db app_web; ");
+}
+
+TEST_CASE_METHOD(StackWorld, "a network that should become internal is refused, not left open") {
+  REQUIRE(deploy() == "");
+  file.networks[0].internal = true;
+  CHECK(planner::plan_deploy(store(), file).error().kind == ErrorKind::conflict);
+}
+
+TEST_CASE_METHOD(StackWorld, "the history goes with the last service") {
+  REQUIRE(deploy() == "");
+  for (const auto& entry : stack().services) {
+    CHECK(history() != "");
+    REQUIRE(
+        ask([&](store::Draft& draft) { return planner::remove_service(draft, entry.second->id); }));
+  }
+  CHECK(history() == "");
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "however a deploy is split, its services and its revision share an entry") {
+  REQUIRE(deploy() == "");
+  const model::ServiceId removed = service("app_db").id;
+  file.secrets[0].data = "two";
+  db().name = "app_cache";
+  file.removed = {"app_db"};
+  planner::Planner leader(ids());
+  leader.reset(store());
+  store::Draft draft(store());
+  REQUIRE(planner::change_stack(draft, planned(), ids()));
+  draft.answer({ids().next()}, std::string());
+  REQUIRE(leader.run(draft, now()));
+  const std::vector<store::Part> parts = store::split(draft, now(), 1);
+  REQUIRE(parts.size() > 4);
+
+  store::Store follower = store();
+  uint64_t index = entries();
+  const uint64_t after = planner::read_stack(draft, "app").fingerprint;
+  for (const store::Part& part : parts) {
+    follower.apply(++index, store::decode_transaction(part.bytes).value());
+    const uint64_t seen = planner::read_stack(follower, "app").fingerprint;
+    if (seen == stack().fingerprint) continue;
+    REQUIRE(seen == after);
+    CHECK(follower.by_name<model::Secret>("app_key-v2"));
+    // The rest may be lost with the leader. The next one then stops the removed service's task.
+    leader.reset(follower);
+    store::Draft rest(follower);
+    REQUIRE(leader.run(rest, now()));
+    CHECK(!rest.task(tasks(removed).at(0)->id)->wanted());
+  }
+  CHECK(planner::read_stack(follower, "app").fingerprint == after);
+}
