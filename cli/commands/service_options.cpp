@@ -264,35 +264,6 @@ bool set_replicas(Json& spec, uint64_t count) {
   return true;
 }
 
-Result<Words> shell_words(std::string_view text) {
-  Words words;
-  std::string word;
-  bool in_word = false;
-  char quote = 0;
-  for (size_t i = 0; i < text.size(); ++i) {
-    const char c = text[i];
-    if (quote == 0 && (c == ' ' || c == '\t' || c == '\n')) {
-      if (in_word) words.push_back(std::move(word));
-      word.clear();
-      in_word = false;
-      continue;
-    }
-    in_word = true;
-    if (c == '\\' && quote != '\'' && i + 1 < text.size()) {
-      word += text[++i];
-    } else if (quote == 0 && (c == '"' || c == '\'')) {
-      quote = c;
-    } else if (c == quote) {
-      quote = 0;
-    } else {
-      word += c;
-    }
-  }
-  if (quote != 0) return fail(ErrorKind::invalid, "a quote is not closed in: " + std::string(text));
-  if (in_word) words.push_back(std::move(word));
-  return words;
-}
-
 std::string resolved_variable(const std::string& variable) {
   if (variable.find('=') != std::string::npos) return variable;
   const char* value = std::getenv(variable.c_str());

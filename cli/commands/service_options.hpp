@@ -49,9 +49,6 @@ struct ServiceFields {
 // Sets a ServiceSpec's replicas, or a job's total completions. False if its mode has neither.
 bool set_replicas(Json& spec, uint64_t count);
 
-// Splits words as a shell would, handling spaces, quotes and backslashes.
-Result<Words> shell_words(std::string_view text);
-
 // "K=V" is unchanged; "K" takes its value from our environment. If it is unset there, it stays "K",
 // which unsets the image's variable.
 std::string resolved_variable(const std::string& variable);

@@ -12,7 +12,6 @@
 #include <algorithm>
 #include <charconv>
 #include <cstdio>
-#include <numeric>
 
 #include "cli/grammar/command_record.hpp"
 #include "cli/values.hpp"
@@ -454,30 +453,6 @@ int Grammar::parse_and_run(int argc, char** argv) {
   // A family registered directly with CLI11 has already run as a callback.
   if (&named == root_.get() && !root_->app->get_subcommands().empty()) return 0;
   return run_command(named);
-}
-
-std::optional<std::string> nearest_word(std::string_view word, const Words& candidates) {
-  constexpr size_t kSlipsMax = 2;
-  std::optional<std::string> best;
-  size_t best_distance = kSlipsMax + 1;
-  for (const std::string& candidate : candidates) {
-    std::vector<size_t> row(candidate.size() + 1);
-    std::iota(row.begin(), row.end(), size_t{0});
-    for (size_t i = 1; i <= word.size(); ++i) {
-      size_t diagonal = row[0];
-      row[0] = i;
-      for (size_t j = 1; j <= candidate.size(); ++j) {
-        const size_t substituted = diagonal + (word[i - 1] == candidate[j - 1] ? 0 : 1);
-        diagonal = row[j];
-        row[j] = std::min({row[j] + 1, row[j - 1] + 1, substituted});
-      }
-    }
-    if (row.back() < best_distance && row.back() < candidate.size()) {
-      best_distance = row.back();
-      best = candidate;
-    }
-  }
-  return best;
 }
 
 }  // namespace skep::cli

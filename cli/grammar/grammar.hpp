@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "core/model/result.hpp"
+#include "core/model/words.hpp"
 
 namespace CLI {
 class App;
@@ -26,6 +27,7 @@ class App;
 
 namespace skep::cli {
 
+using model::nearest_word, model::shell_words;
 using Words = std::vector<std::string>;
 
 // How many positional arguments a command takes, and how its usage line names them.
@@ -132,8 +134,5 @@ class Grammar {
  private:
   std::unique_ptr<CommandRecord> root_;
 };
-
-// The candidate closest to `word`, if it is close enough for `word` to be a typo.
-std::optional<std::string> nearest_word(std::string_view word, const Words& candidates);
 
 }  // namespace skep::cli

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -24,22 +25,10 @@ bool is_plain_word(std::string_view text) {
   return !text.empty() && text.find_first_not_of(kPlainCharacters) == std::string_view::npos;
 }
 
-std::vector<std::string> parts_between(const std::string& text, char separator) {
-  std::vector<std::string> parts(1);
-  for (const char c : text) {
-    if (c == separator) {
-      parts.emplace_back();
-    } else {
-      parts.back() += c;
-    }
-  }
-  return parts;
-}
-
 // Adds "net.ipv4.conf.IFNAME.forwarding=1". Docker's client sends the placeholder in lower case.
 Status add_interface_sysctl(const std::string& text, TaskInterface& interface) {
   const size_t equals = std::min(text.find('='), text.size());
-  const std::vector<std::string> key = parts_between(text.substr(0, equals), '.');
+  const std::vector<std::string> key = split(text.substr(0, equals), '.');
   if (equals + 1 >= text.size() || key.size() != 5 || key[0] != "net" ||
       (key[1] != "ipv4" && key[1] != "ipv6" && key[1] != "mpls") ||
       (key[3] != "IFNAME" && key[3] != "ifname") || !std::ranges::all_of(key, is_plain_word)) {
@@ -63,7 +52,7 @@ Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& in
   }
   const auto list = network.options.find(kInterfaceSysctlsOption);
   if (list == network.options.end()) return {};
-  for (const std::string& text : parts_between(list->second, ','))
+  for (const std::string& text : split(list->second, ','))
     SKEP_TRY(add_interface_sysctl(text, interface));
   return {};
 }
@@ -127,7 +116,7 @@ bool is_confined(const TaskSpec& task) {
 std::vector<std::string> links_of(const NetworkAttachment& network) {
   const auto list = network.options.find(kLinksOption);
   if (list == network.options.end()) return {};
-  return parts_between(list->second, ',');
+  return split(list->second, ',');
 }
 
 Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
