@@ -280,13 +280,15 @@ Status validate_task(const TaskSpec& task) {
 
 Status validate_name(std::string_view field, std::string_view name) {
   const bool inner_good = std::all_of(name.begin(), name.end(), [](char c) {
-    return is_letter_or_digit(c) || c == '-' || c == '_';
+    return is_letter_or_digit(c) || c == '-' || c == '_' || c == '.';
   });
   if (name.empty()) return refuse(field, "must not be empty");
   if (name.size() > kNameLengthMax) return refuse(field, "must be at most 63 characters");
-  if (!inner_good || !is_letter_or_digit(name.front()) || !is_letter_or_digit(name.back())) {
-    return refuse(field, "'" + std::string(name) +
-                             "' is not a valid name: letters and digits, with '-' and '_' inside");
+  if (!inner_good || name.find("..") != name.npos || !is_letter_or_digit(name.front()) ||
+      !is_letter_or_digit(name.back())) {
+    return refuse(field,
+                  "'" + std::string(name) +
+                      "' is not a valid name: letters and digits, with '-', '_' and '.' inside");
   }
   return {};
 }

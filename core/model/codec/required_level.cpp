@@ -68,6 +68,8 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAllowLabel)); }},
     {"the label skep.volumes", FeatureLevel::volumes, ReadBy::managers,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kVolumesLabel)); }},
+    {"a dot in a service's name", FeatureLevel::deploys, ReadBy::managers,
+     [](const ServiceSpec& s) { return s.name.find('.') != std::string::npos; }},
     {"a cluster volume", FeatureLevel::volumes, ReadBy::all_nodes,
      [](const ServiceSpec& s) {
        return std::ranges::count(s.task.container.mounts, model::MountType::cluster,
