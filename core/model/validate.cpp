@@ -21,6 +21,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/port_addresses.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/task_templates.hpp"
 
@@ -32,7 +33,8 @@ constexpr std::string_view kReservedPrefix = "skep.";
 // rejected, because an error is better than a label that silently does nothing.
 constexpr std::array kKnownReservedLabels = {
     kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel,   kDeviceLabel,
-    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel, kVolumesLabel};
+    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel, kVolumesLabel,
+    kAddressLabel};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -433,6 +435,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update));
   if (spec.rollback) SKEP_TRY(validate_update("RollbackConfig", *spec.rollback));
   if (spec.endpoint) SKEP_TRY(validate_endpoint(*spec.endpoint));
+  SKEP_TRY(addressed_host_ports(spec));
   return validate_host_network(spec);
 }
 

@@ -15,6 +15,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/port_addresses.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
@@ -105,9 +106,9 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
-// A task's node serves its host-mode ports from the template alone.
+// A task's node serves its host-mode ports from the template alone. A wrong label is refused next.
 void copy_host_ports(model::ServiceSpec& spec) {
-  spec.task.host_ports = model::host_ports_of(spec);
+  spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
   spec.task.allowed_clients.clear();
   if (!spec.task.host_ports.empty())
     spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);

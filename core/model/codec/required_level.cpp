@@ -9,6 +9,7 @@
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/port_addresses.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 
@@ -70,6 +71,8 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kVolumesLabel)); }},
     {"a dot in a service's name", FeatureLevel::deploys, ReadBy::managers,
      [](const ServiceSpec& s) { return s.name.find('.') != std::string::npos; }},
+    {"the label skep.publish.address", FeatureLevel::deploys, ReadBy::all_nodes,
+     [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAddressLabel)); }},
     {"a cluster volume", FeatureLevel::volumes, ReadBy::all_nodes,
      [](const ServiceSpec& s) {
        return std::ranges::count(s.task.container.mounts, model::MountType::cluster,
