@@ -38,11 +38,22 @@ Result<VolumePolicy> volume_policy(const ServiceSpec& spec) {
   if (label == spec.labels.end())
     return spec.mode == Mode(Replicated{1}) ? VolumePolicy::pin : VolumePolicy::move;
   if (label->second == "pin") return VolumePolicy::pin;
+  if (label->second == "share" && !is_global(spec.mode)) return VolumePolicy::pin;
   if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;
   const char* const why =
-      label->second == "move" ? "a global service's tasks never move" : "expected pin or move";
+      is_global(spec.mode) ? "a global service's tasks never move" : "expected pin, share or move";
   return fail(ErrorKind::invalid,
               "Labels: label '" + label->first + "' is '" + label->second + "'; " + why);
+}
+
+std::vector<std::string> shared_volumes(const ServiceSpec& spec) {
+  std::vector<std::string> names;
+  const auto label = spec.labels.find(std::string(kVolumesLabel));
+  if (label == spec.labels.end() || label->second != "share") return names;
+  for (const Mount& mount : spec.task.container.mounts) {
+    if (may_be_local(mount) && !templates::is_template(mount.source)) names.push_back(mount.source);
+  }
+  return names;
 }
 
 bool is_local(const VolumeDriverConfig& driver) {

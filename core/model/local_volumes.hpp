@@ -29,6 +29,10 @@ enum class VolumePolicy : uint8_t {
 // invalid, for another value and for `move` in a global mode.
 Result<VolumePolicy> volume_policy(const ServiceSpec& spec);
 
+// The label's third value, `share`, is `pin` for volumes that tasks have in common
+// (core/scheduler/sharing.hpp). Returns their names, or none without that value.
+std::vector<std::string> shared_volumes(const ServiceSpec& spec);
+
 // Whether a named volume that was created with these settings is local.
 bool is_local(const VolumeDriverConfig& driver);
 // Whether the mount's volume is local, as far as the mount tells. Only its node knows for sure.

@@ -47,6 +47,10 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
     // Without ports its tasks no longer need a node with a balancer.
     const auto& [before, after] = *service;
     if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
+    // It may have kept the services that share its volumes from a node.
+    if (before && (!after || before->spec_version != after->spec_version) &&
+        !model::shared_volumes(*view.spec_of(*before)).empty())
+      retry_all_ = true;
     // Its labels and its number of replicas say how long a task waits for its home.
     if (before && after && before->spec_version != after->spec_version) {
       for (auto group = unplaced_.lower_bound({after->id, 0});

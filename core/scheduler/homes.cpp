@@ -2,9 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/homes.hpp"
 
+#include <algorithm>
 #include <set>
 
 #include "core/model/validate.hpp"
+#include "core/scheduler/sharing.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -36,16 +38,22 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 }
 
 std::optional<Home> home_of(const store::View& view, const model::Task& task) {
+  const std::vector<std::string> volumes = model::slot_volumes(task, *view.spec_of(task));
+  const store::Row<model::Service> service = volumes.empty() ? nullptr : view.service(task.service);
+  if (!service) return std::nullopt;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  const std::vector<std::string> shared = model::shared_volumes(*spec);
   Home home;
-  for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
+  home.service = service->name;
+  for (const std::string& volume : volumes) {
     if (store::volume_named(view, volume)) continue;
-    const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
+    store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
+    if (!claim && std::ranges::count(shared, volume) > 0) claim = shared_claim(view, volume);
     if (!home.claim) home.claim = claim;
     if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;
   }
-  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
-  if (!service) return std::nullopt;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  if (!home.claim && !shared.empty()) home.claim = claim_of_circle(view, task);
+  if (!home.claim) return std::nullopt;
   home.node = node_of(view, *home.claim);
   home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
   home.grace = model::node_loss_grace(spec->labels)
@@ -77,7 +85,7 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   }
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
-         home.claim->service;
+         home.service;
 }
 
 std::string drain_warning(const store::View& view, const model::Node& node) {

@@ -12,6 +12,7 @@
 #include "core/model/networks.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
+#include "core/scheduler/sharing.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
@@ -242,7 +243,13 @@ class GroupPass {
       const std::optional<Home> home = home_of(draft_, *task);
       if (home && keep_at_home(task, *home)) continue;
       Refusals ignored;
-      if (demand_.volumes.is_empty()) {
+      if (!home && !model::shared_volumes(*demand_.spec).empty()) {
+        const Demand own = demand_;
+        add_demands_of_circle(draft_, demand_);
+        if (!try_node(task, demand_.volumes.preferred, ignored))
+          spread({task});  // the next follows it
+        demand_ = own;
+      } else if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
       } else if (!try_node(task, demand_.volumes.preferred, ignored)) {
         spread({task});

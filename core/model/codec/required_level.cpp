@@ -73,6 +73,8 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.name.find('.') != std::string::npos; }},
     {"the label skep.publish.address", FeatureLevel::deploys, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAddressLabel)); }},
+    {"skep.volumes=share", FeatureLevel::deploys, ReadBy::managers,
+     [](const ServiceSpec& s) { return !model::shared_volumes(s).empty(); }},
     {"a cluster volume", FeatureLevel::volumes, ReadBy::all_nodes,
      [](const ServiceSpec& s) {
        return std::ranges::count(s.task.container.mounts, model::MountType::cluster,
