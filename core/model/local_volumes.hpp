@@ -20,6 +20,9 @@ namespace skep::model {
 // Service label: what a slot does when it can't run on the node that has its local volumes.
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 
+// Volume label: the folder of a Compose project that the volume stands in for.
+inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
+
 enum class VolumePolicy : uint8_t {
   pin,   // it waits
   move,  // it starts elsewhere, without its data

@@ -23,6 +23,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
 #include "core/model/signal.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 
 namespace skep::model {
@@ -57,7 +58,7 @@ Status validate_labels(std::string_view field, const Labels& labels, bool reserv
   if (labels.size() > kLabelsMax) return refuse(field, "more than 1024 labels");
   for (const auto& [key, value] : labels) {
     if (key.empty()) return refuse(field, "a label has an empty name");
-    if (!key.starts_with(kReservedPrefix)) continue;
+    if (!key.starts_with(kReservedPrefix) || key == kStackFileLabel) continue;
     if (std::ranges::count(kKnownReservedLabels, key) == 0) {
       return refuse(field, "label '" + key + "' is in the reserved range skep. and not known");
     }

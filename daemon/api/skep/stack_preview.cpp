@@ -5,10 +5,9 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/files.hpp"
-#include "core/model/networks.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/roles.hpp"
 #include "core/planner/stack_requests.hpp"
-#include "core/update/match.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/service_specs.hpp"
@@ -60,14 +59,36 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
   return json;
 }
 
+// A service must not start without its data by surprise. Docker's client turns ./data into a bind of the
+// nodes' folder. Ours makes a volume of it if the client has no files there.
+Status check_left_data(const model::ContainerSpec& before, const model::ContainerSpec& after,
+                       std::vector<std::string>& warnings) {
+  for (const model::Mount& old : before.mounts) {
+    if (old.read_only || old.source.empty() ||
+        std::ranges::count(after.mounts, old.source, &model::Mount::source) > 0)
+      continue;
+    const auto next = std::ranges::find(after.mounts, old.target, &model::Mount::target);
+    if (old.type == model::MountType::bind && next != after.mounts.end() && next->volume &&
+        next->volume->labels.contains(model::kStackFolderLabel)) {
+      return fail(
+          ErrorKind::conflict,
+          "its data is in " + old.source +
+              " on its node, and it would get an empty volume; write that path into the file");
+    }
+    warnings.push_back(old.source + " is no longer mounted; its data stays where it is");
+  }
+  return {};
+}
+
 // Keeps what a file can't know of a running service, and the whole spec if it means the same.
 Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
                        const model::ServiceSpec* before, model::ServiceSpec& spec,
                        std::vector<std::string>& warnings) {
+  std::vector<std::string> own;
+  if (before) SKEP_TRY(check_left_data(before->task.container, spec.task.container, own));
   if (before && before->mode.index() != spec.mode.index()) before = nullptr;
   if (before) spec.task.force_update = before->task.force_update;
   if (before && deploy.keeps_replicas.contains(spec.name)) spec.mode = before->mode;
-  std::vector<std::string> own;
   SKEP_TRY(settle_spec(spec, before, store.cluster()->spec, own));
   if (before && before->task == spec.task && docker_json::spec_differences(*before, spec).empty()) {
     spec = *before;
