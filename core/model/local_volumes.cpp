@@ -6,6 +6,7 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
 

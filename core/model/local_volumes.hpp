@@ -20,9 +20,6 @@ namespace skep::model {
 // Service label: what a slot does when it can't run on the node that has its local volumes.
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 
-// Volume label: the folder of a Compose project that the volume stands in for.
-inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
-
 enum class VolumePolicy : uint8_t {
   pin,   // it waits
   move,  // it starts elsewhere, without its data
@@ -31,10 +28,6 @@ enum class VolumePolicy : uint8_t {
 // The label's value. Without it, a service of one replica has `pin`, and any other `move`. Errors:
 // invalid, for another value and for `move` in a global mode.
 Result<VolumePolicy> volume_policy(const ServiceSpec& spec);
-
-// The label's third value, `share`, is `pin` for volumes that tasks have in common
-// (core/scheduler/sharing.hpp). Returns their names, or none without that value.
-std::vector<std::string> shared_volumes(const ServiceSpec& spec);
 
 // Whether a named volume that was created with these settings is local.
 bool is_local(const VolumeDriverConfig& driver);

@@ -7,6 +7,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/local_volumes.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 
 namespace skep::planner {

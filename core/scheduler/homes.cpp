@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/model/shared_volumes.hpp"
 #include "core/model/validate.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/store/volumes.hpp"
@@ -44,7 +45,6 @@ std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   const std::vector<std::string> shared = model::shared_volumes(*spec);
   Home home;
-  home.service = service->name;
   for (const std::string& volume : volumes) {
     if (store::volume_named(view, volume)) continue;
     store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
@@ -54,6 +54,11 @@ std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   }
   if (!home.claim && !shared.empty()) home.claim = claim_of_circle(view, task);
   if (!home.claim) return std::nullopt;
+  if (home.claim->service != service->name) {  // the advice must name the service that waits
+    model::VolumeClaim own = *home.claim;
+    own.service = service->name;
+    home.claim = std::make_shared<const model::VolumeClaim>(std::move(own));
+  }
   home.node = node_of(view, *home.claim);
   home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
   home.grace = model::node_loss_grace(spec->labels)
@@ -85,7 +90,7 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   }
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
-         home.service;
+         home.claim->service;
 }
 
 std::string drain_warning(const store::View& view, const model::Node& node) {

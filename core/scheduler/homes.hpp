@@ -17,7 +17,6 @@
 namespace skep::scheduler {
 
 struct Home {
-  std::string service;                   // the task's; a shared volume's claim may be another's
   store::Row<model::VolumeClaim> claim;  // of the task's first volume that has one
   store::Row<model::VolumeClaim> apart;  // of a volume on another node; usually null
   store::Row<model::Node> node;          // null: it was removed

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"

@@ -10,6 +10,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 

@@ -7,6 +7,7 @@
 #include "core/model/files.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/roles.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/planner/stack_requests.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/json_text.hpp"
