@@ -11,6 +11,7 @@
 #include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
+#include "core/model/dependencies.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/generic_resources.hpp"
@@ -32,10 +33,18 @@ namespace {
 constexpr std::string_view kReservedPrefix = "skep.";
 // Settings that skep keeps in a service's labels. Other labels with the reserved prefix are
 // rejected, because an error is better than a label that silently does nothing.
-constexpr std::array kKnownReservedLabels = {
-    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel,   kDeviceLabel,
-    kPrivilegedLabel,       kPidLabel,   kRouterLabel,        kAllowLabel, kVolumesLabel,
-    kAddressLabel};
+constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
+                                             kDrainLabel,
+                                             kNodeLossGraceLabel,
+                                             kApiLabel,
+                                             kDeviceLabel,
+                                             kPrivilegedLabel,
+                                             kPidLabel,
+                                             kRouterLabel,
+                                             kAllowLabel,
+                                             kVolumesLabel,
+                                             kAddressLabel,
+                                             std::string_view(kDependsOnLabel)};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -423,6 +432,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));
   SKEP_TRY(volume_policy(spec));
+  SKEP_TRY(parse_dependencies(spec.labels));
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
   const auto api = spec.labels.find(std::string(kApiLabel));
   if (api != spec.labels.end() && api->second != "host" && api->second != "read") {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "core/model/modes.hpp"
+#include "core/model/rollout.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 
@@ -21,6 +22,13 @@ void remove_stale_tasks(store::Draft& draft, model::ServiceId id, const model::S
     if (service == nullptr || !model::of_current_run(*service, *task)) stale.push_back(task);
   });
   for (const store::Row<Task>& task : stale) remove_task(draft, *task);
+}
+
+// Whether a vacant slot gets the previous spec. A node's slot doesn't wait for a dependency, because
+// the node may be returning from a failure.
+bool gets_previous_spec(const model::Service& service, model::Slot slot) {
+  return model::has_canary(service) ||
+         (model::is_waiting(service) && slot.node && service.previous_spec_version != 0);
 }
 
 // Returns the number of new tasks.
@@ -49,6 +57,10 @@ size_t reconcile_slots(store::Draft& draft, const model::Service& service, const
   each_task(plan.remove, [&](const Task& task) { remove_task(draft, task); });
   for (const model::Slot slot : plan.fill) {
     Task task = make_task(service, slot, model::TaskId{ids.next()}, now);
+    if (gets_previous_spec(service, slot)) {
+      task.spec_version = service.previous_spec_version;
+      task.is_restart = true;
+    }
     draft.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& before) {
       if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);
     });

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::orchestrator {
@@ -50,7 +51,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   const model::WallTime end = newest.ended() ? newest.status.applied_at : now;
   for (const store::Row<Task>& task : tasks_of_slot(view, newest.service, newest.slot)) {
     if (task->spec_version != newest.spec_version) continue;
-    if (task->id != newest.id && was_interrupted(*task)) continue;
+    if (task->id != newest.id && (was_interrupted(*task) || task->must_move)) continue;
     ++made;
     const model::WallTime born = task->meta.created_at ? task->meta.created_at : now;
     if (end - born < policy.window) ++young;
@@ -111,6 +112,12 @@ Task make_task(const model::Service& service, model::Slot slot, model::TaskId id
 Task make_successor(const store::View& view, const model::Service& service, const Task& before,
                     model::TaskId id, model::WallTime now) {
   Task next = make_task(service, before.slot, id, now);
+  if (model::keeps_old_version(service)) {
+    const bool stays = model::is_waiting(service) || !model::is_canary(service, before);
+    if (stays) next.spec_version = before.spec_version;
+    next.is_restart = !model::is_held(service, before);
+    return next;
+  }
   // Until a task of this spec had its image, the slot is still being created or updated.
   const bool had_image = before.is_restart || before.status.container.has_value();
   next.is_restart = had_image && view.spec_of(before)->task == view.spec_of(service)->task;

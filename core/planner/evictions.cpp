@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "core/model/constraint.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
@@ -196,8 +197,10 @@ void Evictions::check_lost(store::Draft& draft, const Task& task, const model::N
 void Evictions::check_on_drained_node(store::Draft& draft, const Task& task, model::WallTime now) {
   const store::Row<model::Service> service = draft.service(task.service);
   const store::Row<model::ServiceSpec> spec = service ? draft.spec_of(*service) : nullptr;
-  const bool starts_first =
-      spec && spec->update && spec->update->order == model::UpdateOrder::start_first;
+  // A second task beside a canary would exceed their number.
+  const bool starts_first = spec && spec->update &&
+                            spec->update->order == model::UpdateOrder::start_first &&
+                            !model::is_canary(*service, task);
   if (!starts_first || task.slot.node || task.status.state != TaskState::running ||
       !orchestrator::may_restart(draft, task, now)) {
     return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
+#include "core/model/rollout.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
@@ -51,9 +52,11 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
   const bool may_roll_back =
       is_changing && service.update_status->state == model::UpdateState::updating && update &&
       update->failure_action == model::UpdateFailureAction::rollback;
-  bool used = may_roll_back && named_in(service.previous_spec_version);
+  const bool keeps_old = model::keeps_old_version(service);
+  bool used = (may_roll_back || keeps_old) && named_in(service.previous_spec_version);
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    used = used || (task->wanted() && !task->ended() && named_in(task->spec_version));
+    used =
+        used || (task->wanted() && (keeps_old || !task->ended()) && named_in(task->spec_version));
   });
   return used;
 }

@@ -7,8 +7,11 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/local_volumes.hpp"
+#include "core/model/networks.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
+#include "core/update/match.hpp"
 
 namespace skep::planner {
 namespace {
@@ -25,6 +28,24 @@ bool frees_room(const Task& before, const store::Row<Task>& after) {
   if (!before.node) return false;
   const bool newly_unwanted = after && !after->wanted() && after->desired != before.desired;
   return !after || after->ended() || newly_unwanted || (after->outgoing && !before.outgoing);
+}
+
+// Leaves out the tasks that a dependency holds back, and gives them that reason. Also leaves out
+// those that are about to adopt a newer spec: their own may never have been allowed to start.
+store::TasksBySlot free_to_place(store::Draft& draft, const model::Service& service,
+                                 store::TasksBySlot tasks) {
+  update::Match match(draft, service);
+  std::erase_if(tasks, [&](const auto& entry) {
+    const store::Row<Task> task = draft.task(entry.second);
+    if (!model::is_held(service, *task))
+      return model::may_adopt_spec(service, *task) && match.outdated(*task);
+    if (!model::has_addresses_for(*task, draft.spec_of(*task)->task)) return true;  // it says so
+    Task held = *task;
+    held.status.error = service.waits_for;
+    draft.put(std::move(held));
+    return true;
+  });
+  return tasks;
 }
 
 }  // namespace
@@ -53,7 +74,8 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
         !model::shared_volumes(*view.spec_of(*before)).empty())
       retry_all_ = true;
     // Its labels and its number of replicas say how long a task waits for its home.
-    if (before && after && before->spec_version != after->spec_version) {
+    if (before && after &&
+        (before->spec_version != after->spec_version || before->waits_for != after->waits_for)) {
       for (auto group = unplaced_.lower_bound({after->id, 0});
            group != unplaced_.end() && group->first.service == after->id; ++group) {
         untried_.insert(group->first);
@@ -129,8 +151,10 @@ void Placement::decide(store::Draft& draft, model::WallTime now) {
 
 void Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now) {
   const auto group = unplaced_.find(key);
-  if (group == unplaced_.end()) return;
-  scheduler::Placed placed = scheduler::place_group(draft, loads_, group->second, now);
+  const store::Row<model::Service> service = draft.service(key.service);
+  if (group == unplaced_.end() || !service) return;
+  scheduler::Placed placed =
+      scheduler::place_group(draft, loads_, free_to_place(draft, *service, group->second), now);
   for (auto& task : placed.changed) counted_.insert(std::move(task));
   if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_)) retry_at_ = placed.retry_at;
 }

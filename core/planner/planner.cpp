@@ -9,6 +9,7 @@
 #include "core/planner/addresses.hpp"
 #include "core/planner/attachments.hpp"
 #include "core/planner/data_paths.hpp"
+#include "core/planner/dependencies.hpp"
 #include "core/planner/evictions.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/node_keys.hpp"
@@ -31,6 +32,7 @@ Modules standard_modules(model::IdSource& ids) {
   modules.push_back(std::make_unique<Evictions>(ids));
   modules.push_back(std::make_unique<Restarts>(ids));
   modules.push_back(std::make_unique<Services>(ids));
+  modules.push_back(std::make_unique<Dependencies>());  // once a job has its next slots
   modules.push_back(std::make_unique<Addresses>());
   modules.push_back(std::make_unique<NodeKeys>());
   modules.push_back(std::make_unique<Placement>());

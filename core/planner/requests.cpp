@@ -12,16 +12,19 @@
 #include "core/identity/rotation.hpp"
 #include "core/model/allowed_clients.hpp"
 #include "core/model/codec/required_level.hpp"
+#include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/stack_requests.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
+#include "core/update/conditions.hpp"
 #include "core/update/match.hpp"
 #include "core/update/rollback.hpp"
 
@@ -114,6 +117,12 @@ void copy_host_ports(model::ServiceSpec& spec) {
     spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
 }
 
+// Holds back a new version. The planner ends the wait in the same decision if it is needless.
+void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
+  const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
+  if (!dependencies.empty()) service.waits_for = model::waiting_text(dependencies.front());
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -141,10 +150,12 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
+  SKEP_TRY(update::check_dependencies(draft, spec));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
   service.spec_version = 1;
+  begin_wait(service, spec);
   if (model::is_job(spec.mode)) service.job = model::JobStatus{service.spec_version, {}};
   SKEP_TRY_ASSIGN(service.ports, allocator::allocate_ports(draft, service.id, spec));
   draft.put_spec({service.id, service.spec_version}, std::move(spec));
@@ -165,15 +176,32 @@ Result<store::Row<model::Service>> service_of_version(const store::Draft& draft,
 // Begins a rolling update to `after`, if it needs one. `service` still has the version of `before`.
 void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after) {
+  if (model::is_rebalancing(service)) service.update_status.reset();  // its plan is out of date
   // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
   const auto status = std::exchange(service.update_status, std::nullopt);
-  if (!status || status->reached) service.previous_spec_version = service.spec_version;
+  if (status ? status->reached : !model::is_waiting(service))
+    service.previous_spec_version = service.spec_version;
   // An update that has not succeeded continues under the new settings, whatever was changed.
   const bool goes_on = status && !(status->reached && status->completed_at);
-  if (goes_on || update::replaces_tasks(before.task, after.task)) {
+  const bool is_new_version = update::replaces_tasks(before.task, after.task);
+  if (is_new_version) begin_wait(service, after);
+  if (goes_on || is_new_version) {
     service.update_status = model::UpdateStatus{};
-    service.update_status->message = "update in progress";
+    service.update_status->message = model::kUpdateInProgress;
+    if (status && !is_new_version) service.update_status->canary = status->canary;
   }
+}
+
+// A third template would carry the canary's changes to all slots without a promotion.
+Status canary_allows(const store::View& view, const model::Service& service,
+                     const model::TaskSpec& task) {
+  if (!model::has_canary(service)) return {};
+  for (const uint64_t version : {service.spec_version, service.previous_spec_version}) {
+    if (!update::replaces_tasks(view.spec({service.id, version})->task, task)) return {};
+  }
+  return fail(ErrorKind::precondition,
+              "service " + service.name +
+                  " has a canary; run `skep service promote` or `skep service abort` first");
 }
 
 // The same for a job, which runs again if it was changed or has failed (decisions/0035).
@@ -181,7 +209,9 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
   after.as_given = before.as_given;
   after.task.registry_auth = before.task.registry_auth;
   const bool failed = std::exchange(job.update_status, std::nullopt).has_value();
-  if (failed || after != before) job.job = model::JobStatus{job.spec_version + 1, {}};
+  if (!failed && after == before) return;
+  job.job = model::JobStatus{job.spec_version + 1, {}};
+  begin_wait(job, after);
 }
 
 }  // namespace
@@ -201,6 +231,8 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
+  SKEP_TRY(update::check_dependencies(draft, spec));
+  SKEP_TRY(canary_allows(draft, *service, spec.task));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));
   if (updated.job) {

@@ -2,16 +2,95 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/rollout_requests.hpp"
 
-namespace skep::planner {
+#include "core/model/rollout.hpp"
+#include "core/planner/feature_level.hpp"
+#include "core/planner/requests.hpp"
+#include "core/scheduler/spread.hpp"
 
-Status begin_canary(store::Draft&, model::ServiceId, uint64_t, model::ServiceSpec, uint64_t) {
-  return fail(ErrorKind::unimplemented, "not implemented");
+namespace skep::planner {
+namespace {
+
+Result<model::Service> service_to_steer(const store::View& view, model::ServiceId id) {
+  const store::Row<model::Service> service = view.service(id);
+  if (!service) return fail(ErrorKind::not_found, "service " + id.str() + " not found");
+  return *service;
 }
-Status promote_canary(store::Draft&, model::ServiceId) {
-  return fail(ErrorKind::unimplemented, "not implemented");
+
+tl::unexpected<Error> not_now(const model::Service& service, const std::string& why) {
+  return fail(ErrorKind::precondition, "service " + service.name + " " + why);
 }
-Result<size_t> rebalance_service(store::Draft&, model::ServiceId, model::WallTime) {
-  return fail(ErrorKind::unimplemented, "not implemented");
+
+// Canaries and moves begin with one version in all slots.
+Status check_settled(const model::Service& service) {
+  if (model::is_waiting(service)) return not_now(service, "is still " + service.waits_for);
+  const std::optional<model::UpdateStatus>& status = service.update_status;
+  if (!status || (status->completed_at && status->reached)) return {};
+  return not_now(service, "isn't stable since its last change (" + status->message +
+                              "); try again when it is");
+}
+
+}  // namespace
+
+Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
+                    model::ServiceSpec spec, uint64_t slots) {
+  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a canary"));
+  SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
+  if (service.job) {
+    return fail(ErrorKind::invalid,
+                "service " + service.name + " is a job, and a job can't have a canary");
+  }
+  if (!model::has_canary(service)) {
+    SKEP_TRY(check_settled(service));
+    store::Draft scratch(static_cast<const store::View&>(draft));  // an update completes the spec
+    SKEP_TRY(update_service(scratch, id, version, spec));
+    if (!scratch.service(id)->update_status)
+      return not_now(service, "would keep all its tasks, so leave out --canary");
+  } else if (slots < service.update_status->canary) {
+    return not_now(service, "has " + std::to_string(service.update_status->canary) +
+                                " canaries; to have fewer, abort the update first");
+  }
+  const bool had_canary = model::has_canary(service);
+  SKEP_TRY(update_service(draft, id, version, std::move(spec)));
+  service = *draft.service(id);
+  if (had_canary && !model::has_canary(service)) return {};  // it returns to the old template
+  service.update_status->canary = slots;
+  draft.put(std::move(service));
+  return {};
+}
+
+Status promote_canary(store::Draft& draft, model::ServiceId id) {
+  SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
+  if (!model::has_canary(service)) return not_now(service, "has no canary");
+  model::UpdateStatus& status = *service.update_status;
+  if (status.state == model::UpdateState::paused)
+    return not_now(service, "has a canary that failed; abort the update, or repeat it");
+  // The slots and failures are counted anew.
+  status = {.started_at = status.started_at, .message = std::string(model::kUpdateInProgress)};
+  draft.put(std::move(service));
+  return {};
+}
+
+Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now) {
+  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a rebalance"));
+  SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
+  if (!std::holds_alternative<model::Replicated>(draft.spec_of(service)->mode)) {
+    return fail(ErrorKind::invalid,
+                "service " + service.name + " can't be rebalanced: its mode isn't replicated");
+  }
+  SKEP_TRY(check_settled(service));
+  SKEP_TRY_ASSIGN(const std::vector<model::TaskId> moves, scheduler::tasks_to_move(draft, service));
+  if (moves.empty()) return 0;
+  for (const model::TaskId chosen : moves) {
+    model::Task task = *draft.task(chosen);
+    task.must_move = true;
+    draft.put(std::move(task));
+  }
+  service.update_status = model::UpdateStatus{.started_at = now,
+                                              .message = std::string(model::kRebalanceInProgress),
+                                              .slots = moves.size(),
+                                              .reached = true};
+  draft.put(std::move(service));
+  return moves.size();
 }
 
 }  // namespace skep::planner

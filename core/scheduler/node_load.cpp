@@ -25,7 +25,7 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
   };
   if (spec) count_ports(spec->task.host_ports);
   count_ports(task.status.host_ports);  // for the numbers that the node chose
-  if (!task.wanted() || task.outgoing) return;
+  if (!task.wanted() || task.outgoing || task.must_move) return;
   active_tasks += static_cast<size_t>(by);
   size_t& of_service = active_of_service[task.service];
   of_service += static_cast<size_t>(by);

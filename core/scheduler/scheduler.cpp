@@ -14,6 +14,7 @@
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"
+#include "core/scheduler/spread.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::scheduler {
@@ -55,26 +56,6 @@ class Copies {
   };
   std::map<model::NodeId, std::map<model::Slot, Count>> nodes_;
 };
-
-// The branch of the spread tree that a node is in: one label value per preference, outermost first.
-std::vector<std::string> branch_of(const Demand& demand, const model::Node& node) {
-  std::vector<std::string> branch;
-  if (!demand.spec->task.placement) return branch;
-  for (const std::string& over : demand.spec->task.placement->spread_over) {
-    std::string_view key = over;
-    const model::Labels* labels = nullptr;
-    if (key.starts_with("node.labels.")) {
-      labels = &node.spec.labels;
-      key.remove_prefix(std::string_view("node.labels.").size());
-    } else if (key.starts_with("engine.labels.")) {
-      labels = &node.description.engine_labels;
-      key.remove_prefix(std::string_view("engine.labels.").size());
-    }
-    const auto it = labels ? labels->find(std::string(key)) : model::Labels::const_iterator{};
-    branch.push_back(labels && it != labels->end() ? it->second : std::string());
-  }
-  return branch;
-}
 
 // Ranks a node for a group's next task; lower is better.
 struct Rank {

@@ -3,6 +3,7 @@
 #include "core/status/services.hpp"
 
 #include "core/model/modes.hpp"
+#include "core/model/rollout.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
@@ -213,6 +214,9 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     add(Level::warning, Check::updates, change + " is paused",
         missing ? Reason{"correct the service, or roll it back"}
                 : failure_of_update(view, service));
+  } else if (update.message.starts_with(model::kWaitsForService) ||
+             update.message.starts_with(model::kWaitsForPromotion)) {
+    add(Level::warning, Check::updates, change + " is on hold", {update.message});
   } else if (stuck) {
     add(Level::warning, Check::updates, change + " is stuck", *stuck);
   } else if (rolls_back && service.previous_spec_version == 0 &&  // a rollback by hand keeps one

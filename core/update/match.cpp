@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/constraint.hpp"
+#include "core/model/rollout.hpp"
 
 namespace skep::update {
 namespace {
@@ -58,6 +59,9 @@ Match::Difference Match::difference(uint64_t spec_version) {
 }
 
 Match::Verdict Match::judge(const model::Task& task) {
+  // A task that ended by itself before its move is left to the restart policy.
+  if (task.must_move && (task.wanted() || task.outgoing) && model::is_rebalancing(service_))
+    return Verdict::outdated;
   switch (difference(task.spec_version)) {
     case Difference::none:
       return Verdict::current;

@@ -32,6 +32,7 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   changed.spec_version = service.spec_version + 1;
   changed.previous_spec_version =
       afterwards == Afterwards::swapped ? service.spec_version : uint64_t{0};
+  changed.waits_for.clear();
   changed.update_status = model::UpdateStatus{};
   changed.update_status->state = model::UpdateState::rollback_started;
   changed.update_status->message = std::move(message);

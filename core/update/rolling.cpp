@@ -5,9 +5,11 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <string_view>
 #include <tuple>
 
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
@@ -37,6 +39,11 @@ struct SlotTasks {
 
 bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
+}
+
+bool is_on_drained_node(const store::View& view, const Task& task) {
+  const store::Row<model::Node> node = view.node(task.node);
+  return node && node->spec.availability == model::NodeAvailability::drain;
 }
 
 bool is_rollback(const std::optional<model::UpdateStatus>& status) {
@@ -97,6 +104,7 @@ class UpdatePass {
   bool is_unfinished(const SlotTasks& slot) const;
   bool to_change(const SlotTasks& slot);
   bool may_try_again(const SlotTasks& slot);
+  std::vector<const SlotTasks*> due_slots();
   void count_progress();
   bool waits_for_a_node(const SlotTasks& slot, const Task& task) const;
   model::WallTime free_since(const SlotTasks& slot, const Task& task);
@@ -107,6 +115,8 @@ class UpdatePass {
   void begin_slots(size_t due_count);
   void begin(const SlotTasks& slot);
   void finish(size_t stuck);
+  void await_promotion();
+  void end_rebalance(std::string message);
   void recheck_reached(size_t due_count);
   bool keeps_running();
   void store_status();
@@ -122,6 +132,7 @@ class UpdatePass {
   model::Nanoseconds deadline_;
 
   std::map<model::Slot, SlotTasks> slots_;
+  std::set<model::Slot> canaries_;  // the slots that have or had a canary
   size_t slots_down_ = 0;  // slots whose old task was stopped and whose next isn't running yet
   bool stopping_ = false;  // a task of the service is being stopped, and will free its room
   Watch watch_;
@@ -137,6 +148,7 @@ void UpdatePass::collect_slots() {
   std::vector<TaskRow> tasks;
   draft_.each_task_of_service(service_->id, [&](const TaskRow& task) {
     if (task->desired != TaskState::remove) tasks.push_back(task);
+    if (model::is_canary(*service_, *task)) canaries_.insert(task->slot);
     stopping_ = stopping_ || (!task->wanted() && !orchestrator::presumed_stopped(draft_, *task));
   });
   for (const TaskRow& task : tasks) add(task);
@@ -152,13 +164,20 @@ void UpdatePass::add(const TaskRow& row) {
   const bool other_version = task->spec_version != service_->spec_version;
   // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
   // spec may be why it found no node.
-  const bool follows = nowhere && match_.judge(*task) != Match::Verdict::current;
+  const bool follows = nowhere && model::may_adopt_spec(*service_, *task) &&
+                       match_.judge(*task) != Match::Verdict::current;
   const bool takes_over = other_version && match_.judge(*task) == Match::Verdict::takes_over;
   if (task->wanted() && (follows || takes_over)) {
     Task changed = *task;
     changed.spec_version = service_->spec_version;
     if (nowhere) changed.status.error.clear();  // the error referred to the old spec
     draft_.put(std::move(changed));
+    task = draft_.task(row->id);
+  }
+  if (task->must_move && task->wanted() && !model::is_rebalancing(*service_)) {
+    Task stays = *task;
+    stays.must_move = false;
+    draft_.put(std::move(stays));
     task = draft_.task(row->id);
   }
   SlotTasks& slot = slots_[task->slot];
@@ -177,9 +196,8 @@ void UpdatePass::add(const TaskRow& row) {
     // Of two up-to-date tasks, keep the one that may stay on its node, then the serving one, then
     // the newer one.
     const auto rank = [this](const Task& t) {
-      const store::Row<model::Node> node = draft_.node(t.node);
-      const bool stays = !node || node->spec.availability != model::NodeAvailability::drain;
-      return std::tuple(stays, serves(t), !t.ended(), t.spec_version, t.id);
+      return std::tuple(!is_on_drained_node(draft_, t), serves(t), !t.ended(), t.spec_version,
+                        t.id);
     };
     const bool newer = rank(*task) > rank(*slot.next);
     slot.old.push_back(newer ? slot.next : task);
@@ -229,7 +247,8 @@ bool UpdatePass::may_stop_old(const Task& old, const Task& next) {
   }
   const bool no_node = !next.node && !next.status.error.empty();
   if (!no_node || frees_room_soon(draft_, next)) return false;
-  if (scheduler::share_place(draft_, old, next, now_) && !held && is_active(status_)) {
+  if (scheduler::share_place(draft_, old, next, now_) && !held && is_active(status_) &&
+      !model::is_waiting(*service_) && !model::is_rebalancing(*service_)) {
     status_->message = "update in progress; slot " + next.slot.str() +
                        " has no room for two tasks, so the old one is stopped first";
   }
@@ -250,6 +269,10 @@ void UpdatePass::dismiss(const Task& old) {
 // Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
 void UpdatePass::keep_one(SlotTasks& slot) {
   if (slot.old.size() < 2) return;
+  // A drain is replacing one with the other, and will stop the first itself.
+  const auto leaves = [this](const TaskRow& task) { return is_on_drained_node(draft_, *task); };
+  if (model::keeps_old_version(*service_) && !slot.next && std::ranges::any_of(slot.old, leaves))
+    return;
   const auto kept =
       std::max_element(slot.old.begin(), slot.old.end(), [](const TaskRow& a, const TaskRow& b) {
         return std::tuple(serves(*a), a->spec_version, a->id) <
@@ -273,6 +296,9 @@ void UpdatePass::hold_back(SlotTasks& slot) {
 }
 
 void UpdatePass::let_take_over(SlotTasks& slot) {
+  // Beside a held task, the old one would get no restart.
+  if (slot.next && !slot.old.empty() && model::is_held(*service_, *slot.next))
+    orchestrator::remove_task(draft_, *std::exchange(slot.next, nullptr));
   keep_one(slot);
   if (!slot.next) return;
   if (slot.next->outgoing) {  // the spec reverted to this task's
@@ -332,6 +358,22 @@ bool UpdatePass::may_try_again(const SlotTasks& slot) {
   return orchestrator::may_restart(draft_, orchestrator::newest(tries), now_);
 }
 
+// The slots that still need a new task.
+// A canary that has failed still counts, or a bad version would go through all slots.
+std::vector<const SlotTasks*> UpdatePass::due_slots() {
+  std::vector<const SlotTasks*> due;
+  for (const auto& [key, slot] : slots_) {
+    if (to_change(slot)) due.push_back(&slot);
+  }
+  if (model::has_canary(*service_)) {
+    size_t taken = canaries_.size();
+    std::erase_if(due, [&](const SlotTasks* slot) {
+      return !canaries_.contains(slot->all.front()->slot) && ++taken > status_->canary;
+    });
+  }
+  return due;
+}
+
 // When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
 // it is still waiting.
 model::WallTime UpdatePass::free_since(const SlotTasks& slot, const Task& task) {
@@ -389,10 +431,11 @@ void UpdatePass::count_progress() {
 }
 
 bool UpdatePass::failed_too_often(const std::vector<Failure>& failures) {
-  if (config_.failure_action == UpdateFailureAction::proceed) return false;
+  const bool moves = model::is_rebalancing(*service_);  // an even spread is worth no failure
+  if (config_.failure_action == UpdateFailureAction::proceed && !moves) return false;
   for (const Failure& failure : failures) {
     const TaskRow task = draft_.task(failure.task);
-    if (!task || !task->by_update || match_.outdated(*task)) continue;
+    if (!moves && (!task || !task->by_update || match_.outdated(*task))) continue;
     if (failure.ran_for && *failure.ran_for > config_.monitor) continue;
     ++status_->failures;
     last_failed_ = failure.task;
@@ -401,11 +444,15 @@ bool UpdatePass::failed_too_often(const std::vector<Failure>& failures) {
   if (!last_failed_) return false;
   const double failed = static_cast<double>(status_->failures + overdue_.size());
   const double slots = static_cast<double>(std::max<uint64_t>(status_->slots, 1));
-  return failed / slots > config_.max_failure_ratio;
+  return moves || failed / slots > config_.max_failure_ratio;
 }
 
 void UpdatePass::apply_failure_action() {
   std::string cause = " due to failure or early termination of task " + last_failed_->str();
+  if (model::is_rebalancing(*service_)) {
+    end_rebalance("rebalance began, but was given up" + cause);
+    return store_status();
+  }
   const bool rolling_back = is_rollback(status_);
   if (!rolling_back && config_.failure_action == UpdateFailureAction::rollback) {
     model::Service service = *service_;
@@ -459,10 +506,7 @@ void UpdatePass::begin_slots(size_t due_count) {
   const size_t at_once =
       config_.parallelism == 0 ? due_count + busy_ : static_cast<size_t>(config_.parallelism);
   if (busy_ >= at_once) return;
-  std::vector<const SlotTasks*> due;
-  for (const auto& [key, slot] : slots_) {
-    if (to_change(slot)) due.push_back(&slot);
-  }
+  std::vector<const SlotTasks*> due = due_slots();
   const auto serving = std::stable_partition(due.begin(), due.end(), [](const SlotTasks* slot) {
     return std::none_of(slot->old.begin(), slot->old.end(),
                         [](const TaskRow& t) { return serves(*t); });
@@ -479,6 +523,7 @@ void UpdatePass::begin(const SlotTasks& slot) {
   Task next =
       orchestrator::make_task(*service_, slot.all.front()->slot, model::TaskId{ids_.next()}, now_);
   next.by_update = true;
+  next.is_restart = model::is_rebalancing(*service_);
   // Among this slot's tasks that may still be running, prefer to wait for the wanted one.
   TaskRow runs;
   for (const TaskRow& seen : slot.all) {
@@ -513,6 +558,9 @@ void UpdatePass::finish(size_t stuck) {
   // report a failure (moby 35312).
   const model::WallTime end = std::max(last_settled_, status_->started_at) + watched;
   if (end > now_) return earliest(watch_.time, end);
+  if (model::is_rebalancing(*service_))
+    return end_rebalance(stuck == 0 ? "rebalance completed"
+                                    : "rebalance ended, but not all tasks moved");
   const bool rolled_back = is_rollback(status_);
   status_->state = rolled_back ? UpdateState::rollback_completed : UpdateState::completed;
   status_->message = rolled_back ? kRollbackCompleted : kCompleted;
@@ -522,6 +570,28 @@ void UpdatePass::finish(size_t stuck) {
   }
   status_->completed_at = now_;
   status_->reached = stuck == 0 && keeps_running();
+}
+
+// Says how the canaries are, once they have been watched for the monitoring period.
+void UpdatePass::await_promotion() {
+  const model::WallTime end = std::max(last_settled_, status_->started_at) + config_.monitor;
+  if (end > now_ && !status_->message.starts_with(model::kWaitsForPromotion))
+    return earliest(watch_.time, end);
+  const auto missing = std::ranges::count_if(canaries_, [this](model::Slot key) {
+    const auto slot = slots_.find(key);
+    return slot == slots_.end() || !slot->second.next || !serves(*slot->second.next);
+  });
+  status_->message = std::string(model::kWaitsForPromotion) + ": the new version is in " +
+                     std::to_string(canaries_.size()) + " of " +
+                     std::to_string(std::max(slots_.size(), canaries_.size())) + " slots";
+  if (missing > 0) status_->message += ", but doesn't run in " + std::to_string(missing);
+}
+
+// The next pass lets the tasks stay that have not moved.
+void UpdatePass::end_rebalance(std::string message) {
+  status_->state = UpdateState::completed;
+  status_->message = std::move(message);
+  status_->completed_at = now_;
 }
 
 // Whether any task of the current spec has run for the monitoring period or completed its slot's
@@ -550,7 +620,7 @@ void UpdatePass::recheck_reached(size_t due_count) {
   watch_.tasks = true;
   const bool stuck =
       std::ranges::any_of(slots_, [](const auto& e) { return !e.second.old.empty(); });
-  if (due_count > 0 || stuck || !keeps_running()) return;
+  if (due_count > 0 || stuck || status_->canary != 0 || !keeps_running()) return;
   status_->reached = true;
   if (status_->state == UpdateState::completed) status_->message = kCompleted;
   if (status_->state == UpdateState::rollback_completed) status_->message = kRollbackCompleted;
@@ -565,21 +635,21 @@ void UpdatePass::store_status() {
 Watch UpdatePass::run(const std::vector<Failure>& failures) {
   if (is_active(status_) && !status_->started_at) status_->started_at = now_;
   collect_slots();
-  const auto due = [this] {
-    return static_cast<size_t>(std::ranges::count_if(
-        slots_, [this](const auto& entry) { return to_change(entry.second); }));
-  };
-  size_t count = due();
+  size_t count = due_slots().size();
   if (!is_active(status_) && !is_paused(status_) && count > 0) {
     status_ = model::UpdateStatus{};
     status_->started_at = now_;
-    status_->message = "update in progress";
+    status_->message = model::kUpdateInProgress;
     config_ = config_for(status_, *spec_);
   }
   const bool adopting = is_active(status_) && status_->slots == 0;
   slots_down_ = static_cast<size_t>(std::ranges::count_if(
       slots_, [&](const auto& entry) { return is_slot_down(entry.second, adopting); }));
   for (auto& [key, slot] : slots_) let_take_over(slot);
+  if (model::is_waiting(*service_)) {
+    store_status();
+    return {.tasks = true, .time = watch_.time};
+  }
   if (!is_active(status_)) {
     recheck_reached(count);
     store_status();
@@ -589,7 +659,8 @@ Watch UpdatePass::run(const std::vector<Failure>& failures) {
     // When continuing an earlier update, measure failures against all slots, since the others are
     // already updated.
     status_->slots = adopt() == 0 && count != 0 ? count : slots_.size();
-    count = due();
+    if (status_->canary != 0) status_->slots = std::min(status_->slots, status_->canary);
+    count = due_slots().size();
   }
   count_progress();
   watch_.tasks = true;
@@ -598,7 +669,9 @@ Watch UpdatePass::run(const std::vector<Failure>& failures) {
     return watch_;
   }
   if (count > 0) begin_slots(count);
-  if (count == 0 && busy_ == 0) {
+  if (count == 0 && busy_ == 0 && status_->canary != 0) {
+    await_promotion();
+  } else if (count == 0 && busy_ == 0) {
     finish(static_cast<size_t>(std::count_if(slots_.begin(), slots_.end(), [](const auto& entry) {
       return !entry.second.old.empty();
     })));

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/model/allowed_clients.hpp"
+#include "core/model/dependencies.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
@@ -81,6 +82,8 @@ constexpr NewSetting kNewSettings[] = {
        return std::ranges::count(s.task.container.mounts, model::MountType::cluster,
                                  &model::Mount::type) > 0;
      }},
+    {"the label skep.depends-on", FeatureLevel::deploys, ReadBy::managers,
+     [](const ServiceSpec& s) { return s.labels.contains(model::kDependsOnLabel); }},
     {"a job", FeatureLevel::stacks, ReadBy::managers,
      [](const ServiceSpec& s) { return model::is_job(s.mode); }},
 };

@@ -1,0 +1,35 @@
+// Ends the waits of services whose dependencies are met (core/update/conditions.hpp).
+//
+// The request that stores a new version sets Service::waits_for. This module keeps those words true
+// and finally clears them. It never sets them again: a dependency that fails later holds nothing
+// back. A waiting service is checked when it, a dependency, a task of one or a node changes.
+//
+// The rules: docs/semantics.md#dependencies
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+
+#include "core/planner/module.hpp"
+
+namespace skep::planner {
+
+class Dependencies final : public Module {
+ public:
+  std::string_view name() const override { return "dependencies"; }
+  void reset(const store::View& view) override;
+  void follow(const store::View& view, const store::RowChange& change) override;
+  void decide(store::Draft& draft, model::WallTime now) override;
+
+ private:
+  void follow_service(const store::View& view, const store::Replaced<model::Service>& change);
+  void wake(std::string_view dependency);
+
+  // The waiting services, under each of their dependencies' names in lower case.
+  std::map<std::string, std::set<model::ServiceId>> waiting_;
+  std::set<model::ServiceId> due_;
+};
+
+}  // namespace skep::planner

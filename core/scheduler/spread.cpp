@@ -1,0 +1,133 @@
+// Plays the moves through on a copy of the nodes' loads.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/scheduler/spread.hpp"
+
+#include <algorithm>
+
+#include "core/scheduler/tunnels.hpp"
+
+namespace skep::scheduler {
+namespace {
+
+// Among volumes, only a network file system is known to have the same data on every node.
+bool may_have_data_there(const model::Task& task, const model::Mount& mount) {
+  if (mount.type == model::MountType::bind)
+    return !mount.read_only && !task.status.binds_files_only;
+  if (!mount.volume || !mount.volume->driver) return mount.is_volume();
+  const auto& options = mount.volume->driver->options;
+  const auto type = options.find("type");
+  return type == options.end() || !(type->second.starts_with("nfs") || type->second == "cifs");
+}
+
+struct Site {
+  NodeLoad load;
+  std::vector<std::string> branch;
+  std::vector<int64_t*> fullness{};  // the counts of groups are shared with other sites
+  std::vector<store::Row<model::Task>> movable{};
+  bool accepts = false;  // one more task
+
+  void count(int64_t by) {
+    for (int64_t* tasks : fullness) *tasks += by;
+  }
+  void ask_filters(const Demand& demand) {
+    accepts = Refusals().passes(demand, {load, load.active(demand.key.service)});
+  }
+  bool is_emptier_than(const Site& other) const {
+    return std::ranges::lexicographical_compare(fullness, other.fullness,
+                                                [](int64_t* a, int64_t* b) { return *a < *b; });
+  }
+};
+
+std::vector<model::TaskId> play_moves(const store::View& view, const Demand& demand,
+                                      std::vector<Site>& sites) {
+  std::vector<model::TaskId> moves;
+  while (moves.size() < kMovesMax) {
+    Site* from = nullptr;
+    for (Site& site : sites) {
+      if (!site.movable.empty() && (!from || from->is_emptier_than(site))) from = &site;
+    }
+    if (!from) break;
+    from->count(-1);
+    Site* to = from;
+    for (Site& site : sites) {
+      if (site.accepts && site.is_emptier_than(*to)) to = &site;
+    }
+    to->count(1);
+    if (to == from) {  // so the emptier nodes of its branch have nothing to gain either
+      for (Site& site : sites) {
+        if (site.branch == from->branch) site.movable.clear();
+      }
+      continue;
+    }
+    model::Task task = *from->movable.back();
+    from->movable.pop_back();
+    moves.push_back(task.id);
+    task.generic_resources = *to->load.generic_share(demand.reserved);
+    to->load.add(view, task);
+    to->ask_filters(demand);
+  }
+  return moves;
+}
+
+}  // namespace
+
+std::vector<std::string> branch_of(const Demand& demand, const model::Node& node) {
+  std::vector<std::string> branch;
+  if (!demand.spec->task.placement) return branch;
+  for (const std::string& over : demand.spec->task.placement->spread_over) {
+    std::string_view key = over;
+    const model::Labels* labels = nullptr;
+    if (key.starts_with("node.labels.")) {
+      labels = &node.spec.labels;
+      key.remove_prefix(std::string_view("node.labels.").size());
+    } else if (key.starts_with("engine.labels.")) {
+      labels = &node.description.engine_labels;
+      key.remove_prefix(std::string_view("engine.labels.").size());
+    }
+    const auto it = labels ? labels->find(std::string(key)) : model::Labels::const_iterator{};
+    branch.push_back(labels && it != labels->end() ? it->second : std::string());
+  }
+  return branch;
+}
+
+Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
+                                                 const model::Service& service) {
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  Demand demand = demand_of(view, *spec, {service.id, service.spec_version});
+  demand.cut_off = cut_off_nodes(view, service.id, spec->task);
+  std::map<model::NodeId, std::vector<store::Row<model::Task>>> running;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    if (task->wanted() && task->status.state == model::TaskState::running)
+      running[task->node].push_back(task);
+  });
+  NodeLoads loads;
+  loads.rebuild(view);
+  std::map<std::vector<std::string>, int64_t> counts;  // by path in the spread tree
+  std::vector<Site> sites;
+  for (const auto& [id, load] : loads.all()) {
+    Site& site = sites.emplace_back(Site{load, branch_of(demand, *load.node)});
+    std::vector<std::string> path = site.branch;
+    for (path.push_back(id.str()); !path.empty(); path.pop_back())
+      site.fullness.insert(site.fullness.begin(), &counts[path]);
+    site.count(static_cast<int64_t>(load.active(service.id)));
+    site.ask_filters(demand);
+    if (load.node->status.state == model::NodeState::ready &&
+        load.node->spec.availability == model::NodeAvailability::active)
+      site.movable = std::move(running[id]);
+  }
+  std::vector<model::TaskId> moves = play_moves(view, demand, sites);
+  for (const model::TaskId id : moves) {
+    const store::Row<model::Task> task = view.task(id);
+    for (const model::Mount& mount : spec->task.container.mounts) {
+      if (!may_have_data_there(*task, mount)) continue;
+      return fail(ErrorKind::precondition,
+                  "service " + service.name + " is uneven, but its tasks stay with their data in " +
+                      mount.target +
+                      (mount.is_volume() ? "; see `skep volume move`"
+                                         : "; if they only read it, make the mount read-only"));
+    }
+  }
+  return moves;
+}
+
+}  // namespace skep::scheduler
