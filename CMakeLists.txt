@@ -41,7 +41,7 @@ enable_testing()
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 
-foreach(folder sdk core daemon cli plugins/runtime-containerd plugins/net-bridge
+foreach(folder sdk core compose daemon cli plugins/runtime-containerd plugins/net-bridge
     plugins/net-vxlan plugins/lb-ebpf plugins/lb-ipvs plugins/volume-local plugins/volume-rbd plugins/volume-rexray)
   add_subdirectory(${folder})
 endforeach()

@@ -33,7 +33,8 @@ version""".split())
 
 # (files, forbidden includes, reason)
 LAYERS = [
-    (r"core/", r"(daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
+    (r"compose/", r"(daemon|cli|sdk|plugins|tests)/|core/(?!model/)|fstream", "compose does no I/O, and knows only the model"),
+    (r"core/", r"(compose|daemon|cli|sdk|plugins|tests|skep)/", "core must not depend on higher layers"),
     (r"core/model/", r"core/(?!model/)", "core/model is the lowest layer"),
     (r"core/(raft|store)/", r"core/(?!model/|raft/|store/)", "raft and store may depend only on model"),
     (r"core/raft/", r"core/store/", "raft carries bytes; it must not depend on the store"),

@@ -1,0 +1,130 @@
+// The keys of a service that describe its process, and what it may do.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "compose/translator.hpp"
+#include "core/model/base64.hpp"
+#include "core/model/host_grants.hpp"
+
+namespace skep::compose {
+namespace {
+
+// A cluster expands {{...}}. In a file for one machine, that is meant for the program.
+std::string without_foreign_template(const std::string& text) {
+  for (const char* own : {".Node.", ".Task.", ".Service.", "{{\"", "{{ \"", "{{`"}) {
+    if (text.find(own) != text.npos) return text;
+  }
+  return replace_all(text, "{{", "{{\"{{\"}}");
+}
+
+// Spelled and sorted as by Docker's client.
+std::set<std::string> capabilities_in(const Node& list) {
+  std::set<std::string> names;
+  for (const Node& entry : list) {
+    std::string name;
+    for (const unsigned char c : entry.text) name += static_cast<char>(std::toupper(c));
+    if (name == "ALL") return {name};
+    names.insert(name.starts_with("CAP_") ? name : "CAP_" + name);
+  }
+  return names;
+}
+
+Status translate_security_option(ServiceDraft& service, const Node& option) {
+  const size_t separator = option.text.find_first_of(":=");
+  const std::string name = option.text.substr(0, separator);
+  const std::string value =
+      separator == option.text.npos ? "true" : option.text.substr(separator + 1);
+  Json& privileges = service.container["Privileges"];
+  if (name == "no-new-privileges") {
+    privileges["NoNewPrivileges"] = value != "false";
+  } else if (name == "apparmor") {
+    if (!is_among(value, "unconfined docker-default"))
+      return option.at.refuse("a service has the default AppArmor profile, or apparmor=unconfined");
+    privileges["AppArmor"]["Mode"] = value == "unconfined" ? "disabled" : "default";
+  } else if (name == "seccomp" && is_among(value, "unconfined builtin")) {
+    privileges["Seccomp"]["Mode"] = value == "builtin" ? "default" : value;
+  } else if (name == "seccomp") {
+    const auto profile = service.stack.disk.read(
+        value.starts_with('/') ? value : service.stack.project.folder + "/" + value);
+    if (!profile) return option.at.refuse(profile.error().message);
+    privileges["Seccomp"]["Mode"] = "custom";
+    privileges["Seccomp"]["Profile"] = model::to_base64(*profile);
+  } else if (name == "label" && value == "disable") {
+    privileges["SELinuxContext"]["Disable"] = true;
+  } else {
+    return {};
+  }
+  option.taken = true;
+  return {};
+}
+
+Status translate_grants(ServiceDraft& service) {
+  const Node& node = service.node;
+  for (const char* key : {"pid", "ipc"}) {
+    if (node[key].text.find(':') != std::string::npos)
+      return node[key].at.refuse(
+          "tasks can't share a namespace; run both programs in one container");
+  }
+  const auto grant = [&](std::string_view label, const std::string& value,
+                         const std::string& name) {
+    service.label(label, value);
+    service.note("runs only on nodes whose services_may_use has \"" + name + "\"");
+  };
+  std::vector<std::string> devices;
+  for (Node device : node.take("devices")) {
+    device.fill("target", device["source"].text);
+    device.fill("permissions", "rwm");
+    devices.push_back(
+        join({device["source"].text, device["target"].text, device["permissions"].text}, ":"));
+  }
+  if (!devices.empty()) grant(model::kDeviceLabel, join(devices, ","), "devices");
+  if (node.take("privileged").is_true()) grant(model::kPrivilegedLabel, "true", "privileged");
+  if (node["pid"].text == "host") grant(model::kPidLabel, node.take("pid").text, "host-pid");
+  return {};
+}
+
+}  // namespace
+
+Status translate_container(ServiceDraft& service) {
+  const Node& node = service.node;
+  Json& container = service.container;
+  write_fields(kContainerFields, node, container);
+  // The API can't clear an image's entrypoint, but it can replace it.
+  if (const Node& entrypoint = node["entrypoint"];
+      entrypoint && (container["Command"].empty() || container["Command"] == Json::array({""}))) {
+    if (node["command"].children.empty())
+      return entrypoint.at.refuse("an empty entrypoint needs a command");
+    container["Command"] = to_json(node["command"], Amounts::decoded);
+    container.erase("Args");
+  }
+  if (node.take("healthcheck.disable").is_true())
+    container["Healthcheck"]["Test"] = Json::array({"NONE"});
+  std::set<std::string> environment;
+  for (const Node& variable : node.take("environment"))
+    environment.insert(variable.key +
+                       (variable ? "=" + without_foreign_template(variable.text) : ""));
+  if (!environment.empty()) container["Env"] = environment;
+  for (const Node& host : node.take("extra_hosts")) {
+    const std::vector<std::string> parts = split(host.text, '=');
+    container["Hosts"] += parts.back() + " " + parts.front();
+  }
+  std::vector<Node> limits = node.take("ulimits").children;
+  std::ranges::sort(limits, {}, &Node::key);
+  for (const Node& limit : limits) {
+    if (!limit["soft"] || !limit["hard"])
+      return limit.at.refuse("a ulimit needs a number, or soft and hard");
+    Json& entry = container["Ulimits"].emplace_back();
+    entry["Name"] = limit.key;
+    write_fields(kUlimitFields, limit, entry);
+  }
+  std::set<std::string> dropped = capabilities_in(node["cap_drop"]);
+  for (const std::string& name : capabilities_in(node["cap_add"])) dropped.erase(name);
+  if (node["cap_add"]) container["CapabilityAdd"] = capabilities_in(node["cap_add"]);
+  if (node["cap_drop"]) container["CapabilityDrop"] = dropped;
+  for (const Node& option : node["security_opt"])
+    SKEP_TRY(translate_security_option(service, option));
+  return translate_grants(service);
+}
+
+}  // namespace skep::compose

@@ -1,0 +1,217 @@
+// Reads the tables of fields.hpp backwards. Most `skep.` labels stay labels, which mean the same.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/export.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "compose/fields.hpp"
+#include "compose/variables.hpp"
+#include "compose/yaml.hpp"
+#include "core/model/base64.hpp"
+#include "core/model/dependencies.hpp"
+#include "core/model/image_reference.hpp"
+#include "core/model/stack.hpp"
+
+namespace skep::compose {
+namespace {
+
+// Removes the labels that a deploy adds, and then `labels` itself if it is empty.
+void drop_own_labels(Json& object) {
+  if (!object.contains("labels")) return;
+  for (const char* own : {model::kStackLabel, model::kStackFileLabel, kImageLabel})
+    object["labels"].erase(own);
+  if (object["labels"].empty()) object.erase("labels");
+}
+
+class Exporter {
+ public:
+  Exporter(const std::string& name, const Json& objects) : name_(name), objects_(objects) {}
+
+  Json run() {
+    std::map<std::string, Json> services;
+    for (const Json& service : objects_.at("services"))
+      names_.insert(service.at("Spec").at("Name").get<std::string>());
+    for (const Json& service : objects_.at("services"))
+      services[key_of(service["Spec"]["Name"])] = export_service(service["Spec"]);
+    Json file;
+    file["name"] = name_;
+    file["services"] = services;
+    file.update(sections_);
+    return file;
+  }
+
+ private:
+  std::string key_of(const std::string& name) const {
+    return name.starts_with(name_ + "_") ? name.substr(name_.size() + 1) : name;
+  }
+
+  // Adds an object to a top-level section, and returns its key. It is external unless it has our label.
+  std::string define(const char* section, const std::string& name, Json object) {
+    const bool own = field_at(object, std::string("/labels/") + model::kStackLabel) == name_;
+    const bool scoped = own && key_of(name) != name;
+    const std::string key = scoped ? key_of(name) : "external-" + name;
+    if (!own) (object = Json())["external"] = true;
+    drop_own_labels(object);
+    object["name"] = name;
+    if (scoped) object.erase("name");
+    sections_[section][key] = std::move(object);
+    return key;
+  }
+
+  std::string define_network(const std::string& id) {
+    for (const Json& network : objects_.at("networks")) {
+      if (network.at("Id") != id) continue;
+      Json object;
+      read_fields(kNetworkFields, network, object);
+      for (const auto& option : field_at(network, "/Options").items()) {
+        if (!option.key().ends_with("vxlanid_list"))
+          object["driver_opts"][option.key()] = option.value();
+      }
+      return define("networks", network.at("Name"), object);
+    }
+    return define("networks", id, {});  // "host" or "bridge"
+  }
+
+  std::string define_file(const char* section, const std::string& name) {
+    for (const Json& file : field_at(objects_, std::string("/") + section)) {
+      const Json& spec = file.at("Spec");
+      if (spec.at("Name") != name) continue;
+      Json object;
+      read_fields(kFileFields, spec, object);
+      object["content"] = model::from_base64(spec.value("Data", "")).value_or("");
+      if (object["content"] != "" && to_yaml(object))
+        return define(section, spec.at("Labels").value(model::kStackFileLabel, name), object);
+    }
+    return define(section, name, {});
+  }
+
+  void export_storage(const Json& container, Json& out) {
+    for (const Json& mount : field_at(container, "/Mounts")) {
+      Json entry, volume;
+      read_fields(kMountFields, mount, entry);
+      if (field_at(mount, "/TmpfsOptions/Options/0/0") == "exec") {  // only the short form has it
+        char options[64];
+        std::snprintf(options, sizeof options, ":exec,size=%lld,mode=%o",
+                      mount["TmpfsOptions"].value("SizeBytes", 0LL),
+                      mount["TmpfsOptions"].value("Mode", 0U));
+        out["tmpfs"] += mount.value("Target", "") + options;
+        continue;
+      }
+      for (const auto& [word, flag] : kRecursions) {
+        if (field_at(mount, std::string("/BindOptions/") + flag) == true)
+          entry["bind"]["recursive"] = word;
+      }
+      read_fields(kVolumeFields, field_at(mount, "/VolumeOptions"), volume);
+      if (!volume.is_null())
+        volume["labels"][model::kStackLabel] = name_;  // an external one has no options
+      if (entry["type"] == "volume" && entry.contains("source"))
+        entry["source"] = define("volumes", entry["source"], volume);
+      out["volumes"] += entry;
+    }
+    for (const auto& [section, noun] : kFileSections) {
+      for (const Json& reference : field_at(container, std::string("/") + noun + "s")) {
+        Json& entry = out[section].emplace_back();
+        entry["source"] = define_file(section, reference.at(noun + std::string("Name")));
+        read_fields(kReferenceFields, reference, entry);
+      }
+    }
+  }
+
+  static void export_process(const Json& container, Json& out) {
+    read_fields(kContainerFields, container, out);
+    if (!field_at(container, "/Env").empty()) out["environment"] = container["Env"];
+    for (const Json& host : field_at(container, "/Hosts")) {
+      const std::vector<std::string> words = split(host.get<std::string>(), ' ');
+      for (size_t i = 1; i < words.size(); ++i) out["extra_hosts"] += words[i] + "=" + words[0];
+    }
+    for (const Json& limit : field_at(container, "/Ulimits"))
+      read_fields(kUlimitFields, limit, out["ulimits"][limit.value("Name", "")]);
+    const auto option = [&](const std::string& pointer, const Json& value, const char* text) {
+      if (field_at(container, "/Privileges" + pointer) == value) out["security_opt"] += text;
+    };
+    option("/NoNewPrivileges", true, "no-new-privileges");
+    option("/Seccomp/Mode", "unconfined", "seccomp=unconfined");
+    option("/Seccomp/Mode", "custom", "seccomp=seccomp.json");  // a deploy asks for that file
+    option("/AppArmor/Mode", "disabled", "apparmor=unconfined");
+    option("/SELinuxContext/Disable", true, "label=disable");
+    out["labels"] = container.value("Labels", Json::object());
+    drop_own_labels(out);
+  }
+
+  // The label stays if it names a service of another stack.
+  void export_dependencies(Json& labels, Json& out) const {
+    Json dependencies;
+    for (const std::string& entry :
+         split(labels.value(std::string(model::kDependsOnLabel), ""), ',')) {
+      const std::vector<std::string> parts = split(entry + ":started", ':');
+      if (!names_.contains(parts[0])) return;
+      for (const auto& [word, own] : kConditions) {
+        if (parts[1] == own) dependencies[key_of(parts[0])]["condition"] = word;
+      }
+    }
+    labels.erase(std::string(model::kDependsOnLabel));
+    out["depends_on"] = dependencies;
+  }
+
+  Json export_service(const Json& spec) {
+    const Json &task = spec.at("TaskTemplate"), &container = task.at("ContainerSpec");
+    Json out, labels = spec.at("Labels");
+    const std::string image = container.at("Image"), written = labels.value(kImageLabel, image);
+    out["image"] = model::full_image_name(image).starts_with(model::full_image_name(written) + "@")
+                       ? written
+                       : image;
+    export_process(container, out);
+    export_dependencies(labels, out);
+    for (const Json& port : field_at(spec, "/EndpointSpec/Ports"))
+      read_fields(kPortFields, port, out["ports"].emplace_back());
+    for (const Json& use : field_at(task, "/Networks"))
+      read_fields(kAttachmentFields, use, out["networks"][define_network(use.at("Target"))]);
+    export_storage(container, out);
+    read_fields(kTaskFields, task, out);
+    if (const Json& swap = field_at(task, "/Resources/SwapBytes"); swap.is_number())
+      out["memswap_limit"] =
+          swap < 0 ? -1
+                   : swap.get<int64_t>() +
+                         field_at(task, "/Resources/Limits/MemoryBytes").get<int64_t>();
+    for (const auto& [list, fields] : kTaskLists) {
+      for (const Json& entry : field_at(task, list.pointer))
+        read_fields(fields, entry,
+                    out[Json::json_pointer("/" + replace_all(list.key, ".", "/"))].emplace_back());
+    }
+    for (const auto& label : field_at(out, "/labels").items()) {
+      if (labels.value(label.key(), Json()) == label.value()) labels.erase(label.key());
+    }
+    Json& deploy = out["deploy"];
+    for (const auto& [word, member] : kModes) {
+      if (spec.at("Mode").contains(member)) deploy["mode"] = word;
+    }
+    constexpr Field kRest[] = {{"replicas", "/Mode/Replicated/Replicas"},
+                               {"replicas", "/Mode/ReplicatedJob/TotalCompletions"},
+                               {"endpoint_mode", "/EndpointSpec/Mode"}};
+    read_fields(kRest, spec, deploy);
+    for (const auto& [key, member] : kUpdateKeys) {
+      if (spec.contains(member)) read_fields(kUpdateFields, spec[member], deploy[key]);
+    }
+    deploy["labels"] = labels;
+    drop_own_labels(deploy);
+    return out;
+  }
+
+  const std::string& name_;
+  const Json& objects_;
+  std::set<std::string> names_;  // of the stack's services
+  Json sections_ = Json::object();
+};
+
+}  // namespace
+
+Result<std::string> export_stack(const std::string& name, const Json& objects) {
+  try {
+    return to_yaml(escape_variables(Exporter(name, objects).run()));
+  } catch (const Json::exception& wrong) {
+    return fail(ErrorKind::invalid,
+                std::string("unexpected answer from the daemon: ") + wrong.what());
+  }
+}
+
+}  // namespace skep::compose

@@ -1,0 +1,161 @@
+// The keys of a Compose file that are simply a field of Docker's JSON.
+//
+// A translation reads these tables from left to right, and an export from right to left.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <span>
+
+#include "compose/tree.hpp"
+
+namespace skep::compose {
+
+struct Field {
+  enum Unit : uint8_t { same, nanoseconds, nano_cpus };
+
+  const char* key;      // "deploy.endpoint_mode"
+  const char* pointer;  // "/EndpointSpec/Mode"
+  Unit unit = same;
+};
+
+// Sets the fields whose keys `from` has. Of two keys for one field, the first wins.
+void write_fields(std::span<const Field> fields, const Node& from, Json& to);
+// The reverse. Leaves out empty values, but not a zero or a false.
+void read_fields(std::span<const Field> fields, const Json& from, Json& to);
+// The value at `pointer`, or null.
+const Json& field_at(const Json& json, const std::string& pointer);
+
+inline constexpr const char* kImageLabel = "com.docker.stack.image";  // as the file names it
+
+inline constexpr Field kContainerFields[] = {
+    {"entrypoint", "/Command"},
+    {"command", "/Args"},
+    {"working_dir", "/Dir"},
+    {"user", "/User"},
+    {"group_add", "/Groups"},
+    {"hostname", "/Hostname"},
+    {"init", "/Init"},
+    {"tty", "/TTY"},
+    {"stdin_open", "/OpenStdin"},
+    {"read_only", "/ReadOnly"},
+    {"stop_signal", "/StopSignal"},
+    {"stop_grace_period", "/StopGracePeriod", Field::nanoseconds},
+    {"cap_add", "/CapabilityAdd"},
+    {"cap_drop", "/CapabilityDrop"},
+    {"sysctls", "/Sysctls"},
+    {"oom_score_adj", "/OomScoreAdj"},
+    {"isolation", "/Isolation"},
+    {"dns", "/DNSConfig/Nameservers"},
+    {"dns_search", "/DNSConfig/Search"},
+    {"dns_opt", "/DNSConfig/Options"},
+    {"healthcheck.test", "/Healthcheck/Test"},
+    {"healthcheck.interval", "/Healthcheck/Interval", Field::nanoseconds},
+    {"healthcheck.timeout", "/Healthcheck/Timeout", Field::nanoseconds},
+    {"healthcheck.start_period", "/Healthcheck/StartPeriod", Field::nanoseconds},
+    {"healthcheck.start_interval", "/Healthcheck/StartInterval", Field::nanoseconds},
+    {"healthcheck.retries", "/Healthcheck/Retries"},
+};
+
+inline constexpr Field kTaskFields[] = {
+    {"logging.driver", "/LogDriver/Name"},
+    {"logging.options", "/LogDriver/Options"},
+    {"deploy.resources.limits.cpus", "/Resources/Limits/NanoCPUs", Field::nano_cpus},
+    {"cpus", "/Resources/Limits/NanoCPUs"},
+    {"deploy.resources.limits.memory", "/Resources/Limits/MemoryBytes"},
+    {"mem_limit", "/Resources/Limits/MemoryBytes"},
+    {"deploy.resources.limits.pids", "/Resources/Limits/Pids"},
+    {"pids_limit", "/Resources/Limits/Pids"},
+    {"deploy.resources.reservations.cpus", "/Resources/Reservations/NanoCPUs", Field::nano_cpus},
+    {"deploy.resources.reservations.memory", "/Resources/Reservations/MemoryBytes"},
+    {"mem_reservation", "/Resources/Reservations/MemoryBytes"},
+    {"mem_swappiness", "/Resources/MemorySwappiness"},
+    {"deploy.restart_policy.condition", "/RestartPolicy/Condition"},
+    {"deploy.restart_policy.delay", "/RestartPolicy/Delay", Field::nanoseconds},
+    {"deploy.restart_policy.max_attempts", "/RestartPolicy/MaxAttempts"},
+    {"deploy.restart_policy.window", "/RestartPolicy/Window", Field::nanoseconds},
+    {"deploy.placement.constraints", "/Placement/Constraints"},
+    {"deploy.placement.max_replicas_per_node", "/Placement/MaxReplicas"},
+};
+
+inline constexpr Field kPreferenceFields[] = {{"spread", "/Spread/SpreadDescriptor"}};
+inline constexpr Field kGenericFields[] = {
+    {"discrete_resource_spec.kind", "/DiscreteResourceSpec/Kind"},
+    {"discrete_resource_spec.value", "/DiscreteResourceSpec/Value"},
+};
+// A key whose value is a list, and the fields of its entries.
+inline constexpr std::pair<Field, std::span<const Field>> kTaskLists[] = {
+    {{"deploy.placement.preferences", "/Placement/Preferences"}, kPreferenceFields},
+    {{"deploy.resources.reservations.generic_resources",
+      "/Resources/Reservations/GenericResources"},
+     kGenericFields},
+};
+
+inline constexpr std::pair<const char*, const char*> kUpdateKeys[] = {
+    {"update_config", "UpdateConfig"}, {"rollback_config", "RollbackConfig"}};
+inline constexpr Field kUpdateFields[] = {
+    {"parallelism", "/Parallelism"},           {"delay", "/Delay", Field::nanoseconds},
+    {"failure_action", "/FailureAction"},      {"monitor", "/Monitor", Field::nanoseconds},
+    {"max_failure_ratio", "/MaxFailureRatio"}, {"order", "/Order"},
+};
+
+inline constexpr std::pair<const char*, const char*> kModes[] = {
+    {"replicated", "Replicated"},
+    {"global", "Global"},
+    {"replicated-job", "ReplicatedJob"},
+    {"global-job", "GlobalJob"}};
+// With their words in the label skep.depends-on.
+inline constexpr std::pair<const char*, const char*> kConditions[] = {
+    {"service_started", "started"},
+    {"service_healthy", "healthy"},
+    {"service_completed_successfully", "completed"}};
+
+inline constexpr Field kUlimitFields[] = {{"soft", "/Soft"}, {"hard", "/Hard"}};
+
+inline constexpr Field kPortFields[] = {
+    {"name", "/Name"},         {"target", "/TargetPort"}, {"published", "/PublishedPort"},
+    {"protocol", "/Protocol"}, {"mode", "/PublishMode"},
+};
+
+inline constexpr Field kMountFields[] = {
+    {"type", "/Type"},
+    {"source", "/Source"},
+    {"target", "/Target"},
+    {"read_only", "/ReadOnly"},
+    {"consistency", "/Consistency"},
+    {"bind.propagation", "/BindOptions/Propagation"},
+    {"bind.create_host_path", "/BindOptions/CreateMountpoint"},
+    {"volume.nocopy", "/VolumeOptions/NoCopy"},
+    {"volume.subpath", "/VolumeOptions/Subpath"},
+    {"tmpfs.size", "/TmpfsOptions/SizeBytes"},
+    {"tmpfs.mode", "/TmpfsOptions/Mode"},
+};
+// The values of bind.recursive, and the flags of BindOptions.
+inline constexpr std::pair<const char*, const char*> kRecursions[] = {
+    {"disabled", "NonRecursive"},
+    {"writable", "ReadOnlyNonRecursive"},
+    {"readonly", "ReadOnlyForceRecursive"}};
+
+inline constexpr Field kVolumeFields[] = {{"labels", "/Labels"},
+                                          {"driver", "/DriverConfig/Name"},
+                                          {"driver_opts", "/DriverConfig/Options"}};
+
+// The sections of a file, and the prefixes of Docker's names for them: "Configs", "ConfigName".
+inline constexpr std::pair<const char*, const char*> kFileSections[] = {{"configs", "Config"},
+                                                                        {"secrets", "Secret"}};
+inline constexpr Field kFileFields[] = {
+    {"name", "/Name"}, {"labels", "/Labels"}, {"template_driver", "/Templating/Name"}};
+inline constexpr Field kReferenceFields[] = {
+    {"target", "/File/Name"}, {"uid", "/File/UID"}, {"gid", "/File/GID"}, {"mode", "/File/Mode"}};
+
+inline constexpr Field kNetworkFields[] = {{"name", "/Name"},
+                                           {"labels", "/Labels"},
+                                           {"internal", "/Internal"},
+                                           {"attachable", "/Attachable"}};
+inline constexpr Field kSubnetFields[] = {{"subnet", "/Subnet"},
+                                          {"ip_range", "/IPRange"},
+                                          {"gateway", "/Gateway"},
+                                          {"aux_addresses", "/AuxiliaryAddresses"}};
+inline constexpr Field kAttachmentFields[] = {{"aliases", "/Aliases"},
+                                              {"driver_opts", "/DriverOpts"}};
+
+}  // namespace skep::compose

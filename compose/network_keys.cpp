@@ -1,0 +1,159 @@
+// Networks, the names that a service has on them, and its ports.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "compose/short_forms.hpp"
+#include "compose/translator.hpp"
+#include "core/model/attachments.hpp"
+#include "core/model/networks.hpp"
+#include "core/model/port_addresses.hpp"
+
+namespace skep::compose {
+namespace {
+
+// Adds an overlay to the body, unless it has one of that name.
+Json& stack_overlay(Translator& stack, const std::string& name) {
+  for (Json& known : stack.deploy["Networks"]) {
+    if (known["Name"] == name) return known;
+  }
+  Json& added = stack.deploy["Networks"].emplace_back();
+  added["Name"] = name;
+  added["Driver"] = "overlay";
+  return added;
+}
+
+// The names by which the file's other services may call this one.
+Result<std::vector<std::string>> host_names(const ServiceDraft& service) {
+  const Node& node = service.node;
+  std::vector<std::string> names = {node.key};
+  if (const Node& name = node.take("container_name"); !name.text.empty()) {
+    if (node["deploy.replicas"].amount > 1)
+      return name.at.refuse(
+          "several replicas can't have one container_name; make it an alias under networks");
+    service.note("container_name becomes a name on the service's networks");
+    names.push_back(name.text);
+  }
+  for (const Node& other : service.stack.project.tree["services"]) {
+    for (const Node& link : other.take("links")) {
+      if (link.text.starts_with(node.key + ":"))
+        names.push_back(link.text.substr(node.key.size() + 1));
+    }
+  }
+  if (names.size() > model::kAliasesMax) return node.at.refuse("this service has too many names");
+  return names;
+}
+
+}  // namespace
+
+Status translate_networks(Translator& stack) {
+  for (const Node& network : stack.project.tree["networks"]) {
+    const std::string& name = network.take("name").text;
+    if (network.take("external").is_true()) continue;
+    const Node& driver = network.take("driver");
+    if (driver.text == "bridge") {
+      stack.notes["becomes an overlay, which reaches all nodes"].insert("network " + network.key);
+    } else if (driver && driver.text != "overlay") {
+      return driver.at.refuse("a cluster has no " + driver.text +
+                              " networks; remove the driver, or use network_mode: host");
+    }
+    if (network.take("enable_ipv4").text == "false")
+      return network.at.refuse("networks have no IPv6 yet; remove enable_ipv4");
+    Json& json = stack_overlay(stack, name);
+    write_fields(kNetworkFields, network, json);
+    for (const Node& option : network["driver_opts"]) {
+      option.taken =
+          option.key == "encrypted" || option.key.starts_with("com.docker.network.driver.");
+      if (option.taken) json["Options"][option.key] = option.text;
+    }
+    if (network["ipam.driver"].text == "default") network.take("ipam.driver");
+    for (const Node& subnet : network["ipam.config"]) {
+      if (subnet["subnet"].text.find(':') == std::string::npos) {
+        write_fields(kSubnetFields, subnet, json["IPAM"]["Config"].emplace_back());
+      } else {
+        subnet.taken = true;
+        stack.notes["its IPv6 subnet is ignored"].insert("network " + network.key);
+      }
+    }
+  }
+  return {};
+}
+
+Status translate_attachments(ServiceDraft& service) {
+  Translator& stack = service.stack;
+  std::map<std::string, Json> joined;  // by name, as Docker's client sorts them
+  const Node& mode = service.node.take("network_mode");
+  if (mode.text.find(':') != std::string::npos) {
+    return mode.at.refuse(
+        "network_mode: " + mode.text +
+        " doesn't work on a cluster; share a network, or run both programs in one container");
+  } else if (mode.text == "none") {
+    const std::string name = stack.scoped(service.node.key + "_none");
+    stack_overlay(stack, name)["Internal"] = true;
+    joined[name];
+    service.note("network_mode: none becomes an internal network that no other service joins");
+  } else if (is_among(mode.text, "bridge default")) {
+    const Node& usual = stack.project.tree["networks.default.name"];
+    if (!usual) stack_overlay(stack, stack.scoped("default"));
+    joined[usual ? usual.text : stack.scoped("default")];
+    service.note("network_mode: bridge becomes the stack's default network");
+  } else if (!mode.text.empty()) {
+    joined[mode.text];
+  }
+  for (const Node& use : service.node["networks"]) {
+    Json& json = joined[(*stack.project.tree["networks"].find(use.key))["name"].text];
+    write_fields(kAttachmentFields, use, json);
+    if (use["interface_name"])
+      json["DriverOpts"][model::kInterfaceNameOption] = use.take("interface_name").text;
+  }
+  const bool has_names = !joined.contains(std::string(model::kHostNetwork));
+  SKEP_TRY_ASSIGN(const auto names, has_names ? host_names(service) : std::vector<std::string>());
+  for (auto& [network, json] : joined) {
+    json["Target"] = network;
+    for (const std::string& name : names) {
+      SKEP_TRY(stack.budget.spend(service.node.at, 1, name.size()));
+      if (!model::is_node_network(network) &&
+          std::count(json["Aliases"].begin(), json["Aliases"].end(), name) == 0)
+        json["Aliases"] += name;
+    }
+    service.task["Networks"] += std::move(json);
+  }
+  return {};
+}
+
+Status translate_ports(ServiceDraft& service) {
+  const Node& node = service.node;
+  if (node["deploy.endpoint_mode"])
+    service.spec["EndpointSpec"]["Mode"] = node.take("deploy.endpoint_mode").text;
+  if (node["network_mode"].text == "host") return {};
+  std::map<std::pair<int, std::string>, Json>
+      ports;  // in Docker's order; "0.0.0.0" and "::" are one
+  std::vector<std::string> addresses;
+  for (const Node& port : node["ports"]) {
+    const std::string &published = port["published"].text, &address = port.take("host_ip").text;
+    const auto range = parse_port_range(published.empty() ? "0" : published);
+    if (!range || !port["target"])
+      return port.at.refuse("a port needs numbers as its target and published");
+    const std::string number = std::to_string(range->first);
+    if (range->first != range->second)
+      service.note("of the ports " + published + ", " + number + " is published, for all replicas");
+    Json json;
+    write_fields(kPortFields, port, json);
+    json["PublishedPort"] = range->first;
+    if (!address.empty() && !is_among(address, "0.0.0.0 ::")) {
+      if (!model::Ipv4::parse(address))
+        return port.at.refuse("a port can be tied to an IPv4 address only, not to " + address);
+      json["PublishMode"] = "host";
+      addresses.push_back(address + ":" + number + "/" + port["protocol"].text);
+      service.note("its ports on " + address +
+                   " answer only there, on the node that runs the task");
+    }
+    ports[{range->first,
+           port["target"].text + port["protocol"].text + json["PublishMode"].dump()}] = json;
+  }
+  for (auto& [order, json] : ports) service.spec["EndpointSpec"]["Ports"] += std::move(json);
+  if (!addresses.empty()) service.labels[std::string(model::kAddressLabel)] = join(addresses, ",");
+  return {};
+}
+
+}  // namespace skep::compose

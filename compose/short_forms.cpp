@@ -1,0 +1,165 @@
+// One function for each syntax.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/short_forms.hpp"
+
+#include <utility>
+
+#include "core/model/words.hpp"
+
+namespace skep::compose {
+namespace {
+
+// The types whose short form is the value of some of their keys.
+constexpr std::pair<std::string_view, std::string_view> kShortKeys[] = {
+    {"build", "context"}, {"env_file", "path"}, {"extends", "service"},
+    {"file", "source"},   {"include", "path"},  {"ulimit", "soft hard"}};
+
+// Makes a scalar an empty map, and returns its text.
+std::string open_up(Node& node) {
+  node.kind = Node::Kind::map;
+  return std::exchange(node.text, {});
+}
+
+Status make_list(Node& node, const std::vector<std::string>& texts) {
+  if (texts.size() > kChildrenMax) return node.at.refuse("this has too many entries");
+  node = {.kind = Node::Kind::list, .at = node.at, .key = node.key, .tag = node.tag};
+  for (const std::string& text : texts) node.children.push_back({Node::Kind::text, text, node.at});
+  return {};
+}
+
+// [SOURCE:]TARGET[:OPTION,...]
+Status expand_mount(Node& node) {
+  const std::string text = open_up(node);
+  const std::vector<std::string> parts = split(text, ':');
+  const std::string source = parts.size() > 1 ? parts[0] : "";
+  if (parts.size() > 3 || parts[0].empty() || (parts.size() > 1 && parts[1].empty()))
+    return node.at.refuse("'" + text + "' isn't SOURCE:TARGET:OPTIONS; is a variable missing?");
+  node.fill("type", source.find_first_of("./~") == 0 ? "bind" : "volume");
+  node.fill("source", source);
+  node.fill("target", parts[source.empty() ? 0 : 1]);
+  for (const std::string& option : split(parts.size() > 2 ? parts[2] : "rw", ',')) {
+    if (option == "ro") {
+      node.fill("read_only", "true");
+    } else if (option == "nocopy") {
+      node.member("volume").fill("nocopy", "true");
+    } else if (is_among(option, "z Z")) {
+      node.member("bind").fill("selinux", option);
+    } else if (is_among(option, "private rprivate shared rshared slave rslave")) {
+      node.member("bind").fill("propagation", option);
+    } else if (!is_among(option, "rw cached delegated consistent")) {  // no effect on Linux
+      return node.at.refuse("a mount has no option '" + option + "'");
+    }
+  }
+  return {};
+}
+
+// SOURCE[:TARGET][:PERMISSIONS]
+Status expand_device(Node& node) {
+  std::vector<std::string> parts = split(open_up(node), ':');
+  if (parts.size() < 2 || parts[1].find('/') != 0) parts.insert(parts.begin(), parts[0]);
+  if (parts.size() > 3) return node.at.refuse("a device is SOURCE:TARGET:PERMISSIONS");
+  node.fill("source", parts[0]);
+  node.fill("target", parts[1]);
+  node.fill("permissions", parts.size() > 2 ? parts[2] : "rwm");
+  return {};
+}
+
+// Each becomes NAME=ADDRESS.
+Status expand_hosts(Node& node) {
+  if (node.is_scalar()) return node.at.refuse(node.key + " must be a map or a list");
+  std::vector<std::string> hosts;
+  for (const Node& entry : node) {
+    for (const Node& one : entry.kind == Node::Kind::list ? entry.children : std::vector{entry}) {
+      std::string text = (node.kind == Node::Kind::map ? entry.key + "=" : "") + one.text;
+      const size_t separator = text.find_first_of("=:");
+      if (separator > 255) return one.at.refuse("a host is NAME=ADDRESS");
+      text[separator] = '=';
+      std::erase_if(text, [](char c) { return c == '[' || c == ']'; });
+      hosts.push_back(std::move(text));
+    }
+  }
+  return make_list(node, hosts);
+}
+
+// Removes the last field from `text`, and returns it.
+std::string last_field(std::string& text, char separator) {
+  const size_t at = text.rfind(separator);
+  std::string field = text.substr(at + 1);
+  text.resize(at == text.npos ? 0 : at);
+  return field;
+}
+
+}  // namespace
+
+Status expand_short_form(Node& node, std::string_view type) {
+  if (type == "hosts") return expand_hosts(node);
+  if (node["external"].kind == Node::Kind::map) {  // version 3.4 and older
+    node.fill("name", node.erase("external")["name"].text);
+    node.fill("external", "true");
+  }
+  if (!node.is_scalar()) return {};
+  if (type == "mount") return expand_mount(node);
+  if (type == "device") return expand_device(node);
+  if (type == "test") return make_list(node, {"CMD-SHELL", node.text});
+  if (type == "command") {
+    const Result<std::vector<std::string>> words = model::shell_words(node.text);
+    return words ? make_list(node, *words)
+                 : node.at.refuse("a quote in " + node.key + " isn't closed");
+  }
+  for (const auto& [known, keys] : kShortKeys) {
+    if (type != known) continue;
+    const std::string text = open_up(node);
+    for (const std::string& key : split(keys, ' ')) node.fill(key, text);
+  }
+  return {};
+}
+
+// [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]
+Status expand_ports(Node& list, Budget& budget) {
+  for (Node& entry : std::exchange(list.children, {})) {
+    if (!entry.is_scalar()) {
+      list.children.push_back(std::move(entry));
+      continue;
+    }
+    std::string rest = entry.text;
+    std::string protocol = rest.find('/') == rest.npos ? "" : last_field(rest, '/');
+    for (char& c : protocol) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const auto targets = parse_port_range(last_field(rest, ':'));
+    const std::string published = last_field(rest, ':');
+    const auto outer = published.empty() ? targets : parse_port_range(published);
+    const int more = targets ? targets->second - targets->first : 0;
+    if (!targets || !outer || (more > 0 && outer->second - outer->first != more))
+      return entry.at.refuse("'" + entry.text + "' isn't a port such as 8080:80");
+    if (list.children.size() + static_cast<size_t>(more) >= kChildrenMax)
+      return entry.at.refuse("these are too many ports to publish; use network_mode: host");
+    std::erase_if(rest, [](char c) { return c == '[' || c == ']'; });
+    for (int i = 0; i <= more; ++i) {
+      Node& port = list.children.emplace_back(Node{.at = entry.at});
+      port.fill("host_ip", rest);
+      port.fill("target", std::to_string(targets->first + i));
+      port.fill("published",
+                more == 0 || published.empty() ? published : std::to_string(outer->first + i));
+      port.fill("protocol", protocol);
+      SKEP_TRY(budget.spend_on_copy(entry.at, port));
+    }
+  }
+  for (Node& port : list.children) {  // here, because they are part of what a merge compares
+    if (port.kind != Node::Kind::map) continue;
+    port.fill("protocol", "tcp");
+    port.fill("mode", "ingress");
+  }
+  return {};
+}
+
+std::optional<std::pair<int, int>> parse_port_range(const std::string& text) {
+  const std::vector<std::string> ends = split(text, '-');
+  for (const std::string& end : ends) {
+    if (end.empty() || end.size() > 5 || end.find_first_not_of("0123456789") != end.npos)
+      return std::nullopt;
+  }
+  const int first = std::stoi(ends.front()), last = std::stoi(ends.back());
+  if (ends.size() > 2 || first > last || last > 65535) return std::nullopt;
+  return std::pair(first, last);
+}
+
+}  // namespace skep::compose

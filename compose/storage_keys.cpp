@@ -1,0 +1,341 @@
+// Volumes, binds, configs and secrets.
+//
+// A relative bind names a path on the client, which no node has. Settings travel as configs, and a folder
+// without content becomes a volume. What may be data is refused: a copy would lose what is written to it.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "compose/schema.hpp"
+#include "compose/translator.hpp"
+#include "core/model/base64.hpp"
+#include "core/model/local_volumes.hpp"
+#include "core/model/shared_volumes.hpp"
+#include "core/model/stack.hpp"
+
+namespace skep::compose {
+namespace {
+
+using EntryKind = Disk::Entry::Kind;
+
+constexpr size_t kFolderFilesMax = 100;
+constexpr size_t kPathInNameMax = 40;  // bytes; a config's name has 64, and a volume's 128
+
+bool starts_with_any(const std::string& path, std::string_view prefixes) {
+  return std::ranges::any_of(split(prefixes, ' '),
+                             [&](const auto& prefix) { return path.starts_with(prefix); });
+}
+
+std::string extension_of(const std::string& path) {
+  return path.substr(std::min(path.find_last_of("./"), path.size()));
+}
+
+// "./conf/site.conf"
+std::string in_project(const Translator& stack, const std::string& path) {
+  const std::string relative = std::filesystem::path(path).lexically_relative(stack.project.folder);
+  return relative == "." || relative.starts_with("..") ? relative : "./" + relative;
+}
+
+// "app_conf-site-conf-1a2b3c". The hash is the path's. Volumes have these names: never change them.
+std::string name_for_path(const Translator& stack, const std::string& path) {
+  uint32_t hash = 2166136261;  // FNV-1a
+  std::string name;
+  for (const unsigned char c : in_project(stack, path)) {
+    hash = (hash ^ c) * 16777619;
+    if (std::isalnum(c) || !name.empty()) name += std::isalnum(c) ? static_cast<char>(c) : '-';
+  }
+  char digits[8];
+  std::snprintf(digits, sizeof digits, "-%06x", hash >> 8);
+  return stack.scoped(name.substr(0, kPathInNameMax) + digits);
+}
+
+// A config can't be empty, but its template may expand to nothing.
+void set_data(Json& file, const std::string& data) {
+  file["Data"] = model::to_base64(data.empty() ? "{{\"\"}}" : data);
+  if (data.empty()) file["Templating"]["Name"] = "golang";
+}
+
+// `noun` is "Config" or "Secret".
+Json& add_reference(ServiceDraft& service, const std::string& noun, const std::string& name,
+                    const std::string& target) {
+  Json& reference = service.container[noun + "s"].emplace_back();
+  reference[noun + "Name"] = name;
+  reference["File"] = Json::parse(R"({"UID":"0","GID":"0","Mode":292})");
+  reference["File"]["Name"] = target;
+  return reference;
+}
+
+Json& add_mount(ServiceDraft& service, const char* type, const std::string& target) {
+  Json& mount = service.container["Mounts"].emplace_back();
+  mount["Type"] = type;
+  mount["Target"] = target;
+  return mount;
+}
+
+class RelativeBind {
+ public:
+  RelativeBind(ServiceDraft& service, const Node& mount)
+      : service_(service),
+        stack_(service.stack),
+        mount_(mount),
+        source_(mount.take("source").text),
+        target_(mount.take("target").text),
+        shown_(in_project(stack_, source_)),
+        writable_(!mount.take("read_only").is_true()) {}
+
+  Status translate() {
+    mount_.take("type");
+    mount_.take("bind");
+    SKEP_TRY_ASSIGN(Disk::Entry entry, stack_.disk.inspect(source_));
+    std::erase_if(entry.names, [](const std::string& name) {
+      return is_among(name, ".gitkeep .keep .gitignore");
+    });
+    const bool names_a_file = is_among(extension_of(source_),
+                                       ".conf .cfg .cnf .ini .json .toml .xml .yaml .yml .env .sh "
+                                       ".sql .py .js .php .pem .key .crt .db .txt /Caddyfile");
+    if (entry.kind == EntryKind::missing &&
+        (names_a_file || mount_["bind.create_host_path"].text == "false"))
+      return fail(ErrorKind::invalid, shown_ + " doesn't exist; create it, or remove this mount");
+    if (entry.kind == EntryKind::missing ||
+        (entry.kind == EntryKind::folder && entry.names.empty()))
+      return use_volume();
+    if (entry.kind == EntryKind::folder) {
+      // Files often omit :ro for these.
+      if (writable_ &&
+          !starts_with_any(target_, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint"))
+        return refuse("is a writable folder with files in it", "add :ro to send a copy, ");
+      // Like a bind, it hides the image's files. A write fails, instead of getting lost.
+      add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
+    }
+    SKEP_TRY(send(source_, target_));
+    service_.note(shown_ +
+                  " is sent as a read-only copy; a deploy after an edit rolls the service");
+    return {};
+  }
+
+ private:
+  Status refuse(const std::string& what, const std::string& first_way) const {
+    return fail(ErrorKind::invalid, shown_ + " " + what + ", and the nodes don't have it; " +
+                                        first_way +
+                                        "use a named volume (`skep volume restore` fills it), or "
+                                        "an absolute path and a placement constraint");
+  }
+
+  Status use_volume() {
+    Json& json = add_mount(service_, "volume", target_);
+    json["Source"] = name_for_path(stack_, source_);
+    json["ReadOnly"] = !writable_;
+    json["VolumeOptions"]["Labels"][model::kStackLabel] = stack_.project.name;
+    json["VolumeOptions"]["Labels"][model::kStackFolderLabel] = shown_;
+    service_.note(shown_ + " has no files here, so it becomes the volume " +
+                  name_for_path(stack_, source_));
+    for (const Node& other : stack_.project.tree["services"]) {
+      for (const Node& inner : other["volumes"]) {
+        if (inner["source"].text.starts_with(source_ + "/"))
+          service_.note(in_project(stack_, inner["source"].text) +
+                        " is a volume of its own, and isn't seen inside " + shown_);
+      }
+    }
+    return {};
+  }
+
+  Status send(const std::string& path, const std::string& target) {
+    for (const Node& other : service_.node["volumes"]) {
+      if (&other != &mount_ && other["target"].text == target) return {};  // it covers this
+    }
+    if (++entries_ > kFolderFilesMax)
+      return refuse("has more than 100 files", "put them into the image, ");
+    SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
+    for (const std::string& name : entry.names)
+      SKEP_TRY(send(path + "/" + name, target + "/" + name));
+    if (entry.kind == EntryKind::folder) return {};
+    if (entry.kind != EntryKind::file) return refuse("has a socket, a device or a broken link", "");
+    const Result<std::string> data = stack_.disk.read(path);
+    if (!data && data.error().kind != ErrorKind::too_large) return fail(data.error());
+    if (!data) return refuse("has a file over 1000 KiB", "put it into the image, ");
+    if (writable_ && ((data->empty() && path == source_) || data->starts_with("SQLite format")))
+      return refuse("looks like data that the program writes", "add :ro to send a copy, ");
+    SKEP_TRY(stack_.budget.spend({}, 1, data->size()));
+    // The role `read` sees a config's data.
+    const bool is_private = (entry.mode & 04) == 0;
+    const bool is_secret =
+        is_private || extension_of(path) == ".env" || data->find("PRIVATE KEY-----") != data->npos;
+    const std::string noun = is_secret ? "Secret" : "Config", name = name_for_path(stack_, path);
+    if (stack_.sent_paths.insert(path).second) {
+      Json& file = stack_.deploy[noun + "s"].emplace_back();
+      file["Name"] = name;
+      set_data(file, *data);
+    }
+    // Where all may read it, its owner and umask must not make another checkout roll the service.
+    Json& file = add_reference(service_, noun, name, target)["File"];
+    file["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
+    file["UID"] = std::to_string(is_private ? entry.uid : 0);
+    file["GID"] = std::to_string(is_private ? entry.gid : 0);
+    return {};
+  }
+
+  ServiceDraft& service_;
+  Translator& stack_;
+  const Node& mount_;
+  const std::string source_, target_, shown_;
+  const bool writable_;
+  size_t entries_ = 0;
+};
+
+Status translate_mount(ServiceDraft& service, const Node& mount) {
+  const std::string &type = mount["type"].text, &source = mount["source"].text;
+  if (is_among(type, "npipe image"))
+    return mount.at.refuse("there are no mounts of the type " + type + "; use a volume");
+  if (mount["source"].was_relative) {
+    const Status done = RelativeBind(service, mount).translate();
+    return done ? done : mount.at.refuse(done.error().message);
+  }
+  Json& json = service.container["Mounts"].emplace_back();
+  write_fields(kMountFields, mount, json);
+  for (const auto& [word, flag] : kRecursions) {
+    if (mount.take("bind.recursive").text == word) json["BindOptions"][flag] = true;
+  }
+  const bool is_placed = service.node["deploy.placement.constraints"] ||
+                         service.node["deploy.mode"].text.starts_with("global");
+  if (type == "bind" && !is_placed &&
+      !starts_with_any(source, "/etc/localtime /etc/timezone /proc /sys /lib/modules")) {
+    service.note(source.ends_with("/docker.sock")
+                     ? "gets the API of whichever node runs it; constrain it to node.role==manager "
+                       "to see services"
+                     : source +
+                           " must exist on whichever node runs it; a placement constraint keeps it "
+                           "with its data");
+  }
+  const Node* volume = service.stack.project.tree["volumes"].find(source);
+  if (!volume || !is_among(type, "volume cluster")) return {};
+  SKEP_TRY(service.stack.budget.spend_on_copy(mount.at, *volume));
+  json["Source"] = volume->take("name").text;
+  if (volume->take("external").is_true() || type == "cluster") return {};
+  write_fields(kVolumeFields, *volume, json["VolumeOptions"]);
+  for (const Node& label : mount.take("volume.labels"))
+    json["VolumeOptions"]["Labels"][label.key] = label.text;
+  json["VolumeOptions"]["Labels"][model::kStackLabel] = service.stack.project.name;
+  return {};
+}
+
+// "/run:size=1m,mode=755,exec"
+Status translate_tmpfs(ServiceDraft& service, const Node& entry) {
+  const std::vector<std::string> parts = split(entry.text, ':');
+  Json& json = add_mount(service, "tmpfs", parts[0]);
+  std::set<std::string> no_warnings;
+  const Scope scope{{}, "/", service.stack.budget, no_warnings};
+  for (const std::string& option : split(parts.size() > 1 ? parts[1] : "rw", ',')) {
+    const std::vector<std::string> pair = split(option, '=');
+    if (is_among(pair[0], "size mode")) {
+      Node value{Node::Kind::text, pair.back(), entry.at, pair[0]};
+      SKEP_TRY(decode(value, pair[0], scope));
+      json["TmpfsOptions"][pair[0] == "size" ? "SizeBytes" : "Mode"] = *value.amount;
+    } else if (option == "exec") {
+      json["TmpfsOptions"]["Options"][0][0] = option;
+    } else if (option == "ro") {
+      json["ReadOnly"] = true;
+    } else if (!is_among(option, "rw noexec nosuid nodev")) {  // the defaults
+      service.note("the tmpfs option " + option + " is ignored");
+    }
+  }
+  return {};
+}
+
+Result<std::string> data_of(const Translator& stack, const Node& file) {
+  if (file["driver"])
+    return fail(ErrorKind::invalid, "secrets have no drivers here; use a file or a variable");
+  if (file["content"]) return file.take("content").text;
+  if (file["file"]) return stack.disk.read(file.take("file").text);
+  if (!file["environment"])
+    return fail(ErrorKind::invalid, file.key + " needs a file, an environment or external: true");
+  const auto found = stack.project.variables.find(file.take("environment").text);
+  if (found != stack.project.variables.end()) return found->second;
+  return fail(ErrorKind::invalid, "the variable " + file["environment"].text + " needs a value");
+}
+
+// Those that are one folder on one node.
+std::set<std::string> local_volumes_in(const Json& spec) {
+  std::set<std::string> names;
+  if (spec["Mode"].begin().key().starts_with("Global")) return names;
+  for (const Json& mount : field_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+    const Json& driver = field_at(mount, "/VolumeOptions/DriverConfig");
+    const std::string name = mount.value("Source", "");
+    const bool local = driver.is_null() || model::is_local({driver.value("Name", ""),
+                                                            driver.value("Options", Variables())});
+    if (mount["Type"] == "volume" && local && !name.empty() && name.find("{{") == name.npos)
+      names.insert(name);
+  }
+  return names;
+}
+
+}  // namespace
+
+Status translate_mounts(ServiceDraft& service) {
+  const Node& node = service.node;
+  for (const Node& mount : node["volumes"]) SKEP_TRY(translate_mount(service, mount));
+  for (const Node& entry : node.take("tmpfs")) SKEP_TRY(translate_tmpfs(service, entry));
+  const auto is_shm = [](const Json& mount) { return mount["Target"] == "/dev/shm"; };
+  if (const Json& mounts = field_at(service.container, "/Mounts");
+      node["shm_size"] && std::none_of(mounts.begin(), mounts.end(), is_shm))
+    add_mount(service, "tmpfs", "/dev/shm")["TmpfsOptions"]["SizeBytes"] =
+        *node.take("shm_size").amount;
+  for (const auto& [section, noun] : kFileSections) {
+    for (const Node& use : node[section]) {
+      const Node& file = *service.stack.project.tree[section].find(use.take("source").text);
+      Json& reference = add_reference(service, noun, file.take("name").text, file.key);
+      write_fields(kReferenceFields, use, reference);
+      // The default, as Docker's client spells it.
+      if (reference.contains("SecretName") && use["target"].text == "/run/secrets/" + file.key)
+        reference["File"]["Name"] = file.key;
+    }
+  }
+  return {};
+}
+
+Status translate_files(Translator& stack) {
+  for (const auto& [section, noun] : kFileSections) {
+    for (const Node& file : stack.project.tree[section]) {
+      const bool is_mounted = file["name"].taken;  // else only a build uses it
+      file.take("name");
+      if (file.take("external").is_true() || !is_mounted) continue;
+      const Result<std::string> data = data_of(stack, file);
+      if (!data) return file.at.refuse(data.error().message);
+      SKEP_TRY(stack.budget.spend(file.at, 1, data->size()));
+      Json& json = stack.deploy[noun + std::string("s")].emplace_back();
+      write_fields(kFileFields, file, json);
+      set_data(json, *data);
+    }
+  }
+  return {};
+}
+
+// On one machine, all tasks that name a volume see the same files. A file that spreads them over
+// nodes was written for Swarm, where each node has its own.
+void place_with_volumes(Translator& stack) {
+  std::map<std::string, std::set<Json>> constraints;  // of each volume's users
+  for (const Json& spec : stack.deploy["Services"]) {
+    const Json& own = field_at(spec, "/TaskTemplate/Placement/Constraints");
+    for (const std::string& volume : local_volumes_in(spec)) {
+      if (!own.empty()) constraints[volume].insert(own);
+    }
+  }
+  auto next = stack.deploy["Services"].begin();
+  for (const Node& node : stack.project.tree["services"]) {
+    Json& spec = *next++;
+    const std::set<std::string> volumes = local_volumes_in(spec);
+    const bool spread = (node["deploy.replicas"].amount > 1 && node["deploy.placement"]) ||
+                        std::ranges::any_of(volumes, [&](const auto& name) {
+                          return constraints[name].size() > 1;
+                        });
+    if (volumes.empty() ||
+        !spec["Labels"].emplace(std::string(model::kVolumesLabel), spread ? "pin" : "share").second)
+      continue;
+    stack
+        .notes[spread ? "each replica stays with its volumes; each node has its own"
+                      : "stays on the node that has its volumes, with all tasks that share them"]
+        .insert(node.key);
+  }
+}
+
+}  // namespace skep::compose

@@ -1,0 +1,299 @@
+// The order of the steps, what is refused, and the keys that say how a service runs.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/translate.hpp"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "compose/translator.hpp"
+#include "core/model/dependencies.hpp"
+#include "core/model/printable.hpp"
+#include "core/model/stack.hpp"
+
+namespace skep::compose {
+namespace {
+
+constexpr size_t kServicesMax = 256;  // as the managers allow; some steps are quadratic in it
+
+// Without these a service wouldn't do what its author meant.
+constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
+    {"volumes_from", "mount the same named volumes in both services"},
+    {"gpus", "list the GPU's files under devices, or use generic_resources"},
+    {"deploy.resources.reservations.devices",
+     "list the GPU's files under devices, or use generic_resources"},
+    {"pre_start", "make it a service, and depend on it with service_completed_successfully"},
+    {"post_start", "run it from the entrypoint, or in a service that depends on this one"},
+    {"pre_stop", "have the entrypoint run it on SIGTERM"},
+    {"provider", "run it outside the stack, and pass its address in the environment"},
+    {"models", "run the model as a service, and pass its address in the environment"},
+    {"credential_spec", "it is for Windows, so remove it"},
+    {"volume_driver", "give each volume its driver under the top-level key volumes"},
+    {"use_api_socket", "bind /var/run/docker.sock"},
+    {"runtime", "nodes use runc, so remove it"},
+};
+
+// Why a key is ignored, where that helps.
+constexpr std::pair<std::string_view, const char*> kHints[] = {
+    {"ipv4_address", "a task's address changes, so use the service's name"},
+    {"ipv6_address enable_ipv6", "networks have no IPv6 yet"},
+    {"pull_policy pull_refresh_after", "a deploy looks tags up; see --resolve-image"},
+    {"cpu_shares cpuset cpu_count cpu_percent", "use cpus"},
+    {"external_links", "share a network with that service, and use its name"},
+    {"develop", "it is for `docker compose watch`"},
+};
+
+// `docker build`'s option for each key of `build`.
+constexpr std::pair<const char*, const char*> kBuildOptions[] = {
+    {"args", "--build-arg"},
+    {"labels", "--label"},
+    {"ssh", "--ssh"},
+    {"target", "--target"},
+    {"network", "--network"},
+    {"pull", "--pull"},
+    {"no_cache", "--no-cache"},
+    {"tags", "--tag"},
+    {"no_cache_filter", "--no-cache-filter"},
+    {"cache_from", "--cache-from"},
+    {"cache_to", "--cache-to"},
+    {"shm_size", "--shm-size"},
+    {"extra_hosts", "--add-host"},
+    {"platforms", "--platform"},
+    {"entitlements", "--allow"},
+    {"additional_contexts", "--build-context"}};
+
+bool any_taken(const Node& node) {
+  return node.taken || std::ranges::any_of(node.children, &any_taken);
+}
+
+// Whether leaving it out would mean the same.
+bool says_nothing(const Node& node) {
+  return (node.text.empty() || node.text == "false") &&
+         std::ranges::all_of(node.children, &says_nothing);
+}
+
+void note_leftovers(Translator& stack, const std::string& subject, const Node& node,
+                    const std::string& path) {
+  for (const Node& child : node) {
+    if (child.taken || says_nothing(child)) continue;
+    const std::string inner = path + (path.empty() || child.key.empty() ? "" : ".") + child.key;
+    if (any_taken(child) || (inner.starts_with("networks") && !child.is_scalar())) {
+      note_leftovers(stack, subject, child, inner);
+      continue;
+    }
+    std::string text = inner + (child.key.empty() ? " " + child.text : "") + " is ignored";
+    for (const auto& [keys, hint] : kHints) {
+      if (is_among(child.key, keys)) text += std::string(": ") + hint;
+    }
+    stack.notes[text].insert(subject);
+  }
+}
+
+Build build_of(const ServiceDraft& service, const std::string& image) {
+  const Node& build = service.node["build"];
+  const std::string &context = build.take("context").text, &file = build.take("dockerfile").text;
+  Build made{image,
+             service.node["pull_policy"].text == "build",
+             {"--tag=" + image},
+             build.take("dockerfile_inline").text};
+  if (made.always) service.node.take("pull_policy");
+  const bool in_context = context.starts_with('/') && !file.starts_with('/');
+  made.arguments.push_back("--file=" + (file.empty() ? "-"
+                                        : in_context ? context + "/" + file
+                                                     : file));
+  for (const auto& [key, option] : kBuildOptions) {
+    const Node& value = build.take(key);
+    if (value.is_scalar()) made.arguments.push_back(option + ("=" + value.text));
+    for (const Node& entry : value)
+      made.arguments.push_back(option + ("=" + entry.key) +
+                               (entry && !entry.key.empty() ? "=" : "") + entry.text);
+  }
+  for (const Node& use : build["secrets"]) {
+    const Node& secret = *service.stack.project.tree["secrets"].find(use.take("source").text);
+    made.arguments.push_back("--secret=id=" + use.take(use["target"] ? "target" : "source").text +
+                             (secret["file"] ? ",src=" + secret.take("file").text
+                                             : ",env=" + secret.take("environment").text));
+  }
+  made.arguments.insert(made.arguments.end(), {"--", context});
+  return made;
+}
+
+Status translate_labels(ServiceDraft& service) {
+  for (const char* key : {"labels", "deploy.labels"}) {
+    for (const Node& label : service.node.take(key)) service.labels[label.key] = label.text;
+  }
+  for (const Node& label : service.node["labels"]) {
+    if (!label.key.starts_with("skep.")) service.container["Labels"][label.key] = label.text;
+  }
+  service.container["Labels"][model::kStackLabel] = service.stack.project.name;
+  return {};
+}
+
+bool must_complete(const ServiceDraft& service) {
+  return std::ranges::any_of(service.stack.project.tree["services"], [&](const Node& other) {
+    const Node* dependency = other["depends_on"].find(service.node.key);
+    return dependency && (*dependency)["condition"].text == kConditions[2].first;
+  });
+}
+
+Status translate_mode(ServiceDraft& service) {
+  const Node& deploy = service.node["deploy"];
+  std::string mode = deploy["mode"] ? deploy.take("mode").text : "replicated";
+  if (!mode.ends_with("-job") && must_complete(service)) {
+    mode += "-job";
+    service.note("runs as a job: once now, and again when it is changed");
+    if (!deploy["restart_policy"] && !service.node["restart"])
+      service.task["RestartPolicy"]["Condition"] = "none";
+  }
+  Json numbers = Json::object();
+  if (mode.starts_with("replicated") && deploy["replicas"])
+    numbers[mode == "replicated" ? "Replicas" : "MaxConcurrent"] = *deploy.take("replicas").amount;
+  for (const auto& [word, member] : kModes) {
+    if (mode == word) service.spec["Mode"][member] = numbers;
+  }
+  for (const auto& [key, member] : kUpdateKeys) {
+    if (!deploy[key] || mode.ends_with("-job")) continue;
+    service.spec[member]["Parallelism"] = 1;
+    write_fields(kUpdateFields, deploy[key], service.spec[member]);
+  }
+  return {};
+}
+
+Status translate_restart(ServiceDraft& service) {
+  const Node& condition = service.node["deploy.restart_policy.condition"];
+  const Node& restart =
+      service.node["deploy.restart_policy"] ? condition : service.node.take("restart");
+  if (restart.text.empty()) return {};
+  const std::vector<std::string> parts = split(restart.text, ':');
+  Json& policy = service.task["RestartPolicy"];
+  if (is_among(restart.text, "always unless-stopped any")) {
+    policy["Condition"] = "any";
+  } else if (is_among(restart.text, "no false none")) {
+    policy["Condition"] = "none";
+  } else if (parts[0] == "on-failure" && parts.size() <= 2) {
+    policy["Condition"] = parts[0];
+    if (parts.size() == 1) return {};
+    policy["MaxAttempts"] = Json::parse(parts[1], nullptr, false);
+    if (!policy["MaxAttempts"].is_number_unsigned())
+      return restart.at.refuse("on-failure takes a number");
+  } else {
+    return restart.at.refuse(restart.key + " must be no, always, unless-stopped or on-failure");
+  }
+  return {};
+}
+
+Status translate_dependencies(ServiceDraft& service) {
+  std::vector<std::string> entries;
+  for (const Node& dependency : service.node["depends_on"]) {
+    const std::string& condition = dependency.take("condition").text;
+    dependency.take("required");
+    if (!service.stack.project.tree["services"].find(dependency.key)) continue;  // it is optional
+    for (const auto& [word, own] : kConditions) {
+      if (condition == word) entries.push_back(service.stack.scoped(dependency.key) + ":" + own);
+    }
+  }
+  std::ranges::sort(entries);
+  service.label(model::kDependsOnLabel, join(entries, ","));
+  return {};
+}
+
+Status translate_task(ServiceDraft& service) {
+  const Node& node = service.node;
+  Json& task = service.task;
+  write_fields(kTaskFields, node, task);
+  for (const auto& [list, fields] : kTaskLists) {
+    for (const Node& entry : node[list.key])
+      write_fields(fields, entry, task[Json::json_pointer(list.pointer)].emplace_back());
+  }
+  const auto limit = [&](const std::string& name) {
+    return field_at(task, "/Resources/Limits/" + name);
+  };
+  if (limit("Pids") == -1) task["Resources"]["Limits"].erase("Pids");
+  if (node["cpu_quota"].amount > 0 && limit("NanoCPUs").is_null()) {
+    const int64_t period_us =
+        std::max<int64_t>(node.take("cpu_period").amount.value_or(100'000), 1);
+    const int64_t quota_us = std::min<int64_t>(*node.take("cpu_quota").amount, INT32_MAX);
+    task["Resources"]["Limits"]["NanoCPUs"] = quota_us * 1'000'000'000 / period_us;
+  }
+  if (node["memswap_limit"].amount.value_or(0) != 0 && limit("MemoryBytes") > 0) {
+    const int64_t both = *node.take("memswap_limit").amount;
+    task["Resources"]["SwapBytes"] = both < 0 ? -1 : both - limit("MemoryBytes").get<int64_t>();
+  }
+  if (const std::vector<std::string> parts = split(node["platform"].text, '/'); parts.size() > 1) {
+    node.take("platform");
+    Json& platform = task["Placement"]["Platforms"][0];
+    platform["OS"] = parts[0];
+    platform["Architecture"] = parts[1] == "arm" ? "" : parts[1];  // as Docker's client has it
+  }
+  return {};
+}
+
+Status translate_service(Translator& stack, const Node& node, std::vector<Build>& builds) {
+  for (const auto& [key, advice] : kRefusedKeys) {
+    if (const Node& given = node.take(key); !says_nothing(given) && given.text != "runc")
+      return given.at.refuse(std::string(key) + " doesn't work on a cluster; " + advice);
+  }
+  Json spec, labels, task, container;
+  ServiceDraft service{stack, node, spec, labels, task, container};
+  std::string image = node.take("image").text;
+  if (image.empty()) {
+    for (const unsigned char c : stack.project.name + "-" + node.key)
+      image += static_cast<char>(std::tolower(c));
+  }
+  if (node["build"]) builds.push_back(build_of(service, image));
+  spec["Name"] = stack.scoped(node.key);
+  container["Image"] = labels[kImageLabel] = image;
+  for (const auto step : {&translate_labels, &translate_task, &translate_mode, &translate_restart,
+                          &translate_dependencies, &translate_container, &translate_attachments,
+                          &translate_ports, &translate_mounts})
+    SKEP_TRY(step(service));
+  node.take("profiles");
+  node.take("expose");  // all ports are open to a service's networks
+  note_leftovers(stack, node.key, node, "");
+  task["ContainerSpec"] = std::move(container);
+  spec["Labels"] = std::move(labels);
+  spec["TaskTemplate"] = std::move(task);
+  stack.deploy["Services"] += std::move(spec);
+  return {};
+}
+
+}  // namespace
+
+void ServiceDraft::label(std::string_view name, const std::string& value) const {
+  if (!value.empty()) labels.emplace(std::string(name), value);
+}
+
+Result<Translation> translate(const Project& project, const Disk& disk) {
+  const Node& services = project.tree["services"];
+  if (services.children.empty())
+    return fail(ErrorKind::invalid, project.inactive.empty()
+                                        ? "the file has no services"
+                                        : "all services have a profile; choose one with --profile");
+  if (services.children.size() > kServicesMax)
+    return services.at.refuse("a stack can have at most " + std::to_string(kServicesMax) +
+                              " services");
+  Json deploy;
+  Translator stack{project, disk, deploy};
+  Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};
+  SKEP_TRY(translate_networks(stack));
+  for (const Node& service : services) SKEP_TRY(translate_service(stack, service, result.builds));
+  SKEP_TRY(translate_files(stack));
+  place_with_volumes(stack);
+  for (const std::string& name : project.inactive) {
+    deploy["Keep"] += stack.scoped(name);
+    stack.notes["not deployed without --profile"].insert(name);
+  }
+  for (const std::string noun : {"network", "volume", "config", "secret"}) {
+    for (const Node& object : project.tree[noun + "s"])
+      note_leftovers(stack, noun + " " + object.key, object, "");
+  }
+  std::set<std::string> lines;
+  for (const auto& [text, subjects] : stack.notes)
+    lines.insert(model::printable(join({subjects.begin(), subjects.end()}, ", ") + ": " + text));
+  result.notes.insert(result.notes.end(), lines.begin(), lines.end());
+  result.deploy = deploy.dump(-1, ' ', false, Json::error_handler_t::replace);
+  if (result.deploy != deploy.dump(-1, ' ', false, Json::error_handler_t::ignore))
+    return fail(ErrorKind::invalid, "the value of a variable isn't UTF-8");
+  return result;
+}
+
+}  // namespace skep::compose

@@ -1,0 +1,171 @@
+// Both parsers consume a view from the left. A replaced value is never scanned again.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/variables.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+namespace skep::compose {
+namespace {
+
+constexpr std::string_view kNameCharacters =
+    "0123456789_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+constexpr std::string_view kBlanks = " \t\r";
+
+// Removes up to `size` bytes from the front, and returns them.
+std::string_view consume(std::string_view& text, size_t size) {
+  const std::string_view front = text.substr(0, size);
+  text.remove_prefix(front.size());
+  return front;
+}
+
+bool skip(std::string_view& text, std::string_view prefix) {
+  return text.starts_with(prefix) && !consume(text, prefix.size()).empty();
+}
+
+std::string consume_name(std::string_view& text) {
+  if (text.empty() || (text[0] >= '0' && text[0] <= '9')) return {};
+  return std::string(consume(text, text.find_first_not_of(kNameCharacters)));
+}
+
+std::string_view without_trailing_blanks(std::string_view text) {
+  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
+}
+
+struct Expansion {
+  const Scope& scope;
+  const Variables& fallback;
+  const Position& at;
+
+  const std::string* value_of(const std::string& name) const {
+    for (const Variables* variables : {&scope.variables, &fallback}) {
+      if (const auto found = variables->find(name); found != variables->end())
+        return &found->second;
+    }
+    return nullptr;
+  }
+
+  // `text` is what stands between the braces.
+  Result<std::string> evaluate(std::string_view text, size_t depth) const {
+    const std::string whole(text), name = consume_name(text);
+    const std::string* value = value_of(name);
+    if (!name.empty() && text.empty()) {
+      if (!value) scope.warnings.insert("the variable " + name + " isn't set, so it is empty");
+      return value ? *value : "";
+    }
+    if (skip(text, ":") && value && value->empty()) value = nullptr;
+    const std::string_view operation = consume(text, 1);
+    if (name.empty() || !is_among(operation, "- + ?"))
+      return at.refuse("${" + whole +
+                       "} isn't a variable; write $$ for a $ that the container should get");
+    if (operation == "+") return expand(value ? text : "", depth + 1);
+    if (value) return *value;
+    SKEP_TRY_ASSIGN(const std::string other, expand(text, depth + 1));
+    if (operation == "-") return other;
+    return at.refuse("the variable " + name + " needs a value" +
+                     (other.empty() ? "" : ": " + other));
+  }
+
+  Result<std::string> expand(std::string_view text, size_t depth = 0) const {
+    if (depth > kDepthMax) return at.refuse("the variables are nested too deeply");
+    std::string result;
+    while (result += consume(text, text.find('$')), skip(text, "$")) {
+      std::string inner = consume_name(text);
+      if (inner.empty() && !skip(text, "{")) {
+        skip(text, "$");
+        result += '$';
+        continue;
+      }
+      for (int open = inner.empty() ? 1 : 0; open > 0;) {
+        if (text.empty()) return at.refuse("a ${ lacks its }");
+        const char c = consume(text, 1)[0];
+        open += (c == '{') - (c == '}');
+        if (open > 0) inner += c;
+      }
+      SKEP_TRY_ASSIGN(const std::string value, evaluate(inner, depth));
+      SKEP_TRY(scope.budget.spend(at, 1, value.size()));
+      result += value;
+    }
+    return result;
+  }
+};
+
+// Consumes the value of a line of an env file. The result has yet to be expanded.
+Result<std::string> consume_value(std::string_view& text, const Position& at) {
+  consume(text, text.find_first_not_of(kBlanks));
+  if (!text.starts_with('"') && !text.starts_with('\'')) {
+    const std::string_view line = consume(text, text.find('\n'));
+    return std::string(without_trailing_blanks(line.substr(0, line.find(" #"))));
+  }
+  const std::string quote(consume(text, 1));
+  constexpr std::pair<std::string_view, std::string_view> kEscapes[] = {
+      {"\\n", "\n"}, {"\\r", "\r"}, {"\\t", "\t"}, {"\\\\", "\\"}, {"\\$", "$$"}};
+  std::string value;
+  while (!skip(text, quote)) {
+    if (text.empty()) return at.refuse("a " + quote + " isn't closed");
+    const size_t before = value.size();
+    for (const auto& [from, to] : kEscapes) {
+      if (value.size() == before && skip(text, from)) value += quote == "'" ? from : to;
+    }
+    if (value.size() == before) value += skip(text, "\\" + quote) ? quote : consume(text, 1);
+  }
+  return quote == "'" ? replace_all(value, "$", "$$") : value;
+}
+
+}  // namespace
+
+std::string Scope::resolve(const std::string& path) const {
+  const auto home = variables.find("HOME");
+  const bool at_home = (path == "~" || path.starts_with("~/")) && home != variables.end();
+  std::string whole =
+      (std::filesystem::path(folder) / (at_home ? home->second + path.substr(1) : path))
+          .lexically_normal();
+  if (whole.size() > 1 && whole.ends_with('/')) whole.pop_back();
+  return whole;
+}
+
+Status interpolate(Node& tree, const Scope& scope) {
+  for (Node& child : tree.children) SKEP_TRY(interpolate(child, scope));
+  const Expansion expansion{scope, scope.variables, tree.at};
+  SKEP_TRY_ASSIGN(tree.text, expansion.expand(tree.text));
+  return {};
+}
+
+Status parse_env_file(const std::string& name, std::string_view text, EnvFormat format,
+                      const Scope& scope, Variables& into) {
+  Position at{std::make_shared<const std::string>(name), 1, 1};
+  const Expansion expansion{scope, into, at};
+  skip(text, "\xEF\xBB\xBF");
+  for (const char* counted = text.data();
+       consume(text, text.find_first_not_of(" \t\r\n")), !text.empty();) {
+    for (; counted != text.data(); ++counted) at.line += *counted == '\n';
+    if (text.starts_with('#')) {
+      consume(text, text.find('\n'));
+      continue;
+    }
+    if (skip(text, "export ")) consume(text, text.find_first_not_of(kBlanks));
+    const std::string key(without_trailing_blanks(consume(text, text.find_first_of("=:\n"))));
+    if (key.empty() || key.find_first_of(" \t\"'") != key.npos)
+      return at.refuse("expected NAME=VALUE");
+    SKEP_TRY(scope.budget.spend(at, 1, 0));
+    if (!skip(text, "=") && !skip(text, ":")) {
+      if (const std::string* inherited = expansion.value_of(key)) into[key] = *inherited;
+    } else if (format == EnvFormat::raw) {
+      into[key] = consume(text, text.find('\n'));
+    } else {
+      SKEP_TRY_ASSIGN(const std::string value, consume_value(text, at));
+      SKEP_TRY_ASSIGN(into[key], expansion.expand(value));
+    }
+  }
+  return {};
+}
+
+Json escape_variables(Json json) {
+  if (json.is_string()) return replace_all(json.get<std::string>(), "$", "$$");
+  if (!json.is_structured()) return json;
+  for (Json& inner : json) inner = escape_variables(std::move(inner));
+  return json;
+}
+
+}  // namespace skep::compose

@@ -1,0 +1,40 @@
+// Variables: `${NAME:-default}` in values, and the files that set them. Pure; any thread.
+//
+// The rules: docs/compose.md#how-files-are-read
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "compose/tree.hpp"
+
+namespace skep::compose {
+
+using Variables = std::map<std::string, std::string>;
+
+// What the steps that read one project share.
+struct Scope {
+  Variables variables;
+  std::string folder;  // relative paths start here
+  Budget& budget;
+  std::set<std::string>& warnings;
+
+  // The absolute, normalised form of `path`.
+  std::string resolve(const std::string& path) const;
+};
+
+// Replaces the variables in all values of the tree. An unset one is empty, and adds a warning.
+// Errors: invalid.
+Status interpolate(Node& tree, const Scope& scope);
+
+// Adds the variables of a file such as .env to `into`. Its values may use the scope's variables, and
+// then those of `into`. In the raw format, quotes and `$` mean nothing. Errors: invalid.
+enum class EnvFormat : uint8_t { usual, raw };
+Status parse_env_file(const std::string& name, std::string_view text, EnvFormat format,
+                      const Scope& scope, Variables& into);
+
+// Doubles each `$` in the values, so that loading them gives them back.
+Json escape_variables(Json json);
+
+}  // namespace skep::compose

@@ -1,0 +1,236 @@
+// Reads libyaml's events by recursive descent. An alias is a copy, so the result is a plain tree.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/yaml.hpp"
+
+#include <yaml.h>
+
+#include <charconv>
+#include <cmath>
+#include <map>
+#include <nlohmann/json.hpp>
+
+namespace skep::compose {
+namespace {
+
+bool is_null_word(const std::string& text) {
+  return text.empty() || is_among(text, "~ null Null NULL");
+}
+
+std::string from_yaml_text(const yaml_char_t* text) {
+  return text ? reinterpret_cast<const char*>(text) : "";
+}
+
+// The map's own keys win, and then the first of the merged maps.
+Status resolve_merge_key(Node& map) {
+  Node merged = map.erase("<<");
+  if (!merged) return {};
+  if (merged.kind != Node::Kind::list) merged.children = {merged};
+  for (Node& source : merged.children) {
+    if (source.kind != Node::Kind::map) return merged.at.refuse("<< takes a map or a list of maps");
+    for (Node& member : source.children) {
+      if (!map.find(member.key)) map.children.push_back(std::move(member));
+    }
+    if (map.children.size() > kChildrenMax) return merged.at.refuse("this map has too many keys");
+  }
+  return {};
+}
+
+class YamlReader {
+ public:
+  YamlReader(const std::string& name, std::string_view text, Budget& budget)
+      : file_(std::make_shared<const std::string>(name)), budget_(budget) {
+    SKEP_ASSERT(yaml_parser_initialize(&parser_) == 1, "there is memory for a parser");
+    yaml_parser_set_input_string(&parser_, reinterpret_cast<const yaml_char_t*>(text.data()),
+                                 text.size());
+  }
+  YamlReader(const YamlReader&) = delete;
+  ~YamlReader() {
+    yaml_event_delete(&event_);
+    yaml_parser_delete(&parser_);
+  }
+
+  Result<std::vector<Node>> documents() {
+    std::vector<Node> all;
+    while (event_.type != YAML_STREAM_END_EVENT) {
+      const bool begins = event_.type == YAML_DOCUMENT_START_EVENT;
+      SKEP_TRY(advance());
+      if (begins) SKEP_TRY(read(all.emplace_back(), 0));
+      if (all.size() > kDepthMax) return all.back().at.refuse("the file has too many documents");
+    }
+    return all;
+  }
+
+ private:
+  Position at(const yaml_mark_t& mark) const { return {file_, mark.line + 1, mark.column + 1}; }
+
+  Status advance() {
+    yaml_event_delete(&event_);
+    if (yaml_parser_parse(&parser_, &event_) == 1) return {};
+    std::string why = std::string("not valid YAML: ") + (parser_.problem ? parser_.problem : "");
+    if (parser_.context)
+      why += std::string(" ") + parser_.context + " from line " +
+             std::to_string(parser_.context_mark.line + 1);
+    return at(parser_.problem_mark).refuse(why);
+  }
+
+  // Reads the node that begins with the present event.
+  Status read(Node& node, size_t depth) {
+    node.at = at(event_.start_mark);
+    if (event_.type == YAML_ALIAS_EVENT) return read_alias(node, depth);
+    // All three kinds of event begin with these two members.
+    const std::string anchor = from_yaml_text(event_.data.scalar.anchor);
+    const std::string tag = from_yaml_text(event_.data.scalar.tag);
+    if (event_.type == YAML_SCALAR_EVENT) {
+      const auto& scalar = event_.data.scalar;
+      node.text.assign(reinterpret_cast<const char*>(scalar.value), scalar.length);
+      const bool plain = scalar.style == YAML_PLAIN_SCALAR_STYLE && tag != YAML_STR_TAG;
+      node.kind = plain && literal_value(node.text) ? Node::Kind::literal : Node::Kind::text;
+      if (plain && is_null_word(node.text)) node = {.at = node.at};
+    }
+    SKEP_TRY(budget_.spend_on_copy(node.at, node, depth));
+    anchors_[anchor].reset();
+    if (event_.type != YAML_SCALAR_EVENT) SKEP_TRY(read_children(node, depth));
+    if (tag == "!reset") {
+      node = {.at = node.at, .tag = Node::Tag::reset};
+    } else if (tag == "!override") {
+      node.tag = Node::Tag::override_;
+    } else if (tag.size() > 1 && tag[0] == '!') {
+      return node.at.refuse(tag +
+                            " is neither !reset nor !override; quote a value that starts with !");
+    }
+    if (anchor.empty()) return {};
+    anchors_[anchor] = node;
+    return budget_.spend_on_copy(node.at, node);
+  }
+
+  Status read_alias(Node& node, size_t depth) {
+    const std::string name = from_yaml_text(event_.data.alias.anchor);
+    const auto found = anchors_.find(name);
+    if (found == anchors_.end())
+      return node.at.refuse("there is no anchor &" + name + " before here");
+    if (!found->second) return node.at.refuse("the alias *" + name + " is inside its own anchor");
+    SKEP_TRY(budget_.spend_on_copy(node.at, *found->second, depth));
+    node = *found->second;
+    return {};
+  }
+
+  Status read_children(Node& node, size_t depth) {
+    node.kind = event_.type == YAML_MAPPING_START_EVENT ? Node::Kind::map : Node::Kind::list;
+    for (;;) {
+      SKEP_TRY(advance());
+      if (event_.type == YAML_MAPPING_END_EVENT || event_.type == YAML_SEQUENCE_END_EVENT)
+        return resolve_merge_key(node);
+      if (node.children.size() == kChildrenMax) return node.at.refuse("this has too many entries");
+      Node key, value;
+      if (node.kind == Node::Kind::map) {
+        SKEP_TRY(read(key, depth + 1));
+        if (!key.is_scalar())
+          return key.at.refuse("a key must be text; quote a value that starts with {");
+        if (const Node* first = node.find(key.text))
+          return key.at.refuse("the key " + key.text + " is on line " +
+                               std::to_string(first->at.line) + " already");
+        SKEP_TRY(advance());
+      }
+      SKEP_TRY(read(value, depth + 1));
+      value.key = key.text;
+      if (key) value.at = key.at;
+      node.children.push_back(std::move(value));
+    }
+  }
+
+  yaml_parser_t parser_{};
+  yaml_event_t event_{};
+  std::shared_ptr<const std::string> file_;
+  Budget& budget_;
+  std::map<std::string, std::optional<Node>> anchors_;  // nullopt: still being read
+};
+
+// Returns libyaml's id of the new node, or 0.
+int add_yaml(yaml_document_t& document, const Json& json) {
+  if (!json.is_structured()) {
+    const std::string text = json.is_string() ? json.get<std::string>() : json.dump();
+    // Also what YAML 1.1 would take for a boolean, a time or a date.
+    const bool quoted =
+        json.is_string() && (is_null_word(text) || literal_value(text) ||
+                             is_among(text, "y n yes no on off Yes No On Off YES NO ON OFF") ||
+                             text.find_first_not_of("0123456789:-") == text.npos);
+    const yaml_scalar_style_t style = quoted ? YAML_DOUBLE_QUOTED_SCALAR_STYLE
+                                      : text.find('\n') != text.npos ? YAML_LITERAL_SCALAR_STYLE
+                                                                     : YAML_ANY_SCALAR_STYLE;
+    return yaml_document_add_scalar(&document, nullptr,
+                                    reinterpret_cast<const yaml_char_t*>(text.data()),
+                                    static_cast<int>(text.size()), style);
+  }
+  const int id = json.is_object()
+                     ? yaml_document_add_mapping(&document, nullptr, YAML_ANY_MAPPING_STYLE)
+                     : yaml_document_add_sequence(&document, nullptr, YAML_ANY_SEQUENCE_STYLE);
+  for (const auto& item : json.items()) {
+    const int key = json.is_object() ? add_yaml(document, item.key()) : id;
+    const int value = add_yaml(document, item.value());
+    const bool added =
+        id != 0 && key != 0 && value != 0 &&
+        (json.is_object() ? yaml_document_append_mapping_pair(&document, id, key, value)
+                          : yaml_document_append_sequence_item(&document, id, value)) == 1;
+    if (!added) return 0;
+  }
+  return id;
+}
+
+}  // namespace
+
+Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view text,
+                                     Budget& budget) {
+  return YamlReader(name, text, budget).documents();
+}
+
+std::optional<std::string> literal_value(std::string_view text) {
+  if (is_among(text, "true True TRUE")) return "true";
+  if (is_among(text, "false False FALSE")) return "false";
+  const int sign = text.starts_with('-') ? -1 : 1;
+  if (text.find_first_of("+-") == 0) text.remove_prefix(1);
+  if (text.find_first_of("0123456789.") != 0) return std::nullopt;
+  const std::string digits = replace_all(text, "_", "");
+  const char* const end = digits.data() + digits.size();
+  const auto is_all = [&](std::from_chars_result read) {
+    return read.ec == std::errc() && read.ptr == end;
+  };
+  constexpr std::pair<std::string_view, int> kBases[] = {
+      {"0x", 16}, {"0o", 8}, {"0b", 2}, {"0", 8}, {"", 10}};
+  for (const auto& [prefix, base] : kBases) {
+    uint64_t whole = 0;
+    if (digits.starts_with(prefix) &&
+        is_all(std::from_chars(digits.data() + prefix.size(), end, whole, base)))
+      return (sign < 0 && whole != 0 ? "-" : "") + std::to_string(whole);
+  }
+  double real = 0;
+  if (!is_all(std::from_chars(digits.data(), end, real))) return std::nullopt;
+  char shortest[32];
+  return std::string(
+      shortest,
+      std::to_chars(shortest, std::end(shortest), sign * real, std::chars_format::general).ptr);
+}
+
+Result<std::string> to_yaml(const Json& json) {
+  yaml_document_t document;
+  yaml_emitter_t emitter;
+  SKEP_ASSERT(yaml_document_initialize(&document, nullptr, nullptr, nullptr, 1, 1) == 1,
+              "there is memory for a document");
+  if (add_yaml(document, json) == 0) {
+    yaml_document_delete(&document);
+    return fail(ErrorKind::invalid, "a value isn't UTF-8, so YAML can't hold it");
+  }
+  std::string text;
+  const auto append = [](void* to, unsigned char* bytes, size_t size) {
+    static_cast<std::string*>(to)->append(reinterpret_cast<const char*>(bytes), size);
+    return 1;
+  };
+  SKEP_ASSERT(yaml_emitter_initialize(&emitter) == 1, "there is memory for an emitter");
+  yaml_emitter_set_output(&emitter, append, &text);
+  yaml_emitter_set_unicode(&emitter, 1);
+  yaml_emitter_set_width(&emitter, -1);
+  SKEP_ASSERT(yaml_emitter_dump(&emitter, &document) == 1, "a string takes any output");
+  yaml_emitter_delete(&emitter);  // the dump has freed the document
+  return text;
+}
+
+}  // namespace skep::compose
