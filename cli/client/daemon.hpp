@@ -33,6 +33,8 @@ class Daemon {
                     const std::vector<Header>& headers = {}) const;
   Result<Json> put(std::string_view path, const Json& body) const;
   Result<Json> del(std::string_view path) const;
+  Result<Json> exchange(Method method, std::string_view path, std::string_view body,
+                        const RequestOptions& options) const;
 
   // Like get, but without a timeout (wait, stop).
   Result<Json> post_without_timeout(std::string_view path) const;
@@ -56,8 +58,6 @@ class Daemon {
 
  private:
   explicit Daemon(EngineClient client) : client_(std::move(client)) {}
-  Result<Json> exchange(Method method, std::string_view path, std::string_view body,
-                        const RequestOptions& options) const;
 
   EngineClient client_;
 };

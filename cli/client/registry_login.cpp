@@ -2,9 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/registry_login.hpp"
 
-#include <spawn.h>
 #include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +11,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/program.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
 #include "sdk/os/descriptor.hpp"
@@ -49,25 +48,8 @@ Json login_of(const std::string& server, const Json& entry) {
 Result<Json> login_from_helper(const std::string& helper, const std::string& server) {
   constexpr size_t kAnswerBytesMax = 1 << 20;
   const std::string program = "docker-credential-" + helper;
-  const Descriptor input(memfd_create("server", MFD_CLOEXEC));
   const Descriptor output(memfd_create("login", MFD_CLOEXEC));
-  if (!output || pwrite(input.get(), server.data(), server.size(), 0) < 0) {
-    return fail(ErrorKind::internal, program + ": " + std::strerror(errno));
-  }
-  const char* const arguments[] = {program.c_str(), "get", nullptr};
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, input.get(), STDIN_FILENO);
-  posix_spawn_file_actions_adddup2(&files, output.get(), STDOUT_FILENO);
-  pid_t child = 0;
-  const int error =
-      posix_spawnp(&child, arguments[0], &files, nullptr, const_cast<char**>(arguments), environ);
-  posix_spawn_file_actions_destroy(&files);
-  int status = 0;
-  if (error != 0 || TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) != child) {
-    return fail(ErrorKind::precondition,
-                "can't run " + program + ": " + std::strerror(error != 0 ? error : errno));
-  }
+  SKEP_TRY_ASSIGN(const int status, run_program({program, "get"}, server, output.get()));
   std::string text(kAnswerBytesMax, '\0');
   text.resize(
       static_cast<size_t>(std::max<ssize_t>(pread(output.get(), text.data(), text.size(), 0), 0)));

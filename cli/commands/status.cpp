@@ -51,7 +51,8 @@ void print_checks(const Json& status, const StatusOptions& options) {
 
 Result<int> show_status(const StatusOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(const Json status, daemon.get("/skep/v1/status"));
+  const RequestOptions brief{.timeout = std::chrono::seconds(9)};  // monitors give up after 10 s
+  SKEP_TRY_ASSIGN(const Json status, daemon.exchange(Method::get, "/skep/v1/status", {}, brief));
   const std::string level = text_at(status, "/Level");
   const int code = level == "ok" ? 0 : level == "warning" ? 1 : 2;
   if (options.format)

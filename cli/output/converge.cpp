@@ -77,7 +77,7 @@ class Display {
   }
 
  private:
-  // Each name has a fixed row: move up to it, clear it, write, and move back down.
+  // Each name has a fixed row: move up to it, clear it, write without wrapping, and move back down.
   void redraw(const ProgressLine& line) {
     auto row = std::ranges::find(rows_, line.name);
     if (row == rows_.end()) {
@@ -86,8 +86,8 @@ class Display {
       std::printf("\n");
     }
     const int up = static_cast<int>(rows_.end() - row);
-    std::printf("\x1b[%dA\x1b[2K\r%s: %s%s\x1b[%dB\r", up, line.name.c_str(), line.text.c_str(),
-                bar(line).c_str(), up);
+    std::printf("\x1b[%dA\x1b[2K\r\x1b[?7l%s: %s%s\x1b[?7h\x1b[%dB\r", up, line.name.c_str(),
+                line.text.c_str(), bar(line).c_str(), up);
   }
 
   static std::string bar(const ProgressLine& line) {
@@ -152,32 +152,34 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
 
 }  // namespace
 
+Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& poll,
+                                  const ConvergeOptions& options) {
+  Interrupt interrupt;
+  Display display(options.quiet);
+  do {
+    SKEP_TRY_ASSIGN(const ProgressStep step, poll());
+    display.show(step.lines);
+    if (step.end == ProgressEnd::failed) return fail(ErrorKind::conflict, step.failure);
+    if (step.end == ProgressEnd::succeeded) return step.end;
+  } while (!interrupt.wait(kPollIntervalMs));
+  return ProgressEnd::waiting;
+}
+
 Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options) {
-  Interrupt interrupt;
   Progress progress;
-  Display display(options.quiet);
-  while (true) {
+  const auto poll = [&]() -> Result<ProgressStep> {
     SKEP_TRY_ASSIGN(const ProgressView view, fetch_view(daemon, service));
-    const ProgressStep step = progress.step(view, now());
-    display.show(step.lines);
-    switch (step.end) {
-      case ProgressEnd::waiting:
-        break;
-      case ProgressEnd::succeeded:
-        return {};
-      case ProgressEnd::failed:
-        return fail(ErrorKind::conflict, step.failure);
-    }
-    if (!interrupt.wait(kPollIntervalMs)) continue;
-    if (!progress.converged()) {
-      std::printf(
-          "Operation continuing in background.\n"
-          "Use `skep service ps %s` to check progress.\n",
-          service.c_str());
-    }
-    return {};
+    return progress.step(view, now());
+  };
+  SKEP_TRY_ASSIGN(const ProgressEnd end, show_progress(poll, options));
+  if (end == ProgressEnd::waiting && !progress.converged()) {
+    std::printf(
+        "Operation continuing in background.\n"
+        "Use `skep service ps %s` to check progress.\n",
+        service.c_str());
   }
+  return {};
 }
 
 }  // namespace skep::cli

@@ -8,12 +8,18 @@
 #include <string>
 
 #include "cli/client/daemon.hpp"
+#include "cli/output/progress.hpp"
 
 namespace skep::cli {
 
 struct ConvergeOptions {
   bool quiet = false;
 };
+
+// Polls and draws until a step ends the wait. Returns `succeeded`, or `waiting` after Ctrl-C.
+// Errors: conflict for a step that failed, and those of `poll`.
+Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& poll,
+                                  const ConvergeOptions& options);
 
 // Blocks until the service converges or the job is complete, its update or rollback pauses or the
 // job fails (an Error), or the user interrupts (success). `service` is its name or ID, and is displayed as given.
