@@ -41,3 +41,7 @@ skep_fuzzer(template template_fuzz.cpp
   FILES core/model/templates/functions.cpp core/model/templates/syntax.cpp core/model/templates/template.cpp
     core/model/templates/value.cpp
   LINK skep_model)
+# Compose files. Give it some to start from: ./dev fuzz compose out/corpus/compose tests/integration/compose_project
+file(GLOB compose_files RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/compose/*.cpp)
+skep_fuzzer(compose compose_fuzz.cpp FILES ${compose_files} LINK skep_model ${SKEP_YAML})
+set_target_properties(fuzz_compose PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)

@@ -79,6 +79,15 @@ std::string wire(const Write& write) {
   return request.SerializeAsString();
 }
 
+planner::TrustChange sample_trust() {
+  planner::TrustChange trust;
+  trust.worker_token = "worker";
+  trust.rotation = model::RootRotation{"root", "key", "cross", {"subject", "public"}, "w", "m"};
+  trust.cross_signed_by = "old root";
+  trust.unlock_key = "SWMKEY-1-k";
+  return trust;
+}
+
 }  // namespace
 
 TEST_CASE("every write round-trips through the wire format") {
@@ -87,21 +96,14 @@ TEST_CASE("every write round-trips through the wire format") {
   service.mode = model::Replicated{7};
   model::ClusterSpec cluster;
   cluster.task_history_limit = 3;
-  planner::TrustChange trust;
-  trust.worker_token = "worker";
-  trust.rotation = model::RootRotation{"root", "key", "cross", {"subject", "public"}, "w", "m"};
-  trust.cross_signed_by = "old root";
-  trust.unlock_key = "SWMKEY-1-k";
+  const planner::TrustChange trust = sample_trust();
   cluster.auto_lock_managers = true;
   model::NodeSpec node;
   node.role = NodeRole::manager;
   node.availability = model::NodeAvailability::drain;
   const NodeId id{{5, 6}};
   const model::ServiceId service_id{{7, 8}};
-  model::FileSpec config;
-  config.name = "nginx.conf";
-  config.data = std::string("\0worker", 7);
-  config.labels = {{"a", "b"}};
+  const model::FileSpec config{"nginx.conf", {{"a", "b"}}, std::string("\0worker", 7), ""};
   const model::ConfigId config_id{{9, 10}};
   const std::vector<Write> writes = {
       UpdateCluster{model::ClusterId{{1, 2}}, 40, cluster, trust},
