@@ -1,0 +1,28 @@
+// The two steps of an import that reach beyond the clusters' objects: secrets, and a machine's volumes.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "cli/client/daemon.hpp"
+#include "cli/import/plan.hpp"
+
+namespace skep::cli {
+
+// The service that read_secrets() runs for a moment.
+inline constexpr const char* kReaderName = "skep-import-secrets";
+
+// Sets "/Spec/Data" of the swarm's `secrets`. `swarm` is a manager, and `image` has sleep and cat.
+// Removes its service also after an error or Ctrl-C.
+Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets);
+
+// Copies this machine's volumes from `docker`, labels its node, and starts the services that may. `skep`
+// is a manager, and `stopped` names services that the swarm no longer runs. It can be repeated.
+// Errors: precondition, if the machine is in the swarm or isn't a node.
+Status take_over(const Daemon& docker, const Daemon& skep, const Words& stopped);
+
+// Prints a line that may quote either cluster.
+void tell(const std::string& line);
+// Replaces the spec of an inspected object of that `kind`, such as "nodes".
+Status update_spec(const Daemon& skep, const std::string& kind, const Json& object,
+                   const Json& spec);
+
+}  // namespace skep::cli

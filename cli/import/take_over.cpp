@@ -1,0 +1,207 @@
+// Volumes are copied, so Docker's stay as the way back, and the two never share a folder. A copy appears
+// by one rename. The node gets its label after the last copy, and no imported task runs there before.
+// SPDX-License-Identifier: Apache-2.0
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "cli/client/program.hpp"
+#include "cli/import/steps.hpp"
+
+namespace skep::cli {
+namespace {
+
+// Whether the service names the volume, or may do so through a template.
+bool may_mount(const Json& service, const std::string& volume) {
+  return std::ranges::any_of(array_at(service, "/Spec/TaskTemplate/ContainerSpec/Mounts"),
+                             [&](const Json& mount) {
+                               const std::string source = text_at(mount, "/Source");
+                               if (source.find("{{") == source.npos) return source == volume;
+                               return volume.starts_with(source.substr(0, source.find("{{"))) &&
+                                      volume.ends_with(source.substr(source.rfind('}') + 1));
+                             });
+}
+
+Status copy_folder(const std::string& from, const std::string& to) {
+  const std::string partial = to + ".import";
+  // The rename fails unless `to` is empty.
+  for (const Words& words : {Words{"rm", "-rf", "--", partial},
+                             Words{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
+                             Words{"sync", "-f", partial}, Words{"mv", "-T", "--", partial, to},
+                             Words{"sync", "-f", to}}) {
+    SKEP_TRY_ASSIGN(const int status, run_program(words, "", STDERR_FILENO));
+    if (status == 0) continue;
+    SKEP_TRY(run_program({"rm", "-rf", "--", partial}, "", STDERR_FILENO));
+    return fail(ErrorKind::internal,
+                "can't copy " + from + "; mend the cause above, and run this again");
+  }
+  return {};
+}
+
+class TakeOver {
+ public:
+  TakeOver(const Daemon& docker, const Daemon& skep) : docker_(docker), skep_(skep) {}
+
+  Status run(const Words& stopped) {
+    SKEP_TRY(find_machine());
+    for (const std::string& name : stopped) SKEP_TRY(skep_.get("/services/" + url_escape(name)));
+    if (taken_.insert(host_).second) {
+      SKEP_TRY(copy_volumes());
+      const Json before = Json::parse(machines_.value(host_, ""), nullptr, false);
+      Json spec = node_["Spec"];
+      for (const auto& label : value_at(before, "/Labels").items())
+        spec["Labels"][label.key()] = label.value();
+      spec["Labels"][kTakenOverLabel] = "true";
+      spec["Availability"] = text_at(before, "/Availability");
+      SKEP_TRY(update_spec(skep_, "nodes", node_, spec));
+    }
+    // Published ports open on every node.
+    for (const std::string& other : joined_) {
+      if (taken_.contains(other)) continue;
+      tell("Nothing starts before " + other +
+           " is taken over too: it is a node, and the swarm may hold its ports.");
+      return {};
+    }
+    Words remaining;
+    for (const auto& machine : machines_.items()) {
+      if (!taken_.contains(machine.key())) remaining.push_back(machine.key());
+    }
+    SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
+    for (const Json& service : services) SKEP_TRY(advance(service, remaining.size(), stopped));
+    tell(remaining.empty() ? "All machines have moved."
+                           : "Still in the swarm: " + model::join(remaining, ", ") + ".");
+    return {};
+  }
+
+ private:
+  Status find_machine() {
+    const auto not_yet = [](const std::string& why) { return fail(ErrorKind::precondition, why); };
+    SKEP_TRY_ASSIGN(const Json info, docker_.get("/info"));
+    host_ = text_at(info, "/Name");
+    char own[256] = {};
+    if (gethostname(own, sizeof own - 1) != 0 || host_ != own || geteuid() != 0)
+      return not_yet("run this as root on " + host_);
+    if (text_at(info, "/Swarm/LocalNodeState") != "inactive")
+      return not_yet(host_ + " is still in the swarm; run `docker swarm leave` first");
+    const Result<Json> record = skep_.get(std::string("/configs/") + kImportName);
+    if (!record && record.error().kind != ErrorKind::not_found) return fail(record.error());
+    if (record) machines_ = value_at(*record, "/Spec/Labels");
+    if (!machines_.contains(host_))
+      return not_yet("no swarm with a machine " + host_ + " was imported");
+    SKEP_TRY_ASSIGN(const Json nodes, skep_.get("/nodes"));
+    for (const Json& node : nodes) {
+      const std::string name = text_at(node, "/Description/Hostname");
+      if (machines_.contains(name)) joined_.insert(name);
+      if (value_at(node, "/Spec/Labels").contains(kTakenOverLabel)) taken_.insert(name);
+      if (name == host_ && text_at(node, "/Status/State") == "ready") node_ = node;
+    }
+    if (node_.is_null())
+      return not_yet(host_ + " isn't a ready node of skep; run `skep swarm join` first");
+    SKEP_TRY_ASSIGN(containers_, docker_.get("/containers/json"));
+    for (const Json& container : containers_) {
+      if (value_at(container, "/Labels").contains("com.docker.swarm.task.id"))
+        return not_yet("Docker still runs the task " +
+                       text_at(container, "/Labels/com.docker.swarm.task.name") +
+                       "; try again when it has stopped");
+    }
+    return {};
+  }
+
+  Status copy_volumes() {
+    SKEP_TRY_ASSIGN(const Json volumes, docker_.get("/volumes"));
+    SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
+    std::set<std::string> copied;
+    for (const Json& service : services) {
+      Json spec = service["Spec"], state = import_state(spec);
+      if (state.is_null() && !flag_at(service, "/JobStatus/Skipped")) continue;
+      for (const Json& volume : array_at(volumes, "/Volumes")) {
+        if (!may_mount(service, text_at(volume, "/Name"))) continue;
+        if (copied.insert(text_at(volume, "/Name")).second) SKEP_TRY(copy_volume(volume));
+        if (is_folder(volume) || state.is_null()) continue;
+        state["Data"] = Data::shared;  // a spec doesn't show that of an external volume
+        spec["Labels"][kImportName] = compact(state);
+      }
+      if (spec != service["Spec"]) SKEP_TRY(update_spec(skep_, "services", service, spec));
+      if (spec["Mode"].contains("Replicated")) SKEP_TRY(record_homes(spec, state, copied));
+    }
+    return {};
+  }
+
+  static bool is_folder(const Json& volume) {
+    return text_at(volume, "/Driver") == "local" && value_at(volume, "/Options/device").is_null();
+  }
+
+  Status copy_volume(const Json& volume) {
+    const std::string name = text_at(volume, "/Name");
+    for (const Json& container : containers_) {
+      for (const Json& mount : array_at(container, "/Mounts")) {
+        if (text_at(mount, "/Name") == name)
+          return fail(ErrorKind::precondition, "Docker's container " +
+                                                   text_at(container, "/Id").substr(0, 12) +
+                                                   " uses " + name + "; stop it first");
+      }
+    }
+    Json wanted;
+    for (const char* key : {"Name", "Driver", "Labels"}) wanted[key] = volume.value(key, Json());
+    wanted["DriverOpts"] = value_at(volume, "/Options");
+    wanted["Labels"][kImportName] =
+        text_at(node_, "/ID");  // a copy from an earlier attempt is outdated
+    SKEP_TRY_ASSIGN(const Json made,
+                    skep_.on_node(text_at(node_, "/ID")).post("/volumes/create", wanted));
+    if (!is_folder(volume)) return {};
+    if (value_at(made, std::string("/Labels/") + kImportName) != node_["ID"])
+      return fail(ErrorKind::conflict,
+                  "skep has another volume " + name + " here; remove it first");
+    std::error_code error;
+    const std::string folder = text_at(made, "/Mountpoint");
+    const bool is_empty = std::filesystem::is_empty(folder, error);
+    if (error) return fail(ErrorKind::internal, "can't read " + folder + ": " + error.message());
+    tell("copy volume " + name + (is_empty ? "" : ": done already"));
+    return is_empty ? copy_folder(text_at(volume, "/Mountpoint"), folder) : Status();
+  }
+
+  // Other machines may have an outdated volume of the same name.
+  Status record_homes(const Json& spec, const Json& state, const std::set<std::string>& copied) {
+    const Json& machines = array_at(state, "/Machines");
+    for (size_t slot = 1; slot <= machines.size(); ++slot) {
+      if (machines[slot - 1] != host_) continue;
+      for (const std::string& volume : volumes_of_slot(spec, slot)) {
+        if (!copied.contains(volume))
+          return fail(ErrorKind::precondition, "Docker has no volume " + volume + " here, where " +
+                                                   text_at(spec, "/Name") + " ran");
+        SKEP_TRY(skep_.post(
+            "/skep/v1/volume-homes",
+            {{"Service", spec["Name"]}, {"Slot", slot}, {"Volume", volume}, {"Hostname", host_}}));
+      }
+    }
+    return {};
+  }
+
+  Status advance(const Json& service, size_t remaining, const Words& stopped) {
+    const Json& before = service["Spec"];
+    const std::string name = text_at(before, "/Name");
+    const Json after =
+        advanced(before, taken_, remaining,
+                 std::ranges::count(stopped, name) > 0 ? Swarm::stopped : Swarm::may_run_it);
+    if (const Json state = import_state(before); !state.is_null() && !flag_at(state, "/Started"))
+      tell(after == before ? "service " + name + " stays stopped" : "start service " + name);
+    return after == before ? Status() : update_spec(skep_, "services", service, after);
+  }
+
+  const Daemon &docker_, &skep_;
+  std::string host_;
+  Json machines_;    // the swarm's: each host name with its node's spec, as text
+  Json node_;        // this machine's, in skep
+  Json containers_;  // that Docker still runs here
+  std::set<std::string> joined_, taken_;  // host names
+};
+
+}  // namespace
+
+Status take_over(const Daemon& docker, const Daemon& skep, const Words& stopped) {
+  return TakeOver(docker, skep).run(stopped);
+}
+
+}  // namespace skep::cli
