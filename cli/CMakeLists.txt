@@ -70,11 +70,11 @@ skep_library(skep_cli_commands
 target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")
 
 skep_library(skep_cli_stack
-  SOURCES stack/commands.cpp
-  LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
+  SOURCES stack/commands.cpp stack/deploy.cpp stack/project_files.cpp stack/rollout.cpp
+  LINK skep_cli_commands skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_import
-  SOURCES import/commands.cpp
+  SOURCES import/commands.cpp import/plan.cpp import/secrets.cpp import/take_over.cpp
   LINK skep_cli_commands PRIVATE_LINK nlohmann_json::nlohmann_json)
 
 add_executable(skep main.cpp)

@@ -4,6 +4,7 @@
 
 #include "cli/client/daemon.hpp"
 #include "cli/grammar/grammar.hpp"
+#include "cli/output/listing.hpp"
 
 namespace skep::cli {
 
@@ -37,6 +38,11 @@ void add_container_commands(Command parent, const Session& session);  // stop, k
 void add_container_list(Command parent, std::string_view name, const Session& session);
 void add_log_command(Command parent, const Session& session);
 void add_service_logs(const Command& group, const Session& session);  // service logs
+// Gives `command` the options of `service logs`. The action prints those of all services that it gets.
+Action declare_service_logs(const Command& command, const Session& session);
+// As `service ls`. Returns the exit code.
+Result<int> list_services(const ListingOptions& listing, const Words& filters,
+                          const Session& session);
 void add_stats_command(Command root, const Session& session);
 void add_status_command(Command root, const Session& session);
 void add_exec_command(Command parent, const Session& session);

@@ -21,8 +21,6 @@
 namespace skep::cli {
 namespace {
 
-constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
-
 struct ImagePushOptions {
   std::optional<std::string> input;
   std::optional<std::string> from;
@@ -82,6 +80,12 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
 }
 
 }  // namespace
+
+Status push_image(const Daemon& daemon, const std::string& from, const std::string& image) {
+  SKEP_TRY(push_to_managers(daemon, {.from = from},
+                            model::familiar_image_name(model::full_image_name(image))));
+  return {};
+}
 
 void add_image_push(const Command& group, const Session& session) {
   const Command command = group.command("push", "Give an image to the managers, for all nodes",

@@ -3,9 +3,11 @@
 // A container sends raw bytes if it has a terminal, and frames otherwise. We inspect it to find
 // out. A service's lines come with their task's ids, which we turn into names.
 // SPDX-License-Identifier: Apache-2.0
+#include <atomic>
 #include <cstdio>
 #include <map>
 #include <nlohmann/json.hpp>
+#include <thread>
 
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
@@ -177,13 +179,32 @@ void add_log_command(Command parent, const Session& session) {
 void add_service_logs(const Command& group, const Session& session) {
   const Command command = group.command("logs", "Fetch the logs of a service or task",
                                         {.usage = "SERVICE|TASK", .min = 1, .max = 1});
+  command.run(declare_service_logs(command, session));
+}
+
+Action declare_service_logs(const Command& command, const Session& session) {
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.flag("--raw", options.raw, "Do not put the task and node before each line");
   command.flag("--no-resolve", options.no_resolve, "Show ids instead of names");
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");
   command.flag("--no-trunc", options.no_trunc, "Don't shorten the tasks' ids");
-  command.run([&](const Words& words) { return service_logs(options, words[0], session); });
+  return [&](const Words& names) -> Result<int> {
+    if (names.size() == 1) return service_logs(options, names[0], session);
+    std::atomic<int> code = 0;
+    std::vector<std::jthread> readers;
+    for (const std::string& name : names) {
+      readers.emplace_back([&] {
+        const Result<int> shown = service_logs(options, name, session);
+        if (shown) return;
+        std::fprintf(stderr, "%s: %s\n", name.c_str(), shown.error().message.c_str());
+        code = 1;
+      });
+      if (!options.follow) readers.clear();  // one after the other
+    }
+    readers.clear();
+    return code.load();
+  };
 }
 
 }  // namespace skep::cli

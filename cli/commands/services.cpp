@@ -398,6 +398,11 @@ void add_changing(const Command& group, const Session& session) {
 
 }  // namespace
 
+Result<int> list_services(const ListingOptions& listing, const Words& filters,
+                          const Session& session) {
+  return list(ServiceListOptions{listing, filters}, session);
+}
+
 void add_service_commands(Command root, const Session& session) {
   const Command group = root.group("service", "Manage Swarm services");
   const Command make = group.command("create", "Create a new service",

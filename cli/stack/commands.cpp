@@ -1,9 +1,167 @@
-// The grammar of `skep stack`.
+// `skep stack`: the commands that only read. In a folder with a compose.yaml, none needs a name.
 // SPDX-License-Identifier: Apache-2.0
-#include "cli/commands/commands.hpp"
+#include <cstdio>
+#include <nlohmann/json.hpp>
+
+#include "cli/clock.hpp"
+#include "cli/commands/task_rows.hpp"
+#include "cli/stack/deploy.hpp"
+#include "cli/stack/project_files.hpp"
+#include "cli/values.hpp"
+#include "compose/export.hpp"
+#include "compose/yaml.hpp"
+#include "core/model/stack.hpp"
+#include "core/model/time_text.hpp"
 
 namespace skep::cli {
+namespace {
 
-void add_stack_commands(Command, const Session&) {}
+struct FoundStack {
+  const Daemon& daemon;
+  const std::string& name;
+  const Json& services;  // at least one
+  Words rest;            // the arguments after its name
+};
+
+// Makes `action` the command's, for the stack that its first argument or the folder names.
+void run_on_stack(const Command& command, const Session& session,
+                  std::function<Result<int>(const FoundStack&)> action) {
+  command.run([&session, action](const Words& words) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
+    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
+    if (services.empty()) return fail(ErrorKind::not_found, "nothing found in stack: " + name);
+    return action({daemon, name, services, {words.begin() + (words.empty() ? 0 : 1), words.end()}});
+  });
+}
+
+ListingOptions& declare_format(const Command& command) {
+  ListingOptions& listing = command.own<ListingOptions>();
+  command.text("--format", listing.format, "string", "Format output: 'json', or a Go template");
+  return listing;
+}
+
+Result<int> print_text(const Result<std::string>& text) {
+  if (!text) return fail(text.error());
+  if (std::fputs(text->c_str(), stdout) < 0 || std::fflush(stdout) != 0)
+    return fail(ErrorKind::internal, "can't write the output");
+  return 0;
+}
+
+void add_config(const Command& group) {
+  const Command command = group.command(
+      "config", "Print a Compose file after merging and variables", {.usage = "[STACK]", .max = 1});
+  ProjectOptions& options = command.own<ProjectOptions>();
+  auto& format = command.own<std::optional<std::string>>();
+  options.declare(command);
+  command.text("--format", format, "string", "yaml (default) or json");
+  command.run([&](const Words& words) -> Result<int> {
+    if (format && format != "yaml" && format != "json")
+      return fail(ErrorKind::invalid, "--format is yaml or json");
+    SKEP_TRY_ASSIGN(const compose::Project project, options.load(words));
+    for (const std::string& warning : project.warnings)
+      std::fprintf(stderr, "note: %s\n", warning.c_str());
+    const Json json =
+        compose::escape_variables(compose::to_json(project.tree, compose::Amounts::as_written));
+    return print_text(format == "json" ? indented(json) + "\n" : compose::to_yaml(json));
+  });
+}
+
+Result<int> list_stacks(const ListingOptions& listing, const Session& session) {
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json services, daemon.get("/services"));
+  std::map<std::string, int> counts;
+  for (const Json& service : services)
+    ++counts[text_at(service, std::string("/Spec/Labels/") + model::kStackLabel)];
+  counts.erase("");
+  std::vector<Json> rows;
+  for (const auto& [name, count] : counts)
+    rows.push_back({{"Name", name}, {"Services", std::to_string(count)}});
+  SKEP_TRY(print_listing({{"NAME", "Name"}, {"SERVICES", "Services"}}, rows, listing));
+  return 0;
+}
+
+Result<int> list_revisions(const ListingOptions& listing, const FoundStack& stack) {
+  SKEP_TRY_ASSIGN(const Json history,
+                  stack.daemon.get("/skep/v1/stacks/" + url_escape(stack.name) + "/history"));
+  std::vector<Json> rows(history.begin(), history.end());
+  for (Json& row : rows) {
+    row["Revision"] = compact(row["Revision"]);
+    row["Created"] =
+        human_duration(now() - model::time_or_unset(text_at(row, "/CreatedAt"))) + " ago";
+    row["Changed"] = model::join(array_at(row, "/Changed").get<Words>(), ", ");
+  }
+  SKEP_TRY(print_listing({{"REVISION", "Revision"},
+                          {"CREATED", "Created"},
+                          {"USER", "User"},
+                          {"REASON", "Reason"},
+                          {"CHANGED", "Changed"}},
+                         rows, listing));
+  return 0;
+}
+
+Result<int> export_found(const FoundStack& stack) {
+  Json objects;
+  objects["services"] = stack.services;
+  SKEP_TRY_ASSIGN(objects["configs"], stack_objects(stack.daemon, stack.name, "configs"));
+  SKEP_TRY_ASSIGN(objects["networks"], stack.daemon.get("/networks"));
+  return print_text(compose::export_stack(stack.name, objects));
+}
+
+}  // namespace
+
+void add_stack_commands(Command root, const Session& session) {
+  const Command group = root.group("stack", "Manage stacks, from Compose files");
+  const Positionals one{.usage = "[STACK]", .max = 1};
+  add_stack_changes(group, session);
+  add_config(group);
+  run_on_stack(group.command("export", "Print a running stack as a Compose file", one), session,
+               &export_found);
+
+  const Command ls = group.command("ls", "List stacks", {});
+  ls.alias("list").run([&session, &listing = declare_format(ls)](const Words&) {
+    return list_stacks(listing, session);
+  });
+
+  const Command history = group.command("history", "List a stack's revisions", one);
+  run_on_stack(history, session, [&listing = declare_format(history)](const FoundStack& stack) {
+    return list_revisions(listing, stack);
+  });
+
+  const Command services = group.command("services", "List a stack's services", one);
+  ListingOptions& listing = declare_format(services);
+  Words& filters = services.own<Words>();
+  services.flag("-q,--quiet", listing.quiet, "Only display IDs");
+  services.filters(filters);
+  run_on_stack(services, session, [&](const FoundStack& stack) {
+    filters.push_back(stack_filter(stack.name));
+    return list_services(listing, filters, session);
+  });
+
+  const Command ps = group.command("ps", "List a stack's tasks", one);
+  TaskListOptions& options = ps.own<TaskListOptions>();
+  options.declare(ps);
+  run_on_stack(ps, session, [&](const FoundStack& stack) -> Result<int> {
+    SKEP_TRY_ASSIGN(const Json tasks,
+                    stack_objects(stack.daemon, stack.name, "tasks", options.filters));
+    SKEP_TRY(print_tasks(stack.daemon, tasks, options));
+    if (!options.quiet && !options.format) print_last_failures(stack.daemon, tasks, options);
+    return 0;
+  });
+
+  const Command logs =
+      group.command("logs", "Fetch the logs of a stack's services",
+                    {.usage = "[STACK [SERVICE...]]", .max = Positionals::kAnyNumber});
+  run_on_stack(
+      logs, session, [print = declare_service_logs(logs, session)](const FoundStack& stack) {
+        std::set<std::string> names;
+        for (const std::string& name : stack.rest)
+          names.insert(name.starts_with(stack.name + "_") ? name : stack.name + "_" + name);
+        for (const Json& service : stack.services) {
+          if (stack.rest.empty()) names.insert(text_at(service, "/Spec/Name"));
+        }
+        return print({names.begin(), names.end()});
+      });
+}
 
 }  // namespace skep::cli

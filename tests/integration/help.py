@@ -10,8 +10,8 @@ import re
 import subprocess
 import sys
 
-# They need no daemon, or don't end.
-NOT_RUN = ("playground", "plugin new", "plugin run", "plugin test", "events")
+# They need no daemon, need this machine's Docker, or don't end.
+NOT_RUN = ("playground", "import", "plugin new", "plugin run", "plugin test", "events")
 # A value that gets as far as the daemon, by the option's name or else its kind.
 VALUES = {
     "--mode": "replicated", "--log-driver": "json-file", "--log-opt": "max-file=2",
@@ -65,7 +65,7 @@ def try_options(command, text):
 
 
 def try_docker_commands():
-    for typed, named in (("cp -a web:/a b", "cp"), ("stack ps web", "stack"), ("stack --help", "stack"),
+    for typed, named in (("cp -a web:/a b", "cp"), ("context ls", "context"), ("compose --help", "compose"),
                          ("-H unix:///x container restart web", "container restart"), ("image tag a b", "image tag")):
         said = skep(*typed.split())
         if f"`docker {named}`" not in said or said.count("\n") != 1:

@@ -1,0 +1,27 @@
+// The Compose project in the user's folder: the options that choose it, and this machine's files.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "cli/grammar/grammar.hpp"
+#include "compose/load.hpp"
+
+namespace skep::cli {
+
+class LocalDisk final : public compose::Disk {
+ public:
+  Result<Entry> inspect(const std::string& path) const override;
+  Result<std::string> read(const std::string& path) const override;
+};
+
+struct ProjectOptions {
+  Words files, env_files, profiles;
+
+  void declare(const Command& command);
+  // `name` has the stack's name, or nothing. Errors: those of compose::load().
+  Result<compose::Project> load(const Words& name) const;
+};
+
+// The first word, or else the name of the project in the working directory.
+Result<std::string> named_stack(const Words& words);
+
+}  // namespace skep::cli

@@ -1,0 +1,151 @@
+// Sums up a service's slots, and then gives its verdict.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/stack/rollout.hpp"
+
+#include <nlohmann/json.hpp>
+
+#include "core/model/printable.hpp"
+#include "core/model/rollout.hpp"
+#include "core/model/words.hpp"
+
+namespace skep::cli {
+namespace {
+
+constexpr int kSlotFailuresMax = 3;
+constexpr std::chrono::seconds kUnplacedMax{30};
+constexpr model::Nanoseconds kStackMonitorDefault = std::chrono::seconds(5);
+
+bool has_failed(const Json& task) {
+  return model::is_among(text_at(task, "/Status/State"), "failed rejected");
+}
+
+struct SlotSummary {
+  bool runs = false, completed = false, wanted = false;
+  int failures = 0;
+  std::string error;  // of a failure
+  std::string doing;  // of the task that is on its way
+};
+
+}  // namespace
+
+Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline)
+    : kind_(kind), deadline_(deadline) {
+  for (const Json& change : changes) {
+    const std::string action = text_at(change, "/Action");
+    drops_unchanged_ = drops_unchanged_ || action != "keep";
+    if (text_at(change, "/Kind") == "service" && action != "remove")
+      watched_[text_at(change, "/Name")] = {action != "keep",
+                                            action == "create" || flag_at(change, "/Restarts")};
+  }
+  for (const Json& task : tasks_before) {
+    if (has_failed(task)) old_failures_.insert(text_at(task, "/ID"));
+  }
+}
+
+Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched& watched,
+                                model::WallTime now) const {
+  if (service.is_null()) return {ProgressEnd::failed, "it was removed"};
+  if (flag_at(service, "/JobStatus/Skipped")) return {ProgressEnd::succeeded, "not run again"};
+  const bool is_job = service.contains("JobStatus");
+  std::map<std::string, SlotSummary> slots;
+  for (const Json& task : tasks) {
+    if (task["ServiceID"] != service["ID"] || text_at(task, "/DesiredState") == "remove") continue;
+    const std::string state = text_at(task, "/Status/State"), error = text_at(task, "/Status/Err");
+    const bool per_node = compact(value_at(service, "/Spec/Mode")).starts_with("{\"Global");
+    SlotSummary& slot = slots[compact(value_at(task, per_node ? "/NodeID" : "/Slot"))];
+    const bool wanted =
+        text_at(task, "/DesiredState") != "shutdown" && !(is_job && has_failed(task));
+    slot.wanted |= wanted;
+    slot.runs |= wanted && state == "running" && !is_job;
+    slot.completed |= state == "complete";
+    slot.failures += has_failed(task) && !old_failures_.contains(text_at(task, "/ID"));
+    if (has_failed(task)) slot.error = error;
+    if (wanted && (is_job || state != "running")) slot.doing = error.empty() ? state : error;
+  }
+  int64_t running = 0, completed = 0, failures = 0;
+  std::string doing, error;
+  for (const auto& [key, slot] : slots) {
+    const bool gave_up = !slot.wanted && !slot.completed && !slot.error.empty();
+    if (gave_up || (slot.failures >= kSlotFailuresMax && !slot.runs && !slot.completed))
+      return {ProgressEnd::failed, slot.error};
+    running += slot.runs;
+    completed += slot.completed && !slot.runs;
+    failures += slot.failures;
+    if (slot.failures > 0) error = slot.error;
+    if (!slot.runs && !slot.completed)
+      doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;
+  }
+  const std::string update = text_at(service, "/UpdateStatus/State"),
+                    message = text_at(service, "/UpdateStatus/Message");
+  const bool was_undone =
+      kind_ == Kind::deploy && watched.changed && update.starts_with("rollback");
+  if (update.ends_with("paused") || was_undone)
+    return {ProgressEnd::failed, error.empty() ? message : error};
+  if (message.starts_with(model::kWaitsForService)) return {ProgressEnd::waiting, message};
+  if (message.starts_with(model::kWaitsForPromotion)) return {ProgressEnd::succeeded, message};
+
+  const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
+  const int64_t desired = total.is_number()
+                              ? total.get<int64_t>()
+                              : integer_at(service, "/ServiceStatus/DesiredTasks") +
+                                    integer_at(service, "/ServiceStatus/CompletedTasks");
+  const std::string counts = std::to_string(running + completed) + "/" + std::to_string(desired);
+  const std::string state = counts + doing + std::to_string(failures);
+  if (std::exchange(watched.last, state) != state) watched.since = now;
+  if (doing.starts_with("no suitable node") && now - watched.since > kUnplacedMax)
+    return {ProgressEnd::failed, doing};
+  if (running + completed < desired)
+    return {ProgressEnd::waiting, counts + (doing.empty() ? "" : ", " + doing)};
+  if (is_job) return {ProgressEnd::succeeded, counts + " completed"};
+  if (completed > 0) {
+    const bool again =
+        model::is_among(text_at(service, "/Spec/TaskTemplate/RestartPolicy/Condition"), "any ");
+    return {ProgressEnd::succeeded,
+            counts + " ended with exit code 0" +
+                (again ? ", and will start again; restart: \"no\" runs it once" : "")};
+  }
+  const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
+  const bool is_young = now - watched.since <
+                        (monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kStackMonitorDefault);
+  const bool goes_on = model::is_among(update, "updating rollback_started") ||
+                       ((watched.restarts || failures > 0) && running > 0 && is_young);
+  return {goes_on ? ProgressEnd::waiting : ProgressEnd::succeeded, counts + " running"};
+}
+
+ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallTime now) {
+  std::map<std::string, Json> by_name;
+  for (const Json& service : services) by_name[text_at(service, "/Spec/Name")] = service;
+  ProgressStep step{.end = ProgressEnd::succeeded};
+  std::vector<std::string> dropped;
+  int worst = 0;
+  for (auto& [name, watched] : watched_) {
+    const Verdict verdict = judge(by_name[name], tasks, watched, now);
+    const bool is_up = verdict.end == ProgressEnd::succeeded;
+    if (is_up && !watched.changed && !watched.shown) continue;
+    watched.shown = true;
+    step.lines.push_back({name, model::printable(verdict.text), {}});
+    if (is_up) continue;
+    if (drops_unchanged_ && !watched.changed) {
+      step.lines.back().text += " (as before; not waited for)";
+      dropped.push_back(name);
+      continue;
+    }
+    step.end = ProgressEnd::waiting;
+    // At the deadline, one that only waits for another isn't to blame.
+    const int blame = verdict.end == ProgressEnd::failed                                ? 3
+                      : now < deadline_                                                 ? 0
+                      : verdict.text.find(model::kWaitsForService) == std::string::npos ? 2
+                                                                                        : 1;
+    if (blame <= worst) continue;
+    worst = blame;
+    culprit_ = name;
+    step.failure =
+        name + (blame == 3 ? " has failed: " : " wasn't up in time: ") + step.lines.back().text;
+  }
+  for (const std::string& name : dropped) watched_.erase(name);
+  drops_unchanged_ = false;
+  if (worst > 0) step.end = ProgressEnd::failed;
+  return step;
+}
+
+}  // namespace skep::cli

@@ -1,0 +1,82 @@
+// Tests when a deploy counts as done, and when as failed.
+// SPDX-License-Identifier: Apache-2.0
+#include "cli/stack/rollout.hpp"
+
+#include <catch2/catch.hpp>
+#include <nlohmann/json.hpp>
+
+#include "core/model/words.hpp"
+
+namespace skep::cli {
+namespace {
+
+// The new service `app` and the unchanged `db`, with one replica each. The deadline is at 600 s.
+struct WatchedStack {
+  static model::WallTime at(int second) {
+    return model::WallTime{1} + std::chrono::seconds(second);
+  }
+
+  // Each argument has the states of a slot's tasks, oldest first. Returns "up", "waiting" or the failure.
+  std::string poll(int second, const std::string& app, const std::string& db = "running") {
+    Json services, tasks;
+    for (const std::string name : {"app", "db"}) {
+      Json& service = services.emplace_back();
+      service["ID"] = name;
+      service["Spec"]["Name"] = name;
+      service["ServiceStatus"]["DesiredTasks"] = 1;
+      for (const std::string& state : model::split(name == "app" ? app : db, ' ')) {
+        Json& task = tasks.emplace_back();
+        task["ServiceID"] = name;
+        task["DesiredState"] = model::is_among(state, "failed complete") ? "shutdown" : "running";
+        task["Status"]["State"] = state;
+        task["Status"]["Err"] = state == "failed"    ? "exit 1"
+                                : state == "pending" ? "no suitable node"
+                                                     : "";
+      }
+    }
+    const ProgressStep step = rollout.step(services, tasks, at(second));
+    return step.end == ProgressEnd::succeeded ? "up"
+           : step.end == ProgressEnd::waiting ? "waiting"
+                                              : step.failure;
+  }
+
+  Rollout rollout{Rollout::Kind::deploy,
+                  Json::parse(R"([{"Kind":"service","Name":"app","Action":"create"},
+                                  {"Kind":"service","Name":"db","Action":"keep"}])"),
+                  Json(), at(600)};
+};
+
+TEST_CASE_METHOD(WatchedStack,
+                 "a new service may crash twice, but must then run for its monitor period") {
+  CHECK(poll(0, "running") == "waiting");
+  CHECK(poll(6, "failed running") == "waiting");
+  CHECK(poll(12, "failed failed running") == "waiting");
+  SECTION("it stays up") {
+    CHECK(poll(17, "failed failed running") == "up");
+  }
+  SECTION("it crashes again") {
+    CHECK(poll(14, "failed failed failed ready") == "app has failed: exit 1");
+  }
+}
+
+TEST_CASE_METHOD(WatchedStack, "a program that isn't restarted is judged by its exit code") {
+  CHECK(poll(0, "complete") == "up");
+  CHECK(poll(0, "failed") == "app has failed: exit 1");
+}
+
+TEST_CASE_METHOD(WatchedStack,
+                 "a slow pull has until the deadline, and a task without a node half a minute") {
+  CHECK(poll(0, "pending") == "waiting");
+  CHECK(poll(31, "pending") == "app has failed: no suitable node");
+  CHECK(poll(599, "preparing") == "waiting");
+  CHECK(poll(600, "preparing") == "app wasn't up in time: 0/1, preparing");
+}
+
+TEST_CASE_METHOD(WatchedStack, "an unchanged service fails a deploy only if it was up before") {
+  const bool was_up = GENERATE(true, false);
+  CHECK(poll(0, "running", was_up ? "running" : "failed") == "waiting");
+  CHECK(poll(5, "running", "failed") == (was_up ? "db has failed: exit 1" : "up"));
+}
+
+}  // namespace
+}  // namespace skep::cli
