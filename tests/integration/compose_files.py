@@ -54,6 +54,9 @@ def flat(value, path=()):
 
 
 def differences(ours, theirs):
+    for service in theirs["services"].values():
+        if "scale" in service:
+            service.setdefault("deploy", {})["replicas"] = service["scale"]
     ours, theirs = dict(flat(ours)), dict(flat(theirs))
     return [f"{'.'.join(map(str, path))}: {ours.get(path)!r}, but Compose has {theirs.get(path)!r}"
             for path in {**ours, **theirs} if ours.get(path, 0) != theirs.get(path, 0)]
