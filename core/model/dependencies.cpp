@@ -6,6 +6,7 @@
 
 #include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -29,9 +30,7 @@ Result<std::vector<Dependency>> parse_dependencies(const Labels& labels) {
   const auto wrong = [&](const std::string& what) {
     return fail(ErrorKind::invalid, "Labels: label '" + label->first + "' has " + what);
   };
-  for (size_t at = 0; at <= label->second.size();) {
-    const std::string item = label->second.substr(at, label->second.find(',', at) - at);
-    at += item.size() + 1;
+  for (const std::string& item : split(label->second, ',')) {
     const std::string name = item.substr(0, item.find(':'));
     const std::string word = name == item ? "started" : item.substr(name.size() + 1);
     const auto* words = std::ranges::find(kConditionWords, word, &ConditionWords::in_label);

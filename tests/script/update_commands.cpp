@@ -4,6 +4,9 @@
 //   history N                          how many terminated tasks a slot keeps
 //   create KEY=VALUE...                creates the service; see kSettings for the keys
 //   update KEY=VALUE... | rollback     as an administrator would
+//   canary N KEY=VALUE... | promote    an update that stops after N slots, and its continuation
+//   rebalance | delete                 evens out the service, or removes it
+//   other KEY=VALUE... | use NAME      goes on with a new service, or with an existing one
 //   report SLOT STATE                  reports a state for the slot's newest wanted task
 //   old SLOT STATE                     the same for its oldest unterminated task
 //   stopped SLOT                       reports that task as stopped
@@ -33,6 +36,7 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/update_state.hpp"
+#include "core/planner/rollout_requests.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
 #include "tests/script/volume_commands.hpp"
@@ -69,6 +73,9 @@ model::UpdateFailureAction action(const std::string& word) {
 
 const std::map<std::string, Setting> kSettings = {
     {"image", [](ServiceSpec& s, const std::string& v) { s.task.container.image = v; }},
+    {"name", [](ServiceSpec& s, const std::string& v) { s.name = v; }},
+    {"needs", [](ServiceSpec& s, const std::string& v) { s.labels["skep.depends-on"] = v; }},
+    {"spread", [](ServiceSpec& s, const std::string& v) { s.task.placement.emplace().spread_over = {v}; }},
     {"force", [](ServiceSpec& s, const std::string& v) { s.task.force_update = std::stoull(v); }},
     {"auth", [](ServiceSpec& s, const std::string& v) { s.task.registry_auth = v; }},
     {"replicas",
@@ -209,9 +216,16 @@ class UpdateScript {
       service_ = {};
       return change(test::World::spec("other", 1), words);
     }
+    if (verb == "use" && words >> word) {
+      service_ = world_->store().service_by_name(word)->id;
+      return shown_ = "";
+    }
     if (service_.none()) return "`create` comes first";
     if (verb == "update") return change(spec(), words);
-    if (verb == "rollback") return rollback();
+    if (verb == "canary") return change(spec(), words, number(words));
+    for (const char* known : {"rollback", "promote", "rebalance", "delete"}) {
+      if (verb == known) return steer(verb);
+    }
     if (verb == "obey") return obey();
     if (verb == "report" || verb == "old") {
       const model::Slot slot = slot_of(words);
@@ -254,7 +268,7 @@ class UpdateScript {
 
   ServiceSpec spec() const { return *world_->store().spec_of(*world_->store().service(service_)); }
 
-  std::string change(ServiceSpec spec, std::istream& words) {
+  std::string change(ServiceSpec spec, std::istream& words, uint64_t canary = 0) {
     std::string word;
     while (words >> word) {
       const size_t equals = word.find('=');
@@ -267,7 +281,9 @@ class UpdateScript {
         SKEP_TRY_ASSIGN(service_, planner::create_service(draft, spec, world_->ids()));
         return {};
       }
-      return planner::update_service(draft, service_, draft.service(service_)->meta.version, spec);
+      const uint64_t version = draft.service(service_)->meta.version;
+      if (canary != 0) return planner::begin_canary(draft, service_, version, spec, canary);
+      return planner::update_service(draft, service_, version, spec);
     });
     return done ? "" : done.error().message;
   }
@@ -292,8 +308,12 @@ class UpdateScript {
     });
   }
 
-  std::string rollback() {
-    const Status done = world_->ask([&](store::Draft& draft) {
+  std::string steer(const std::string& verb) {
+    const Status done = world_->ask([&](store::Draft& draft) -> Status {
+      if (verb == "promote") return planner::promote_canary(draft, service_);
+      if (verb == "delete") return planner::remove_service(draft, service_);
+      if (verb == "rebalance")
+        return planner::rebalance_service(draft, service_, world_->now()).map([](size_t) {});
       return planner::rollback_service(draft, service_, draft.service(service_)->meta.version);
     });
     return done ? "" : done.error().message;
