@@ -278,6 +278,7 @@ void EditOptions::declare(const Command& command) {
   command.list("--cap-add", cap_add, "list", "Add Linux capabilities");
   command.list("--cap-drop", cap_drop, "list", "Drop Linux capabilities");
   command.flag("--force", force, "Force update even if no changes require it");
+  command.number("--canary", canary, "Update only this many tasks, until `promote` or `abort`");
   command.flag("--rollback", rollback, "Rollback to previous specification");
   for (size_t i = 0; i < files.size(); ++i) {
     const std::string noun(model::kFileKinds[i]->noun);

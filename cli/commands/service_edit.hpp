@@ -38,6 +38,7 @@ struct EditOptions {
   Words cap_add, cap_drop;
   bool force = false;
   bool rollback = false;
+  std::optional<uint64_t> canary;
 
   void declare(const Command& command);
 };

@@ -1,4 +1,4 @@
-// `skep service`: create, ls, ps, inspect, scale, update, rollback and rm.
+// `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <charconv>
@@ -17,6 +17,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/rollout.hpp"
 
 namespace skep::cli {
 namespace {
@@ -146,11 +147,16 @@ Result<int> list(const ServiceListOptions& options, const Session& session) {
 Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Words ids;
+  std::string on_hold;  // such an update has no task that could say so
   std::string missing;
   for (const std::string& name : names) {
     const Result<Json> service = daemon.get(service_path(name));
     if (service) {
       ids.push_back(text_at(*service, "/ID"));
+      const std::string update = text_at(*service, "/UpdateStatus/Message");
+      if (update.starts_with(model::kWaitsForService) ||
+          update.starts_with(model::kWaitsForPromotion))
+        on_hold += "\nThe update of " + name + " is " + update + ".\n";
       continue;
     }
     if (service.error().kind != ErrorKind::not_found) return fail(service.error());
@@ -160,7 +166,10 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
     SKEP_TRY_ASSIGN(const std::string filters, task_filters(options.filters, "service", ids));
     SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?filters=" + filters));
     SKEP_TRY(print_tasks(daemon, tasks, options));
-    if (!options.quiet && !options.format) print_last_failures(daemon, tasks, options);
+    if (!options.quiet && !options.format) {
+      print_last_failures(daemon, tasks, options);
+      std::fputs(on_hold.c_str(), stderr);
+    }
   }
   if (!missing.empty()) return fail(ErrorKind::not_found, missing);
   return 0;
@@ -284,13 +293,48 @@ Result<int> scale(bool detach, const Words& words, const Session& session) {
   return 0;
 }
 
-Result<int> roll_back(const Daemon& daemon, const std::string& name, bool detach, bool quiet) {
-  SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
+// A request that sets a service's tasks in motion. Returns whether there is anything to wait for.
+using Steering = Result<bool> (*)(const Daemon&, const Json& service);
+
+Result<bool> roll_back(const Daemon& daemon, const Json& service) {
   SKEP_TRY(send_update(daemon, service, value_at(service, "/Spec"), "&rollback=previous"));
+  return true;
+}
+
+Result<bool> abort_canary(const Daemon& daemon, const Json& service) {
+  if (integer_at(service, "/UpdateStatus/Canary") != 0) return roll_back(daemon, service);
+  return fail(ErrorKind::precondition,
+              "service " + text_at(service, "/Spec/Name") +
+                  " has no canary; `skep service rollback` undoes any other update");
+}
+
+Result<bool> promote_canary(const Daemon& daemon, const Json& service) {
+  SKEP_TRY(daemon.post("/skep/v1" + service_path(text_at(service, "/ID")) + "/promote"));
+  return true;
+}
+
+Result<bool> rebalance(const Daemon& daemon, const Json& service) {
+  SKEP_TRY_ASSIGN(const Json answer,
+                  daemon.post("/skep/v1" + service_path(text_at(service, "/ID")) + "/rebalance"));
+  const long long moves = integer_at(answer, "/Moves");
+  if (moves == 0) std::fputs("Its tasks are spread as evenly as they can be.\n", stderr);
+  if (moves != 0) std::fprintf(stderr, "Moving %lld %s.\n", moves, moves == 1 ? "task" : "tasks");
+  return moves != 0;
+}
+
+struct SteeringOptions {
+  bool detach = false;
+  bool quiet = false;
+};
+
+Result<int> steer(const Daemon& daemon, Steering request, const std::string& name,
+                  SteeringOptions options) {
+  SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
+  SKEP_TRY_ASSIGN(const bool begun, request(daemon, service));
   std::printf("%s\n", name.c_str());
   std::fflush(stdout);
-  if (detach) return 0;
-  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = quiet}));
+  if (options.detach || !begun) return 0;
+  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = options.quiet}));
   return 0;
 }
 
@@ -304,8 +348,9 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
       if (std::ranges::find(allowed, option) != allowed.end()) continue;
       return fail(ErrorKind::invalid, "other flags may not be combined with --rollback");
     }
-    return roll_back(daemon, name, options.fields.detach, options.fields.quiet);
+    return steer(daemon, &roll_back, name, {options.fields.detach, options.fields.quiet});
   }
+  if (options.canary == 0u) return fail(ErrorKind::invalid, "--canary must be at least 1");
   SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
   Json spec = value_at(service, "/Spec");
   SKEP_TRY(edit_spec(options, spec));
@@ -318,8 +363,9 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
   const bool resolves = options.image && !options.fields.no_resolve_image;
   const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();
-  SKEP_TRY(send_update(daemon, service, spec, headers.empty() ? "&registryAuthFrom=spec" : "",
-                       headers, pinned));
+  std::string query = headers.empty() ? "&registryAuthFrom=spec" : "";
+  if (options.canary) query += "&canary=" + std::to_string(*options.canary);
+  SKEP_TRY(send_update(daemon, service, spec, query, headers, pinned));
   std::printf("%s\n", name.c_str());
   std::fflush(stdout);
   if (options.fields.detach) return 0;
@@ -374,20 +420,21 @@ void add_changing(const Command& group, const Session& session) {
               "Exit immediately instead of waiting for the service to converge");
   sizing.run([&](const Words& words) { return scale(detach, words, session); });
 
-  struct RollbackOptions {
-    bool detach = false;
-    bool quiet = false;
+  const auto add_steering = [&](std::string_view name, std::string_view about, Steering request) {
+    const Command command = group.command(name, about, {.usage = "SERVICE", .min = 1, .max = 1});
+    SteeringOptions& options = command.own<SteeringOptions>();
+    command.flag("-d,--detach", options.detach,
+                 "Exit immediately instead of waiting for the service to converge");
+    command.flag("-q,--quiet", options.quiet, "Suppress progress output");
+    command.run([&session, &options, request](const Words& words) -> Result<int> {
+      SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+      return steer(daemon, request, words[0], options);
+    });
   };
-  const Command back = group.command("rollback", "Revert changes to a service's configuration",
-                                     {.usage = "SERVICE", .min = 1, .max = 1});
-  RollbackOptions& back_options = back.own<RollbackOptions>();
-  back.flag("-d,--detach", back_options.detach,
-            "Exit immediately instead of waiting for the service to converge");
-  back.flag("-q,--quiet", back_options.quiet, "Suppress progress output");
-  back.run([&](const Words& words) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-    return roll_back(daemon, words[0], back_options.detach, back_options.quiet);
-  });
+  add_steering("rollback", "Revert changes to a service's configuration", &roll_back);
+  add_steering("promote", "Let an update go on after its canaries", &promote_canary);
+  add_steering("abort", "Roll back an update that has canaries", &abort_canary);
+  add_steering("rebalance", "Move tasks until a service is spread evenly", &rebalance);
 
   group
       .command("rm", "Remove one or more services",

@@ -6,6 +6,8 @@
 #include <array>
 #include <string_view>
 
+#include "core/model/rollout.hpp"
+
 namespace skep::cli {
 namespace {
 
@@ -123,6 +125,13 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
                    view.update_message;
     return true;
   }
+  if (view.update_message.starts_with(model::kWaitsForPromotion)) {
+    const bool all_run = view.update_message.find(", but ") == std::string::npos;
+    if (all_run) step.lines.push_back({.name = "canary", .text = view.update_message});
+    if (!all_run) step.failure = view.update_message;
+    step.end = all_run ? ProgressEnd::succeeded : ProgressEnd::failed;
+    return true;
+  }
   // The update gave up: some slots keep their old task, and the message says why.
   const bool ended = state == "completed" || state == "rollback_completed";
   if (ended && view.update_message.find(", but ") != std::string::npos) {
@@ -182,6 +191,10 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   if (view.is_job) return job_step(view);
   ProgressStep step;
   if (finished_by_update(view, step)) return step;
+  // The tasks tell nothing here: there are no new ones yet, or they look like the old ones.
+  if (view.update_message.starts_with(model::kWaitsForService) ||
+      view.update_message == model::kRebalanceInProgress)
+    return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   if (converged_at_ && now - *converged_at_ >= view.monitor) {
     step.lines.push_back({.name = "verify", .text = "Service " + view.service + " converged"});
     if (view.update_state == "rollback_completed") {

@@ -149,6 +149,7 @@ std::span<const Field<model::UpdateStatus>> Table<model::UpdateStatus>::fields()
          if (update.completed_at) out.print(update.completed_at);
        }},
       field<T, &T::message>("Message"),
+      field<T, &T::canary>("Canary", Show::if_not_empty),
   };
   return rows;
 }
