@@ -4,7 +4,9 @@
 
 #include <algorithm>
 
+#include "core/model/dependencies.hpp"
 #include "core/model/duration.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
 
@@ -48,7 +50,20 @@ bool may_stay(const store::View& view, const model::Task& task) {
 }
 
 bool is_current(const store::View& view, const model::Service& service, const model::Task& task) {
-  return view.spec_of(task)->task == view.spec_of(service)->task;
+  const bool moves = task.must_move && (task.wanted() || model::is_rebalancing(service));
+  return !moves && view.spec_of(task)->task == view.spec_of(service)->task;
+}
+
+// Whether a task of the dependency's current version has come far enough, or it wants none.
+bool has_run(const store::View& view, const model::Dependency& dependency) {
+  const store::Row<model::Service> service = view.service_by_name(dependency.service);
+  if (!service) return false;
+  const bool must_end = dependency.condition == model::Dependency::Condition::completed;
+  bool has = slots_wanted(view, *view.spec_of(*service)) == 0;
+  view.each_task_of_service(service->id, [&](const TaskRow& task) {
+    has |= is_current(view, *service, *task) && (is_complete(task) || (!must_end && serves(task)));
+  });
+  return has;
 }
 
 Status check_slots(const Decision& decision, const Slots& slots) {
@@ -207,6 +222,7 @@ model::UpdateConfig config_in_force(const model::Service& service, const model::
 
 Status ServiceChecks::check(const Decision& decision) {
   Slots slots = slots_of(decision.after, decision.service.id);
+  SKEP_TRY(check_rollout(decision, slots));
   // A hold, a fence or a drained volume stops such tasks at any time.
   const bool may_lose_volume = has_cluster_volume(*decision.after.spec_of(decision.service));
   for (const auto& [name, tasks] : slots) {
@@ -223,6 +239,29 @@ Status ServiceChecks::check(const Decision& decision) {
   if (decision.service.job || may_lose_volume) return {};
   SKEP_TRY(check_parallelism(decision, slots));
   return check_floor(decision, slots);
+}
+
+Status ServiceChecks::check_rollout(const Decision& decision, const Slots& slots) {
+  const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
+  const model::UpdateStatus status = decision.service.update_status.value_or(model::UpdateStatus());
+  const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
+  if (dependencies.empty() || status.state >= UpdateState::rollback_started ||
+      has_run(decision.before, dependencies[0]) || has_run(decision.after, dependencies[0]))
+    released_.insert(spec.task.container.image);
+  uint64_t current = 0;
+  for (const auto& [name, tasks] : slots) {
+    for (const TaskRow& task : tasks) {
+      if (!is_live(task)) continue;
+      const model::ContainerSpec& container = decision.after.spec_of(*task)->task.container;
+      if (task->node && !dependencies.empty() && !released_.contains(container.image))
+        return broken(short_name(*task) + " didn't wait for its dependency");
+      if (task->must_move && !container.mounts.empty())
+        return broken(short_name(*task) + " is moved away from its data");
+      current += container.image == spec.task.container.image;
+    }
+  }
+  if (status.canary == 0 || current <= status.canary) return {};
+  return broken(std::to_string(current) + " canaries, not " + std::to_string(status.canary));
 }
 
 Status ServiceChecks::check_job(const Decision& decision, const Slots& slots) {

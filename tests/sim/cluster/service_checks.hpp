@@ -9,6 +9,8 @@
 //     or the service is scaled. Faults of the managers are no excuse, nor is an image that can't be pulled
 //     while the slot's old task serves.
 //   - A task on a silent node keeps its grace period, and no longer. A drained node is left.
+//   - No task of a new image gets a node before its dependency's current version has run.
+//   - No more tasks have a canary's image than were asked for. A rebalance moves no task with a volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -41,6 +43,7 @@ class ServiceChecks {
  private:
   Status check_floor(const Decision& decision, const Slots& slots);
   Status check_job(const Decision& decision, const Slots& slots);
+  Status check_rollout(const Decision& decision, const Slots& slots);
 
   struct Floor {
     std::set<model::Slot> slots;
@@ -48,6 +51,7 @@ class ServiceChecks {
   };
   std::optional<Floor> floor_;  // nullopt: something else than an update has taken tasks
   std::set<std::pair<uint64_t, model::Slot>> completed_;  // of a job, with the run
+  std::set<std::string> released_;  // images that no dependency holds back any more
 };
 
 // Whether its update is over and each slot has exactly one task, which runs the current spec.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
+#include "core/model/dependencies.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"
@@ -40,6 +42,17 @@ bool has_lost_its_data(const store::View& view, const model::Service& service) {
       lost |= error.starts_with("waiting for") && error.find(why) != std::string::npos;
   });
   return lost;
+}
+
+// Whether it waits for a service that is missing, has failed, has no node or never completes.
+bool waits_in_vain(const store::View& view, const model::Service& service) {
+  if (!model::is_waiting(service)) return false;
+  if (service.waits_for.ends_with(")")) return true;
+  const auto other =
+      view.service_by_name(model::dependencies_of(*view.spec_of(service)).at(0).service);
+  const model::ServiceSpec& spec = *view.spec_of(*other);
+  return (model::is_global(spec.mode) && slots_wanted(view, spec) == 0) ||
+         (!other->job && service.waits_for.ends_with("complete"));
 }
 
 // Does nothing in a global mode.
@@ -100,6 +113,11 @@ std::optional<Users::Change> Users::draw_change(const store::View& view) {
 }
 
 Users::Change Users::change_service(const store::View& view, const model::Service& service) {
+  if (model::has_canary(service) && random_.per_mille(200))
+    return {"promote " + service.name, manager::PromoteCanary{service.id}};
+  if (std::holds_alternative<model::Replicated>(view.spec_of(service)->mode) &&
+      random_.per_mille(200))
+    return {"rebalance " + service.name, manager::RebalanceService{service.id}};
   const uint64_t kind = random_.below(20);
   if (kind == 0) return {"remove " + service.name, manager::RemoveService{service.id}};
   if (kind <= 3 && !service.job) {
@@ -112,7 +130,9 @@ Users::Change Users::change_service(const store::View& view, const model::Servic
   if (kind >= 8 && kind <= 12) draw_secrets(view, spec);
   if (kind >= 15 && kind <= 18 && !service.job) spec.update = draw_config();
   if (kind == 19) draw_grace(random_, spec);
-  return {"update " + service.name, manager::UpdateService{service.id, service.meta.version, spec}};
+  const uint64_t canary = !service.job && random_.per_mille(200) ? random_.between(1, 2) : 0;
+  return {"update " + service.name,
+          manager::UpdateService{service.id, service.meta.version, spec, canary}};
 }
 
 Users::Change Users::change_node(const model::Node& node) {
@@ -161,6 +181,11 @@ model::ServiceSpec Users::draw_spec(std::string name) {
     spec.rollback->failure_action = static_cast<model::UpdateFailureAction>(random_.below(2));
   }
   spec.labels[std::string(model::kProgressDeadlineLabel)] = "20s";
+  if (spec.name != "s1" && random_.per_mille(500)) {
+    spec.labels[model::kDependsOnLabel] =
+        "s" + std::to_string(spec.name.back() - '1') +
+        one_of(random_, {":started", ":started", ":healthy", ":healthy", ":completed"});
+  }
   if (random_.per_mille(500)) spec.task.restart.emplace().delay = one_of<Time>(random_, {1s, 2s});
   if (random_.per_mille(400)) {
     spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
@@ -304,7 +329,14 @@ void Users::repair() {
                                    status->state == model::UpdateState::rollback_paused);
     const bool stranded =
         has_lost_its_data(view, *service) && spec.labels.emplace("skep.volumes", "move").second;
-    if (!bad && !paused && !stranded) return;
+    if (model::has_canary(*service) && !paused)
+      return submit(*leader, {"promote " + service->name, manager::PromoteCanary{service->id}});
+    if (model::has_canary(*service)) {
+      return submit(*leader, {"abort " + service->name,
+                              manager::RollbackService{service->id, service->meta.version}});
+    }
+    const bool freed = waits_in_vain(view, *service) && spec.labels.erase(model::kDependsOnLabel);
+    if (!bad && !paused && !stranded && !freed) return;
     if (bad) spec.task.container.image = std::string(kGoodImage) + std::to_string(++images_);
     if (!has_room(view, spec)) {
       spec.task.placement.reset();

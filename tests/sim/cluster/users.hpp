@@ -1,6 +1,6 @@
 // The cluster's users: they create, scale, update, roll back and remove services, create and
 // remove secrets, and pause, drain and remove nodes. They also expand, drain, hold, release and
-// remove cluster volumes.
+// remove cluster volumes. Services depend on each other, get canaries and are rebalanced.
 //
 // A user reads the store of any manager, which may be behind, and hands a write to that manager as
 // the API does. Nobody waits for the last write, so they overlap.
@@ -19,7 +19,7 @@ class Users {
   // Makes changes at random times from now until `end`.
   void begin(Time end);
   // Undoes what would keep the cluster from coming to rest: a node that takes no tasks, a bad image,
-  // a placement that can't be met, a paused update. Leaves all else alone.
+  // a placement that can't be met, a paused update, a canary, a wait in vain. Leaves all else alone.
   void repair();
   uint64_t writes() const { return writes_; }
 
