@@ -9,6 +9,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
+#include "daemon/api/slot_name.hpp"
 #include "daemon/api/task_views.hpp"
 
 namespace skep::api {
@@ -20,10 +21,8 @@ constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
 // "web.2", or for a global service "agent.NODE" with a node's id or name.
 Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::string_view reference) {
   store::Row<model::Task> best;
-  const size_t dot = reference.find('.');
-  const auto service = store.service_by_name(reference.substr(0, dot));
-  if (dot == std::string_view::npos || !service) return best;
-  const std::string_view word = reference.substr(dot + 1);
+  const auto [service, word] = split_slot_name(store, reference);
+  if (!service) return best;
   model::Slot slot;
   const auto number = std::from_chars(word.data(), word.data() + word.size(), slot.number);
   if (number.ec != std::errc() || number.ptr != word.data() + word.size()) {
