@@ -44,7 +44,9 @@ std::string task_ports(const Json& task) {
   std::string out;
   for (const Json& port : array_at(task, "/Status/PortStatus/Ports")) {
     if (!out.empty()) out += ",";
-    out += "*:" + std::to_string(integer_at(port, "/PublishedPort")) + "->" +
+    const std::string address = text_at(port, "/HostIp");
+    out += (address.empty() ? "*" : address) + ":" +
+           std::to_string(integer_at(port, "/PublishedPort")) + "->" +
            std::to_string(integer_at(port, "/TargetPort")) + "/" + text_at(port, "/Protocol");
   }
   return out;

@@ -9,6 +9,7 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/port_addresses.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -17,8 +18,8 @@ namespace {
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // skep.api only says what binds get, and binds are refused anyway.
 constexpr std::array kHarmlessLabels = {
-    kProgressDeadlineLabel, kDrainLabel, kNodeLossGraceLabel, kApiLabel, kAllowLabel,
-    kVolumesLabel};
+    kProgressDeadlineLabel, kDrainLabel,  kNodeLossGraceLabel, kApiLabel, kAllowLabel,
+    kAddressLabel,          kVolumesLabel};
 
 }  // namespace
 

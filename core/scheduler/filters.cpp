@@ -124,6 +124,22 @@ bool needs_encryption(const store::View& view, const Demand& demand) {
                              [&](model::NetworkId id) { return asks(view.network(id)); });
 }
 
+// A port on a node's own address ties its task to that node. The managers know no other addresses.
+void constrain_by_ports(const store::View& view, Demand& demand) {
+  std::set<std::string> addresses;
+  for (const model::PortConfig& port : demand.spec->task.host_ports) {
+    if (port.address && port.address.bits >> 24 != 127) addresses.insert(port.address.str());
+  }
+  for (const std::string& address : addresses) {
+    const std::vector<model::Constraint> there = {{"node.ip", true, address}};
+    view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+      if (!model::matches_all(there, *node)) return true;
+      demand.constraints.push_back(there.front());
+      return false;
+    });
+  }
+}
+
 // A node that reports no level is taken to be at the lowest.
 bool reads_spec(const Demand& demand, const Offer& offer) {
   return std::max(description_of(offer).feature_level, model::FeatureLevel::base) >= demand.level;
@@ -167,6 +183,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   if (spec.task.reservations) demand.reserved = *spec.task.reservations;
   demand.volume_drivers = model::foreign_volume_drivers(spec.task.container.mounts);
   demand.grants = model::grants_needed(spec.task.container);
+  constrain_by_ports(view, demand);
   if (!spec.task.placement) return demand;
   demand.copies_max = spec.task.placement->max_replicas_per_node;
   demand.platforms = spec.task.placement->platforms;

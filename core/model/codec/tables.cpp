@@ -73,7 +73,7 @@ void fields(auto& visit, Is<model::PortConfig> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(target);
   SKEP_FIELD(mode);
-  SKEP_FIELD(address);  // never set in a service
+  SKEP_FIELD(address);  // in a service, the label that sets it has the level
   model::Port published{value.published, value.protocol};
   visit(published, SKEP_WIRE(published));
   if constexpr (kReads<decltype(visit)>) {

@@ -318,15 +318,17 @@ asio::awaitable<Status> TaskNetworks::reshape(model::TaskId id,
   co_return co_await attach_overlays(task);
 }
 
-asio::awaitable<Status> TaskNetworks::check_plain_ports(model::TaskId id, ports::Taken taken) {
+asio::awaitable<Status> TaskNetworks::check_ports(model::TaskId id, ports::Taken taken) {
   const HostPorts::List ports = tasks_.at(id).spec->host_ports;
+  const bool plain = tasks_.at(id).plain.has_value();
   for (const model::PortConfig& port : ports) {
-    if (port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
+    if (!plain && !port.address) continue;
+    if (plain && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
       co_return fail(ErrorKind::conflict, "port " + model::port_text(port.on_node()) +
                                               " is already allocated: a service publishes it");
     }
     const model::TaskId holder = cluster_.host_ports().holder_of(port.on_node());
-    if (knows(holder) && holder != id) {
+    if (plain && knows(holder) && holder != id) {
       const std::optional<PlainName>& other = tasks_.at(holder).plain;
       co_return fail(ErrorKind::conflict,
                      "port " + model::port_text(port.on_node()) + " is already allocated to " +

@@ -220,7 +220,7 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   }
   SKEP_CO_TRY_ASSIGN(const ports::Taken taken,
                      co_await cluster_.reserved().sockets().taken(std::move(candidates)));
-  if (task.plain) SKEP_CO_TRY(co_await check_plain_ports(id, taken));
+  SKEP_CO_TRY(co_await check_ports(id, taken));
   std::set<model::Port> listening = taken_beyond_loopback(taken);
   // Nothing waits between this choice and the claim, so two containers never choose the same number.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));

@@ -180,8 +180,9 @@ class TaskNetworks final : public Networks {
   boost::asio::awaitable<Status> attach_plain_again(Reservation& task);
   boost::asio::awaitable<Status> reshape(model::TaskId id,
                                          std::shared_ptr<const model::TaskSpec> wanted);
-  // A task waits for a port, but the user of a plain container gets an answer.
-  boost::asio::awaitable<Status> check_plain_ports(model::TaskId id, ports::Taken taken);
+  // For the ports of a plain container, and those of a task that have an address. A task waits for
+  // another's port, but the user of a plain container gets an answer.
+  boost::asio::awaitable<Status> check_ports(model::TaskId id, ports::Taken taken);
   // Gives each of `ports` that has a range the first number of it that is free.
   Status choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,
                           HostPorts::List& ports);

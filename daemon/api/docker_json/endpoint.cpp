@@ -40,6 +40,12 @@ std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
       field<T, &T::target>("TargetPort"),
       field<T, &T::published>("PublishedPort", Show::if_not_empty),
       field<T, &T::mode>("PublishMode"),
+      // Not in Docker's API. Only the ports in a task's status have it.
+      {"HostIp", Show::if_not_empty,
+       [](const Json&, T&, const Path& path) -> Status {
+         return wrong_value(path, "use the service label skep.publish.address");
+       },
+       [](const T& port, Writer& out) { out.string(port.address ? port.address.str() : ""); }},
   };
   return rows;
 }

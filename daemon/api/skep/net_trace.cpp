@@ -13,6 +13,7 @@
 #include "core/model/networks.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/api/lookup.hpp"
+#include "daemon/api/slot_name.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 
@@ -89,12 +90,12 @@ class Tracer {
   }
 
   Result<Outcome> start(std::string_view from) {
-    const size_t dot = from.find('.');
     const bool is_node = !store_.nodes_by_name(from).empty();
-    auto service = store_.service_by_name(from.substr(0, dot));
+    const auto whole = store_.service_by_name(from);
+    auto [service, slot] = whole ? SlotName{whole, ""} : split_slot_name(store_, from);
     if (!service && !is_node) service = find_service(store_, from).value_or(nullptr);
-    if (service) task_ = first_task(store_, *service, dot == from.npos ? "" : from.substr(dot + 1));
-    if (service && !task_ && dot == from.npos) {
+    if (service) task_ = first_task(store_, *service, slot);
+    if (service && !task_ && slot.empty()) {
       say("Service {} has no task to connect from.", service->name);
       return Outcome::fails;
     }
@@ -293,7 +294,8 @@ class Tracer {
     if (const store::Row<model::Task> task = host_port_holder(node)) {
       say("Port {} is a host-mode port of task {}.{}.", port_text(*to_.port), task->service_name,
           task->slot.str());
-      if (!admits(store_.spec_of(*task)->task.allowed_clients)) return Outcome::fails;
+      if (!answers_here(*task) || !admits(store_.spec_of(*task)->task.allowed_clients))
+        return Outcome::fails;
       trace_.networks.insert({"ingress", "bridge"});
       return Outcome::arrives;
     }
@@ -309,6 +311,17 @@ class Tracer {
     say("No service publishes port {}; a process or a plain container of {} could answer.",
         port_text(*to_.port), hostname(node));
     return Outcome::leaves;
+  }
+
+  // Whether the task's host-mode port answers on the address that the client has dialed.
+  bool answers_here(const model::Task& task) {
+    const model::Ipv4 only =
+        std::ranges::find(task.status.host_ports, *to_.port, &model::PortConfig::on_node)->address;
+    if (!only) return true;
+    say("It answers on {} only.", only.str());
+    if (kLoopbackNet.contains(source_)) return kLoopbackNet.contains(only);
+    const auto* node = directory().find<endpoints::NodeEntry>(here_.bits);
+    return node && node->address == only;
   }
 
   // The task that has the host-mode port. Null if no task has it, or if a process has it.

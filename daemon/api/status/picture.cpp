@@ -83,7 +83,8 @@ nlohmann::json short_row(const Picture& picture, const model::Service& service) 
   if (service.job) json["Completed"] = counts.completed;
   for (const auto* ports : {&service.ports, &spec->task.host_ports}) {
     for (const model::PortConfig& port : *ports) {
-      json["Ports"].push_back((port.published ? std::to_string(port.published) : "*") + ":" +
+      json["Ports"].push_back((port.address ? port.address.str() + ":" : "") +
+                              (port.published ? std::to_string(port.published) : "*") + ":" +
                               model::port_text({port.target, port.protocol}));
     }
   }
