@@ -47,10 +47,13 @@ Result<VolumePolicy> volume_policy(const ServiceSpec& spec) {
               "Labels: label '" + label->first + "' is '" + label->second + "'; " + why);
 }
 
-std::vector<std::string> shared_volumes(const ServiceSpec& spec) {
-  std::vector<std::string> names;
+bool shares_volumes(const ServiceSpec& spec) {
   const auto label = spec.labels.find(std::string(kVolumesLabel));
-  if (label == spec.labels.end() || label->second != "share") return names;
+  return label != spec.labels.end() && label->second == "share";
+}
+
+std::vector<std::string> shareable_volumes(const ServiceSpec& spec) {
+  std::vector<std::string> names;
   for (const Mount& mount : spec.task.container.mounts) {
     if (may_be_local(mount) && !templates::is_template(mount.source)) names.push_back(mount.source);
   }

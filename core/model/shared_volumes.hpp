@@ -11,7 +11,10 @@ namespace skep::model {
 // Volume label: the folder of a Compose project that the volume stands in for.
 inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
 
-// The names of the service's local volumes if it has `skep.volumes=share`, which implies `pin`.
-std::vector<std::string> shared_volumes(const ServiceSpec& spec);
+// Whether the service has the label `skep.volumes=share`, which implies `pin`.
+bool shares_volumes(const ServiceSpec& spec);
+
+// The mounted volumes that may be local and whose name is no template. Ignores the label.
+std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
 }  // namespace skep::model

@@ -9,7 +9,6 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/update/match.hpp"
 
@@ -52,6 +51,7 @@ store::TasksBySlot free_to_place(store::Draft& draft, const model::Service& serv
 
 void Placement::reset(const store::View& view) {
   loads_.rebuild(view);
+  shared_ = scheduler::SharedVolumes(view);
   unplaced_.clear();
   untried_.clear();
   counted_.clear();
@@ -63,16 +63,13 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
   const auto* task = std::get_if<store::Replaced<Task>>(&change);
   const bool counted = task != nullptr && task->after && counted_.erase(task->after) != 0;
   if (!counted) loads_.follow(view, change);
+  if (shared_.follow(view, change)) retry_all_ = true;
   if (task != nullptr) follow_task(*task);
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) follow_node(*node);
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     // Without ports its tasks no longer need a node with a balancer.
     const auto& [before, after] = *service;
     if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
-    // It may have kept the services that share its volumes from a node.
-    if (before && (!after || before->spec_version != after->spec_version) &&
-        !model::shared_volumes(*view.spec_of(*before)).empty())
-      retry_all_ = true;
     // Its labels and its number of replicas say how long a task waits for its home.
     if (before && after &&
         (before->spec_version != after->spec_version || before->waits_for != after->waits_for)) {
@@ -153,8 +150,8 @@ void Placement::place(store::Draft& draft, const model::SpecKey& key, model::Wal
   const auto group = unplaced_.find(key);
   const store::Row<model::Service> service = draft.service(key.service);
   if (group == unplaced_.end() || !service) return;
-  scheduler::Placed placed =
-      scheduler::place_group(draft, loads_, free_to_place(draft, *service, group->second), now);
+  scheduler::Placed placed = scheduler::place_group(
+      draft, loads_, shared_, free_to_place(draft, *service, group->second), now);
   for (auto& task : placed.changed) counted_.insert(std::move(task));
   if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_)) retry_at_ = placed.retry_at;
 }

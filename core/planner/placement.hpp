@@ -13,6 +13,7 @@
 
 #include "core/planner/module.hpp"
 #include "core/scheduler/node_load.hpp"
+#include "core/scheduler/sharing.hpp"
 
 namespace skep::planner {
 
@@ -31,6 +32,7 @@ class Placement final : public Module {
   void place(store::Draft& draft, const model::SpecKey& key, model::WallTime now);
 
   scheduler::NodeLoads loads_;
+  scheduler::SharedVolumes shared_;
   // By service and spec, low slots first, so that a partial placement fills 1..n.
   std::map<model::SpecKey, store::TasksBySlot> unplaced_;
   std::set<model::SpecKey> untried_;         // groups with a task that was not tried yet

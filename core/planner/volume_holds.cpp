@@ -11,6 +11,7 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/volume_requests.hpp"
 #include "core/scheduler/filters.hpp"
+#include "core/scheduler/sharing.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -136,6 +137,31 @@ Status check_can_run(const store::View& view, const model::Service& service,
                                        node->description.hostname + ": " + refused.reasons());
 }
 
+// Adds the volumes that sharers tie to `names`, as far as `claims` have them. A sharer that has never
+// run has no claim, but must be able to follow too.
+Status add_shared_volumes(const store::View& view,
+                          const std::vector<store::Row<VolumeClaim>>& claims,
+                          const store::Row<model::Node>& target, std::vector<std::string>& names) {
+  const scheduler::VolumeGroup group = scheduler::SharedVolumes(view).group_of(view, names);
+  const auto has_home = [&](const store::Row<VolumeClaim>& claim) {
+    return claim->node == group.home->claim->node;
+  };
+  if (!group.home || group.home->apart || std::ranges::none_of(claims, has_home)) return {};
+  for (const std::string& volume : group.volumes) {
+    if (std::ranges::count(claims, volume, &VolumeClaim::volume) > 0 &&
+        std::ranges::count(names, volume) == 0)
+      names.push_back(volume);
+  }
+  for (const model::ServiceId id : group.services) {
+    bool is_there = false;  // then its own tasks would count against it
+    view.each_task_of_service(id, [&](const store::Row<Task>& task) {
+      is_there |= task->node == target->id && !task->ended();
+    });
+    if (!is_there) SKEP_TRY(check_can_run(view, *view.service(id), target));
+  }
+  return {};
+}
+
 }  // namespace
 
 // A node that returns may bring back a task.
@@ -227,6 +253,7 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
   if (!target) return fail(ErrorKind::not_found, "node " + to.str() + " not found");
   const std::vector<store::Row<VolumeClaim>> claims = claims_on(view, from);
   std::vector<std::string> names = {name};
+  SKEP_TRY(add_shared_volumes(view, claims, target, names));
   for (size_t next = 0; next < names.size(); ++next) {
     for (const store::Row<VolumeClaim>& claim : claims) {
       if (claim->volume != names[next]) continue;

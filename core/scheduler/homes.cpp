@@ -2,12 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/homes.hpp"
 
-#include <algorithm>
 #include <set>
 
-#include "core/model/shared_volumes.hpp"
 #include "core/model/validate.hpp"
-#include "core/scheduler/sharing.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -39,26 +36,16 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 }
 
 std::optional<Home> home_of(const store::View& view, const model::Task& task) {
-  const std::vector<std::string> volumes = model::slot_volumes(task, *view.spec_of(task));
-  const store::Row<model::Service> service = volumes.empty() ? nullptr : view.service(task.service);
-  if (!service) return std::nullopt;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  const std::vector<std::string> shared = model::shared_volumes(*spec);
   Home home;
-  for (const std::string& volume : volumes) {
+  for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
     if (store::volume_named(view, volume)) continue;
-    store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
-    if (!claim && std::ranges::count(shared, volume) > 0) claim = shared_claim(view, volume);
+    const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
     if (!home.claim) home.claim = claim;
     if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;
   }
-  if (!home.claim && !shared.empty()) home.claim = claim_of_circle(view, task);
-  if (!home.claim) return std::nullopt;
-  if (home.claim->service != service->name) {  // the advice must name the service that waits
-    model::VolumeClaim own = *home.claim;
-    own.service = service->name;
-    home.claim = std::make_shared<const model::VolumeClaim>(std::move(own));
-  }
+  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
+  if (!service) return std::nullopt;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   home.node = node_of(view, *home.claim);
   home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
   home.grace = model::node_loss_grace(spec->labels)
@@ -80,6 +67,12 @@ model::WallTime end_of_wait(const Home& home, const Demand& demand, const model:
 }
 
 std::string wait_reason(const Home& home, const std::string& refusal) {
+  if (home.is_split() && home.apart->volume == home.claim->volume) {
+    return "waiting for volume " + home.claim->volume + ", which has data on both " +
+           home.claim->hostname + " and " + home.apart->hostname +
+           "; remove it on one node and move the other there (skep volume move --node), or keep "
+           "both with the label skep.volumes=pin";
+  }
   std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
                      "), where volume " + home.claim->volume + " was last used";
   if (home.policy == model::VolumePolicy::move) return text;
@@ -88,6 +81,7 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
+  if (home.claim->service.empty()) return text;  // the label would part it from the other sharers
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
          home.claim->service;

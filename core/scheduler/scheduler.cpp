@@ -10,7 +10,6 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"
@@ -203,6 +202,16 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
   return Refusals().passes(demand, {load, siblings.size()});
 }
 
+// Whether the task's local volumes let it run on the node.
+bool volumes_allow(const store::View& view, const Task& task, const store::Row<model::Node>& node) {
+  const std::vector<std::string> shared = volumes_shared_by(view, task);
+  const VolumeGroup sharers =
+      shared.empty() ? VolumeGroup() : SharedVolumes(view).group_of(view, shared);
+  const std::optional<Home> home = home_in(view, sharers, task);
+  if (!home) return suits_group(view, sharers, node);
+  return home->policy == model::VolumePolicy::move || (!home->apart && home->node == node);
+}
+
 // Places the tasks of one service and spec. The references must outlive this object.
 class GroupPass {
  public:
@@ -210,7 +219,8 @@ class GroupPass {
       : draft_(draft), loads_(loads), demand_(demand), copies_(draft, demand), now_(now) {}
 
   // Tasks with a home go first, so that no other takes their room.
-  Placed run(const store::TasksBySlot& tasks) {
+  Placed run(const store::TasksBySlot& tasks, const SharedVolumes& shared) {
+    std::optional<VolumeGroup> sharers;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
     for (const auto& [slot, id] : by_urgency(draft_, tasks)) {
@@ -222,16 +232,15 @@ class GroupPass {
         continue;
       }
       demand_.volumes = std::move(*fit);
-      const std::optional<Home> home = home_of(draft_, *task);
+      if (!sharers) sharers = shared.group_of(draft_, volumes_shared_by(draft_, *task));
+      if (!sharers->home && !sharers->services.empty()) {
+        if (place_first_sharer(task, *sharers)) sharers.reset();  // they have a home now
+        continue;
+      }
+      const std::optional<Home> home = home_in(draft_, *sharers, *task);
       if (home && keep_at_home(task, *home)) continue;
       Refusals ignored;
-      if (!home && !model::shared_volumes(*demand_.spec).empty()) {
-        const Demand own = demand_;
-        add_demands_of_circle(draft_, demand_);
-        if (!try_node(task, demand_.volumes.preferred, ignored))
-          spread({task});  // the next follows it
-        demand_ = own;
-      } else if (demand_.volumes.is_empty()) {
+      if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
       } else if (!try_node(task, demand_.volumes.preferred, ignored)) {
         spread({task});
@@ -270,6 +279,21 @@ class GroupPass {
     }
     settle(task, {}, wait_reason(home, refused.reasons()));
     return true;
+  }
+
+  // Chooses the node for all that share the task's volumes. Returns whether the task got one.
+  bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& sharers) {
+    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_);
+    const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
+    if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
+      keep_at_home(task, *home);
+    } else if (!nodes) {
+      settle(task, {}, nodes.error().message);
+    } else {
+      demand_.volumes.barred.insert(nodes->begin(), nodes->end());
+      spread({task});
+    }
+    return !draft_.task(task->id)->node.none();
   }
 
   void spread(const std::vector<store::Row<Task>>& tasks) {
@@ -313,28 +337,26 @@ class GroupPass {
   Copies copies_;
   model::WallTime now_;
   Placed placed_;
+  std::optional<Result<std::set<model::NodeId>>> to_avoid_;  // for the first sharer
 };
 
 }  // namespace
 
-Placed place_group(store::Draft& draft, NodeLoads& loads, const store::TasksBySlot& tasks,
-                   model::WallTime now) {
+Placed place_group(store::Draft& draft, NodeLoads& loads, const SharedVolumes& shared,
+                   const store::TasksBySlot& tasks, model::WallTime now) {
   const store::Row<Task> first = tasks.empty() ? nullptr : draft.task(tasks.begin()->second);
   if (!first) return {};
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*first);
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  return GroupPass(draft, loads, demand, now).run(tasks);
+  return GroupPass(draft, loads, demand, now).run(tasks, shared);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = draft.spec_of(next);
   const store::Row<model::Node> node = draft.node(old.node);
   if (!spec || !node || !model::has_addresses_for(next, spec->task)) return false;
-  const std::optional<Home> home = home_of(draft, next);
-  if (home && home->policy == model::VolumePolicy::pin && (home->apart || home->node != node))
-    return false;
   NodeLoad load;
   load.node = node;
   draft.each_task_of_node(old.node, [&](const store::Row<Task>& task) {
@@ -346,6 +368,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   if (!fit) return false;
   demand.volumes = std::move(*fit);
   if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
+  if (!volumes_allow(draft, next, node)) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;

@@ -6,7 +6,8 @@
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
 // label. A pinned task has only its own node to choose from. A task whose slot has local volumes
 // goes to their node without any ranking, or waits for it (homes.hpp). One with cluster volumes
-// goes where they can be used, and first where they are (volume_fit.hpp).
+// goes where they can be used, and first where they are (volume_fit.hpp). Services that share local
+// volumes have one home together (sharing.hpp).
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "core/scheduler/node_load.hpp"
+#include "core/scheduler/sharing.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::scheduler {
@@ -28,8 +30,8 @@ struct Placed {
 // Places as many of `tasks` as fit, low slots first, and sets status.error on the rest. All must be
 // unplaced and share one service and spec. `loads` is updated after each placement, since the next
 // depends on it. Skips tasks that lack their addresses; core/planner/addresses.cpp gives those their reason.
-Placed place_group(store::Draft& draft, NodeLoads& loads, const store::TasksBySlot& tasks,
-                   model::WallTime now);
+Placed place_group(store::Draft& draft, NodeLoads& loads, const SharedVolumes& shared,
+                   const store::TasksBySlot& tasks, model::WallTime now);
 
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
@@ -40,7 +42,7 @@ void enforce(store::Draft& draft, model::NodeId node, model::WallTime now);
 // Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.
 // It can be prepared there, but starts only after `old` has terminated. No other task gets that
 // capacity meanwhile. Returns false if it would not fit. Scans the node's tasks, and the service's
-// too if it has a per-node limit.
+// too if it has a per-node limit. For a task that fits and shares volumes, also all services and claims.
 bool share_place(store::Draft& draft, const model::Task& old, const model::Task& next,
                  model::WallTime now);
 

@@ -1,88 +1,189 @@
-// The circle is found by a search from volume to service to volume.
+// A group is found by a breadth-first search from volumes to their sharers and back.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/sharing.hpp"
 
 #include <algorithm>
 
-#include "core/model/local_volumes.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
 namespace {
 
-struct Circle {
-  std::set<std::string> volumes;
-  std::set<model::ServiceId> services;
-};
+using model::Task;
+using model::VolumeClaim;
 
-Circle circle_of(const store::View& view, model::ServiceId first) {
-  std::map<model::ServiceId, std::vector<std::string>> volumes;
-  std::map<std::string, std::vector<model::ServiceId>> users;
-  view.each_service([&](const store::Row<model::Service>& service) {
-    for (const std::string& volume : model::shared_volumes(*view.spec_of(*service))) {
-      if (store::volume_named(view, volume)) continue;  // a cluster volume follows its task
-      volumes[service->id].push_back(volume);
-      users[volume].push_back(service->id);
-    }
-  });
-  Circle circle;
-  for (std::vector<model::ServiceId> open = {first}; !open.empty();) {
-    const model::ServiceId service = open.back();
-    open.pop_back();
-    for (const std::string& volume : volumes[service]) {
-      circle.services.insert(service);
-      if (circle.volumes.insert(volume).second)
-        open.insert(open.end(), users[volume].begin(), users[volume].end());
-    }
+std::vector<Demand> demands_of(const store::View& view, const VolumeGroup& group) {
+  std::vector<Demand> demands;
+  for (const model::ServiceId id : group.services) {
+    const model::SpecKey key{id, view.service(id)->spec_version};
+    demands.push_back(demand_of(view, *view.spec(key), key));
   }
-  return circle;
+  return demands;
+}
+
+bool passes_all(const std::vector<Demand>& demands, const NodeLoad& load, Refusals& refused) {
+  return std::ranges::all_of(demands,
+                             [&](const Demand& demand) { return refused.passes(demand, {load}); });
+}
+
+// What all replicas reserve together. A job counts as one replica.
+int64_t total_reserved(const std::vector<Demand>& demands, int64_t model::Resources::*kind) {
+  double total = 0;  // an integer could overflow
+  for (const Demand& demand : demands) {
+    const auto* mode = std::get_if<model::Replicated>(&demand.spec->mode);
+    total +=
+        static_cast<double>(demand.reserved.*kind) * static_cast<double>(mode ? mode->replicas : 1);
+  }
+  return static_cast<int64_t>(std::min(total, 1e18));
+}
+
+void add_to_home(const store::View& view, VolumeClaim claim, std::optional<Home>& home) {
+  const store::Row<model::Node> node = node_of(view, claim);
+  if (home && (home->apart || home->node == node)) return;
+  if (!home) home = Home{.node = node, .policy = model::VolumePolicy::pin};
+  claim.service.clear();
+  (home->claim ? home->apart : home->claim) = std::make_shared<VolumeClaim>(std::move(claim));
 }
 
 }  // namespace
 
-store::Row<model::VolumeClaim> shared_claim(const store::View& view, const std::string& volume) {
-  const auto rank = [&](const model::VolumeClaim& claim) {
-    return std::pair(view.service_by_name(claim.service) != nullptr, claim.meta.version);
-  };
-  store::Row<model::VolumeClaim> best;
-  view.each<model::VolumeClaim>([&](const store::Row<model::VolumeClaim>& claim) {
-    if (claim->volume == volume && (!best || rank(*claim) > rank(*best))) best = claim;
-  });
-  return best;
+SharedVolumes::SharedVolumes(const store::View& view) {
+  view.each_service([&](const store::Row<model::Service>& one) { follow_service(view, one->id); });
+  view.each<VolumeClaim>(
+      [&](const store::Row<VolumeClaim>& one) { users_[one->volume].claims.insert(one->id); });
 }
 
-store::Row<model::VolumeClaim> claim_of_circle(const store::View& view, const model::Task& task) {
-  const Circle circle = circle_of(view, task.service);
-  store::Row<model::VolumeClaim> found;
-  for (const std::string& volume : circle.volumes) {
-    if (!found) found = shared_claim(view, volume);
+bool SharedVolumes::follow(const store::View& view, const store::RowChange& change) {
+  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+    const auto& [before, after] = *service;
+    if (before && after && before->spec_version == after->spec_version) return false;
+    return follow_service(view, (after ? after : before)->id);
   }
-  for (const model::ServiceId service : circle.services) {
-    view.each_task_of_service(service, [&](const store::Row<model::Task>& other) {
-      const store::Row<model::Node> node = view.node(other->node);
-      const bool same_slot = service == task.service && other->slot == task.slot;
-      if (found || !node || same_slot || !other->wanted() ||
-          other->status.state >= model::TaskState::starting)
-        return;
-      found = std::make_shared<const model::VolumeClaim>(
-          model::VolumeClaim{.service = task.service_name,
-                             .volume = *circle.volumes.begin(),
-                             .node = node->id,
-                             .hostname = node->description.hostname});
+  if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
+    const VolumeClaim& row = claim->after ? *claim->after : *claim->before;
+    Users& users = users_[row.volume];
+    if (claim->after) return users.claims.insert(row.id).second && !users.sharers.empty();
+    users.claims.erase(row.id);
+    forget_if_unused(row.volume);
+    return true;
+  }
+  const auto* task = std::get_if<store::Replaced<Task>>(&change);
+  return task && task->before && task->after && volumes_.contains(task->after->service) &&
+         task->before->status.nonlocal_volumes != task->after->status.nonlocal_volumes;
+}
+
+// Returns whether the service is a sharer, or was one.
+bool SharedVolumes::follow_service(const store::View& view, model::ServiceId id) {
+  const auto former = volumes_.extract(id);
+  if (former) {
+    for (const std::string& volume : former.mapped()) {
+      users_[volume].sharers.erase(id);
+      forget_if_unused(volume);
+    }
+  }
+  const store::Row<model::Service> service = view.service(id);
+  const store::Row<model::ServiceSpec> spec = service ? view.spec_of(*service) : nullptr;
+  if (!spec || !model::shares_volumes(*spec)) return !former.empty();
+  volumes_[id] = model::shareable_volumes(*spec);
+  for (const std::string& volume : volumes_[id]) users_[volume].sharers.insert(id);
+  return true;
+}
+
+void SharedVolumes::forget_if_unused(const std::string& volume) {
+  const Users& users = users_.at(volume);
+  if (users.sharers.empty() && users.claims.empty()) users_.erase(volume);
+}
+
+std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& view,
+                                                           const std::string& volume,
+                                                           const Users& users) {
+  Claims claimed, placed, former;
+  bool is_local = true;
+  for (const model::ServiceId sharer : users.sharers) {
+    view.each_task_of_service(sharer, [&](const store::Row<Task>& task) {
+      const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
+      if (claim && task->desired != model::TaskState::remove) claimed.push_back(claim);
+      if (!claimed.empty()) return;
+      if (std::ranges::count(task->status.nonlocal_volumes, volume) > 0) is_local = false;
+      const store::Row<model::Node> node = view.node(task->node);
+      if (!node || task->ended() || !store::mounts_volume(view, *task, volume)) return;
+      placed.push_back(
+          std::make_shared<VolumeClaim>(VolumeClaim{.meta = node->meta,
+                                                    .volume = volume,
+                                                    .node = node->id,
+                                                    .hostname = node->description.hostname}));
     });
   }
-  return found;
+  if (!claimed.empty()) return claimed;
+  if (!is_local) return std::nullopt;
+  if (!placed.empty()) return placed;
+  for (const model::VolumeClaimId id : users.claims) former.push_back(view.get(id));
+  return former;
 }
 
-void add_demands_of_circle(const store::View& view, Demand& demand) {
-  for (const model::ServiceId id : circle_of(view, demand.key.service).services) {
-    const model::SpecKey key{id, view.service(id)->spec_version};
-    const Demand other = demand_of(view, *view.spec(key), key);
-    demand.constraints.insert(demand.constraints.end(), other.constraints.begin(),
-                              other.constraints.end());
-    demand.grants.insert(demand.grants.end(), other.grants.begin(), other.grants.end());
+VolumeGroup SharedVolumes::group_of(const store::View& view,
+                                    std::vector<std::string> volumes) const {
+  VolumeGroup group;
+  const size_t asked = volumes.size();
+  std::set<std::string> seen;
+  for (size_t next = 0; next < volumes.size(); ++next) {
+    const auto found = users_.find(volumes[next]);
+    if (found == users_.end() || !seen.insert(found->first).second) continue;
+    const auto& [volume, users] = *found;
+    if (store::volume_named(view, volume)) continue;
+    const std::optional<Claims> claims = locate(view, volume, users);
+    if (!claims) continue;
+    group.volumes.push_back(volume);
+    if (next < asked || !group.home) {
+      for (const store::Row<VolumeClaim>& claim : *claims) add_to_home(view, *claim, group.home);
+    }
+    for (const model::ServiceId sharer : users.sharers) {
+      if (group.services.insert(sharer).second)
+        std::ranges::copy(volumes_.at(sharer), std::back_inserter(volumes));
+    }
   }
+  return group;
+}
+
+std::vector<std::string> volumes_shared_by(const store::View& view, const Task& task) {
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service || !model::shares_volumes(*view.spec_of(*service))) return {};
+  return model::shareable_volumes(*view.spec_of(task));
+}
+
+std::optional<Home> home_in(const store::View& view, const VolumeGroup& group, const Task& task) {
+  std::optional<Home> own = home_of(view, task);
+  if (!group.home) return own;
+  std::optional<Home> home = group.home;
+  if (own) add_to_home(view, *own->claim, home);
+  if (own && own->apart) add_to_home(view, *own->apart, home);
+  return home;
+}
+
+bool suits_group(const store::View& view, const VolumeGroup& group,
+                 const store::Row<model::Node>& node) {
+  Refusals ignored;
+  return passes_all(demands_of(view, group), {.node = node}, ignored);
+}
+
+// Room is only preferred: the group's own tasks of an older spec may be what takes it up.
+Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
+                                               const NodeLoads& loads, Demand own) {
+  const std::vector<Demand> demands = demands_of(view, group);
+  for (const auto kind : {&model::Resources::nano_cpus, &model::Resources::memory_bytes})
+    own.reserved.*kind = std::max(own.reserved.*kind, total_reserved(demands, kind));
+  std::set<model::NodeId> unsuitable, full;
+  Refusals refused, ignored;
+  for (const auto& [id, load] : loads.all()) {
+    if (!passes_all(demands, {.node = load.node}, refused)) unsuitable.insert(id);
+    if (!passes_all(demands, load, ignored) || !ignored.passes(own, {load})) full.insert(id);
+  }
+  if (full.size() < loads.all().size()) return full;
+  if (unsuitable.size() < loads.all().size() || demands.size() == 1) return unsuitable;
+  std::string names;
+  for (const Demand& demand : demands) names += demand.spec->name + ", ";
+  return fail(ErrorKind::busy, refused.explain() + " for all of " + names + "which share volumes");
 }
 
 }  // namespace skep::scheduler

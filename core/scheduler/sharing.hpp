@@ -1,25 +1,76 @@
-// Keeps the services that share local volumes on one node, as they would be on one machine.
+// Finds the one node for services that share local volumes.
 //
-// Services with `skep.volumes=share` form a *circle* if a chain of common volumes connects them. A slot's
-// own claim always wins, so the label never parts a replica from its data. These functions serve a
-// slot that lacks one, and walk all services and claims. Pure; any thread.
+// A *sharer* of a volume is a service with the label skep.volumes=share that mounts it. A *group* is
+// all that is connected in this way: if A mounts x, C mounts y and B mounts both, A and C belong
+// together even while B has no task.
 //
-// The rules: docs/semantics.md#local-volumes
+// No row says where a shared volume is (docs/decisions/0076). The first of these that exists tells:
+//
+//   1. the claims of its sharers' slots;
+//   2. its sharers' tasks that have a node and haven't ended, since they may have written to it;
+//   3. all other claims on that name, such as those of a service that was removed.
+//
+// If that names two nodes, the tasks wait: only the operator knows which data counts.
+//
+// The rules: docs/semantics.md#shared-local-volumes
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/scheduler/filters.hpp"
+#include "core/scheduler/homes.hpp"
 
 namespace skep::scheduler {
 
-// The claim that another slot has on `volume`: of a service that exists, and the newest. May be null.
-store::Row<model::VolumeClaim> shared_claim(const store::View& view, const std::string& volume);
+struct VolumeGroup {
+  std::vector<std::string> volumes;  // those that were asked for come first
+  std::set<model::ServiceId> services;
+  // Of the volumes that were asked for, or else of another. Its claims name no service.
+  std::optional<Home> home;
+};
 
-// Where the circle of the task's service is: a claim on any of its volumes, or a stand-in for the claim
-// that a placed task is about to make. Null if the task is the first.
-store::Row<model::VolumeClaim> claim_of_circle(const store::View& view, const model::Task& task);
+// An index of sharers and claims by volume. It is derived state, like NodeLoads.
+class SharedVolumes {
+ public:
+  SharedVolumes() = default;
+  // Walks all services and claims.
+  explicit SharedVolumes(const store::View& view);
 
-// Adds the constraints and grants of the whole circle, for the task that chooses its node.
-void add_demands_of_circle(const store::View& view, Demand& demand);
+  // Returns whether the change may let a waiting sharer run.
+  bool follow(const store::View& view, const store::RowChange& change);
+
+  // The group around these volumes. Leaves out those that aren't local. Linear in its size.
+  VolumeGroup group_of(const store::View& view, std::vector<std::string> volumes) const;
+
+ private:
+  struct Users {
+    std::set<model::ServiceId> sharers;
+    std::set<model::VolumeClaimId> claims;
+  };
+  using Claims = std::vector<store::Row<model::VolumeClaim>>;
+
+  // Where the volume is, by the rules above. Nullopt if it isn't local.
+  static std::optional<Claims> locate(const store::View& view, const std::string& volume,
+                                      const Users& users);
+  bool follow_service(const store::View& view, model::ServiceId id);
+  void forget_if_unused(const std::string& volume);
+
+  std::map<std::string, Users> users_;
+  std::map<model::ServiceId, std::vector<std::string>> volumes_;  // of each sharer
+};
+
+// The volumes that the task shares. Its own spec has the mounts, and its service's the label.
+std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
+
+// The home of a task of the group: the group's, or else its slot's. It is split if those differ.
+std::optional<Home> home_in(const store::View& view, const VolumeGroup& group,
+                            const model::Task& task);
+
+// Whether each service of the group could run on the node, if that had no tasks.
+bool suits_group(const store::View& view, const VolumeGroup& group,
+                 const store::Row<model::Node>& node);
+
+// The nodes that the first task of a group, which asks for `own`, must avoid: those that don't suit
+// the group. If some have room for all its services, also the rest. Errors: why the task must wait.
+Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
+                                               const NodeLoads& loads, Demand own);
 
 }  // namespace skep::scheduler

@@ -75,8 +75,9 @@ constexpr NewSetting kNewSettings[] = {
      [](const ServiceSpec& s) { return s.name.find('.') != std::string::npos; }},
     {"the label skep.publish.address", FeatureLevel::deploys, ReadBy::all_nodes,
      [](const ServiceSpec& s) { return s.labels.contains(std::string(model::kAddressLabel)); }},
-    {"skep.volumes=share", FeatureLevel::deploys, ReadBy::managers,
-     [](const ServiceSpec& s) { return !model::shared_volumes(s).empty(); }},
+    {"skep.volumes=share", FeatureLevel::deploys, ReadBy::managers, &model::shares_volumes},
+    // An older node's tasks claim no volumes.
+    {"skep.volumes=share", FeatureLevel::volumes, ReadBy::all_nodes, &model::shares_volumes},
     {"a cluster volume", FeatureLevel::volumes, ReadBy::all_nodes,
      [](const ServiceSpec& s) {
        return std::ranges::count(s.task.container.mounts, model::MountType::cluster,

@@ -35,6 +35,7 @@ function LocalVolumes({ node }: { node: Node }) {
     const service = serviceOf.get(user);
     if (!service) return undefined;
     const label = labelled.data!.find(({ ID }) => ID === service.ID)?.Spec.Labels?.["skep.volumes"];
+    if (label === "share") return "pin";
     return label ?? (service.Mode === "replicated" && service.Desired === 1 ? "pin" : "move");
   }
   function warning([policy, fate]: [string, string]) {
