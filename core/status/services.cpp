@@ -4,6 +4,7 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/words.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
@@ -21,6 +22,8 @@ constexpr size_t kFailuresOfALoop = 2;
 constexpr std::chrono::minutes kFailureMemory{5};
 // With a restart delay this long, a program that ends with 0 is a periodic job.
 constexpr std::chrono::minutes kPeriodMin{1};
+// A health check may be a whole script.
+constexpr size_t kSettingBytesMax = 200;
 
 struct Reason {
   std::string text;
@@ -72,7 +75,53 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
   return story;
 }
 
-Reason failure_of(const Task& task) {
+// In the largest unit that needs no rounding.
+std::string exact_size(int64_t bytes) {
+  constexpr const char* kUnits[] = {" bytes", " KiB", " MiB", " GiB"};
+  size_t unit = 0;
+  for (; unit + 1 < std::size(kUnits) && bytes % 1024 == 0; ++unit) bytes /= 1024;
+  return std::to_string(bytes) + kUnits[unit];
+}
+
+std::vector<std::string> amounts_in(const model::Resources& resources) {
+  std::vector<std::string> amounts;
+  if (resources.nano_cpus > 0) {
+    std::string cpus = std::to_string(static_cast<double>(resources.nano_cpus) / 1e9);
+    cpus.erase(cpus.find_last_not_of('0') + 1);
+    if (cpus.ends_with('.')) cpus.pop_back();
+    amounts.push_back(cpus + (cpus == "1" ? " CPU" : " CPUs"));
+  }
+  if (resources.memory_bytes > 0) amounts.push_back(exact_size(resources.memory_bytes));
+  for (const model::GenericResource& one : resources.generic) amounts.push_back(one.kind);
+  return amounts;
+}
+
+// A cause names only a kind of setting, so this adds the value. Agents and the scheduler report
+// causes as text, which is why their wording is matched.
+std::string with_settings(const std::string& cause, const model::TaskSpec& spec) {
+  std::string text = cause;
+  const auto says = [&](const char* words) { return cause.find(words) != std::string::npos; };
+  const auto add = [&](const std::string& words, std::string value) {
+    if (value.size() > kSettingBytesMax) value.replace(kSettingBytesMax, value.npos, "...");
+    if (!value.empty()) text += "; " + words + " " + value;
+  };
+  if (says("unhealthy container") || says("its health check")) {
+    const auto& check = spec.container.health_check;
+    if (check && !check->test.empty())
+      add("the check is:", model::join({check->test.begin() + 1, check->test.end()}, " "));
+    return text;  // the cause quotes the check's output, which may say anything
+  }
+  if (says("lack of memory") && spec.limits && spec.limits->memory_bytes > 0)
+    add("the limit is", exact_size(spec.limits->memory_bytes));
+  if (says("insufficient resources") && spec.reservations)
+    add("each task reserves", model::join(amounts_in(*spec.reservations), ", "));
+  if (says(" constraints") && spec.placement)
+    add("it needs", model::join(spec.placement->constraints, ", "));
+  return text;
+}
+
+// With the task's own settings: its service may have been rolled back since.
+Reason failure_of(const store::View& view, const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
   // The task's own error keeps Docker's wording, which scripts match.
@@ -82,7 +131,8 @@ Reason failure_of(const Task& task) {
   std::string text = task.status.error.empty() ? "a task has failed" : task.status.error;
   if (text.starts_with(exit))
     text.replace(0, exit.size(), "its program ended with exit code " + code);
-  return {text, task.status.state == TaskState::failed ? task.id : model::TaskId()};
+  return {with_settings(text, view.spec_of(task)->task),
+          task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
 // Nullopt while the slot is only starting, or is done.
@@ -92,10 +142,11 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
   const store::Row<model::Node> node = task ? view.node(task->node) : nullptr;
   if (node && store::is_silent(view, node->id))
     return Reason{node->description.hostname + " is down"};
-  if (task && !task->status.error.empty()) return Reason{task->status.error};
+  if (task && !task->status.error.empty())
+    return Reason{with_settings(task->status.error, view.spec_of(*task)->task)};
   // A failure from long before the task was made explains nothing.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepPatience))
-    return failure_of(*story.failed);
+    return failure_of(view, *story.failed);
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
   // The cluster may keep no history.
@@ -105,7 +156,8 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
     return std::nullopt;
   if (task->status.state == TaskState::ready) return std::nullopt;  // it waits for its turn
   if (task->status.state == TaskState::starting && task->status.health_checked)
-    return Reason{"its health check hasn't passed yet", task->id};
+    return Reason{with_settings("its health check hasn't passed yet", view.spec_of(*task)->task),
+                  task->id};
   return Reason{"a task is still " + std::string(model::task_state_name(task->status.state)) +
                 " on " + node->description.hostname};
 }
@@ -120,7 +172,7 @@ Reason failure_of_update(const store::View& view, const model::Service& service)
     if (has_failed && is_recent && (!last || changed_at(*last) <= changed_at(*task)))
       last = task.get();
   });
-  return last ? failure_of(*last) : Reason{service.update_status->message};
+  return last ? failure_of(view, *last) : Reason{service.update_status->message};
 }
 
 bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
@@ -178,7 +230,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     if (!missing && !story.runs) missing = reason_of(view, story, now);
     if (!stuck && story.runs && story.waiting) stuck = reason_of(view, story, now);
     if (story.failed && story.recent_failures >= kFailuresOfALoop)
-      failure = failure_of(*story.failed);
+      failure = failure_of(view, *story.failed);
   }
   std::vector<Problem> problems;
   const auto add = [&](Level level, Check check, const std::string& what, const Reason& reason) {
@@ -203,7 +255,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
              !fits_any_node(view, *spec)) {
     add(Level::critical, Check::services, service.name + " runs nowhere",
-        {"no node that is up and active meets its constraints"});
+        {with_settings("no node that is up and active meets its constraints", spec->task)});
   }
   if (service.job) return problems;
   const model::UpdateStatus update = service.update_status.value_or(model::UpdateStatus());

@@ -1,9 +1,7 @@
 // What is wrong and why, in the manager's words, with the last lines of the task that failed.
 // SPDX-License-Identifier: Apache-2.0
-import { cluster } from "../api/cluster";
-import { useGet } from "../api/hooks";
-import type { Problem, ServiceSpec, TaskSpec } from "../api/types";
-import { printable, resources } from "../format";
+import type { Problem } from "../api/types";
+import { printable } from "../format";
 import { href, Message } from "./basics";
 import { useFirst } from "./lists";
 import { LastLines } from "./logs";
@@ -14,40 +12,6 @@ function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
   return { service: href("services", Name), node: href("nodes", ID), volume: href("volumes"), cluster: href("nodes") }[
     Kind
   ];
-}
-
-/** A cause names only the kind of setting that is involved. These find its value. */
-const SETTINGS: { cause: RegExp; words: string; of(template: TaskSpec): string | undefined }[] = [
-  {
-    cause: /unhealthy|health check/,
-    words: "The check is",
-    of: ({ ContainerSpec }) => ContainerSpec.Healthcheck?.Test?.slice(1).join(" "),
-  },
-  {
-    cause: /lack of memory/,
-    words: "The limit is",
-    of: ({ Resources }) => resources({ MemoryBytes: Resources?.Limits?.MemoryBytes }),
-  },
-  {
-    cause: /constraints|insufficient resources/,
-    words: "Each task needs",
-    of: ({ Placement, Resources }) =>
-      [...(Placement?.Constraints ?? []), resources(Resources?.Reservations)].filter(Boolean).join(", "),
-  },
-];
-
-/** That of the failed task, if there is one: the service may have been rolled back since. */
-function Setting({ problem: { ID = "", Task }, words, of }: { problem: Problem } & (typeof SETTINGS)[number]) {
-  const version = cluster.services.get(ID)?.SpecVersion;
-  const path = Task ? `/tasks/${Task}` : `/services/${ID}`;
-  const { data, error } = useGet<{ Spec: ServiceSpec | TaskSpec }>(path, { version });
-  if (error) return <p class="muted">Its settings can't be read: {printable(error)}</p>;
-  const value = data && of("TaskTemplate" in data.Spec ? data.Spec.TaskTemplate : data.Spec);
-  return value ? (
-    <p class="muted">
-      {words} <code>{printable(value)}</code>.
-    </p>
-  ) : null;
 }
 
 /** Nothing if there are none. */
@@ -68,11 +32,6 @@ export function Problems({ problems }: { problems: Problem[] }) {
               <p>
                 <Message text={problem.Why} />
               </p>
-            )}
-            {SETTINGS.map(
-              (setting) =>
-                problem.Kind === "service" &&
-                setting.cause.test(problem.Why ?? "") && <Setting problem={problem} {...setting} />,
             )}
             {problem.Task && <LastLines taskId={problem.Task} />}
           </div>
