@@ -63,16 +63,17 @@ def a_link_logs_in_once_and_the_first_load_is_small(page):
 
 
 @case
-def the_overview_says_why_each_of_five_services_does_not_run(page):
+def the_overview_says_why_each_of_six_services_does_not_run(page):
     create("crashes", "", "echo DATABASE_URL is not set >&2; exit 3")
     create("picky", "--constraint node.labels.gpu==yes", "sleep 999")
-    create("greedy", "--reserve-memory 9000G", "sleep 999")
-    create("sick", "--health-cmd 'echo no answer on 5432; false' --health-interval 1s --health-retries 1", "sleep 999")
+    create("greedy", "--reserve-cpu 0.5 --reserve-memory 9000G", "sleep 999")
+    create("sick", "--health-cmd 'echo no answer on $((5431 + 1)); false' --health-interval 1s --health-retries 1", "sleep 999")
+    create("hungry", "--limit-memory 16M --restart-delay 1h", "dd if=/dev/zero of=/dev/null bs=200M count=1")
     skep("service create -d --name typo httpd:9.9")
-    for reason in ("DATABASE_URL is not set", "node.labels.gpu==yes", "8.79 TiB", "no answer on 5432", "httpd:9.9"):
+    for reason in ("DATABASE_URL is not set", "node.labels.gpu==yes", "reserves 0.5 CPUs, 9000 GiB", "httpd:9.9",
+                   "no answer on 5432", "the check is: echo no answer", "lack of memory; the limit is 16 MiB"):
         page.sees(reason, ".problems")
-    page.sees("The check is echo no answer", ".problems")
-    skep("service rm crashes picky greedy sick typo")
+    skep("service rm crashes picky greedy sick hungry typo")
     page.counts(0, ".problems a[href*=services]")
 
 
@@ -102,7 +103,12 @@ def a_flood_of_lines_is_bounded_and_scrolling_up_holds_it(page):
     page.sees("30000", ".line:last-child")
     page.sees("the last 5000 lines; 500 are shown")
     page.execute_script("document.querySelector('.log').scrollTop = 0")
+    page.sees("Follow again")
+    skep("exec flood.1 sh -c", "echo later >>/said")
+    page.sees("New lines have come")
+    assert "later" not in page.text(".log")
     page.click("Follow again")
+    page.sees("later", ".line:last-child")
     page.counts(0, ".toolbar button")
     skep("service rm flood")
 
@@ -157,11 +163,14 @@ def a_terminal_on_another_node_takes_keys_and_follows_the_window(page):
 def an_image_is_changed_and_rolled_back(page):
     before = spec()
     page.go("services/web")
-    page.click("Change image")
-    page.type("httpd:2.4.3")
-    page.sees("httpd:2.4.3", "ins")
-    page.type(Keys.ENTER)
-    page.sees("can't be looked up", "dialog")
+    for attempt in ("cancelled", "corrected"):  # the first warning must not count for the second dialog
+        page.click("Change image")
+        page.type("httpd:2.4.3")
+        page.sees("--image httpd:2.4.3 web", "dialog")
+        page.type(Keys.ENTER)
+        page.sees("can't be looked up", "dialog")
+        if attempt == "cancelled":
+            confirm(page, "Cancel")
     page.type("5")
     page.sees("skep service update --image httpd:2.4.35 web", "dialog")
     assert spec() == before
@@ -223,6 +232,8 @@ def a_role_that_may_not_is_told_so(page):
     page.go("nodes/node2")
     page.click("Drain")
     page.sees("needs the role admin", "dialog")
+    page.sees("--availability drain", "dialog")
+    page.counts(1, "dialog .primary:disabled")
     page.log_in(link("--role", "read"))
     page.go("services/web/terminal")
     page.sees("needs the role deploy")
@@ -263,7 +274,7 @@ def read_sees_every_view_and_each_fits_a_phone(page):
     skep("service rm shop_db")
 
 
-# It even has a token and a ticket, so only its origin can stop it.
+# It has a token and a ticket, so only its origin stops the first two attempts. The third would work with a cookie.
 ATTACK = """
 const [origin, token, ticket, done] = arguments;
 const attempt = (path, options) => fetch(origin + path, options).then((answer) => answer.type, () => "refused");
@@ -326,7 +337,7 @@ def the_tasks_of_a_killed_node_are_seen_to_move(page):
 
 @case
 def a_node_is_drained_and_activated(page):
-    for name, label in (("db", ""), ("cache", "--label skep.volumes=move")):
+    for name, label in (("db", ""), ("cache", "--label skep.volumes=move"), ("files", "--label skep.volumes=share")):
         create(name, f"--constraint node.hostname==node3 --mount source={name},target=/data {label}", "sleep 999")
         page.go(f"services/{name}")
         page.sees("1 of 1", ".heading")
@@ -334,9 +345,9 @@ def a_node_is_drained_and_activated(page):
     page.click("Drain")
     page.sees("skep node update --availability drain node3", "dialog")
     page.sees("web.", "dialog")
-    page.sees("db.1 (volume db) will stay down", "dialog")
+    page.sees("db.1 (volume db), files.1 (volume files) will stay down", "dialog")
     page.sees("cache.1 (volume cache) will start elsewhere without", "dialog")
-    skep("service rm db cache")
+    skep("service rm db cache files")
     confirm(page, "Drain")
     page.sees("No tasks")
     page.click("Activate")

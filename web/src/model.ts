@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { cluster } from "./api/cluster";
 import type { Level, Node, Service, Task } from "./api/types";
+import { printable } from "./format";
 
 /** The colour of a state, and a class in the styles. */
 export type Tone = Level | "busy" | "idle";
@@ -27,7 +28,7 @@ export const slotOf = (task: Task) => String(task.Slot ?? nodeName(task.Node));
 export const newestFirst = (a: Task, b: Task) => Date.parse(b.Since) - Date.parse(a.Since);
 
 /** A removed node has only its id. */
-export const nodeName = (id = "") => cluster.nodes.get(id)?.Name || id.slice(0, 12);
+export const nodeName = (id = "") => printable(cluster.nodes.get(id)?.Name || id.slice(0, 12));
 
 /** "web.2". */
 export const taskName = (task: Task) => `${cluster.services.get(task.Service)?.Name ?? "removed"}.${slotOf(task)}`;
@@ -55,7 +56,7 @@ export function colourOf(serviceId: string) {
   return hue(colours.get(serviceId)!);
 }
 
-/** The last report of a node that is down counts for nothing. */
+/** A task on a node that is down is "lost", whatever that node last reported. */
 export function taskState(task: Task): State {
   const text = task.State;
   if (!isLive(task)) return { tone: text === "failed" || text === "rejected" ? "critical" : "idle", text };

@@ -8,7 +8,7 @@ import { call, messageOf, refusal, type Role } from "../api/client";
 import { useGet } from "../api/hooks";
 import type { Inspected } from "../api/types";
 import { printable, sentence } from "../format";
-import { Command, Failure, Loaded } from "../parts/basics";
+import { Command, Failure, Loaded, type Children } from "../parts/basics";
 import { Difference, differences } from "./difference";
 
 /** What an action would do. */
@@ -19,8 +19,8 @@ export interface Plan<Spec> {
   command: string;
   /** Absent for a removal. */
   after?: Spec;
-  /** Returns warnings for the user. */
-  run(version: number): Promise<string[] | void>;
+  /** Returns warnings for the user. `lastError` is the one that the dialog has shown, if any. */
+  run(version: number, lastError?: string): Promise<string[] | void>;
 }
 
 /** Something to do to a service or a node. */
@@ -35,74 +35,102 @@ export interface Action<Spec> {
 /** `path` inspects the object, and `role` may change it. */
 type Target = { name: string; path: string; role: Role };
 
-function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; target: Target; onClose(): void }) {
+interface ConfirmProps extends Children {
+  verb: string;
+  name: string;
+  role: Role;
+  destroys?: boolean;
+  command?: string;
+  /** Absent while there is nothing to confirm. As `Plan.run`. */
+  send?(lastError?: string): Promise<string[] | void>;
+  onClose(): void;
+}
+
+/** The frame of a dialog. It stays open until the answer has come, so that no error goes unseen. */
+export function Confirm({ verb, name, role, destroys, command, send, onClose, children }: ConfirmProps) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [value, setValue] = useState(action.field?.initial ?? "");
-  const [conflicts, setConflicts] = useState(0);
-  const [outcome, setOutcome] = useState<{ state?: "sending" | "done"; message?: string }>({});
-  const answer = useGet<Inspected<Spec>>(target.path, { version: conflicts });
+  const [{ state, message }, setOutcome] = useState<{ state?: "sending" | "done"; message?: string }>({});
   useLayoutEffect(() => {
     dialog.current!.showModal();
     dialog.current!.querySelector("input")?.select();
   }, []);
+  const refused = refusal(role);
 
-  const planned = answer.data && action.plan(answer.data, value.trim());
-  const plan = typeof planned === "object" ? planned : undefined;
-  const changes = plan?.after && differences(answer.data!.Spec, plan.after);
-  const refused = refusal(target.role);
-
-  async function send() {
-    const now = await call<Inspected<Spec>>("GET", target.path);
-    if (differences([now.Spec, now.PreviousSpec], [answer.data!.Spec, answer.data!.PreviousSpec]).length > 0) {
-      setConflicts(conflicts + 1);
-      throw new Error(`someone has just changed ${target.name}. Check the difference, and confirm again`);
-    }
-    const warnings = await plan!.run(now.Version.Index);
-    if (warnings?.length) setOutcome({ state: "done", message: `the change has begun, but ${warnings.join("; ")}` });
-    else dialog.current?.close();
-  }
-  function submit(event: Event) {
+  async function submit(event: Event) {
     event.preventDefault();
     setOutcome({ state: "sending" });
-    send().catch((error) => setOutcome({ message: messageOf(error) }));
+    try {
+      const warnings = await send!(message);
+      if (warnings?.length) setOutcome({ state: "done", message: `the change has begun, but ${warnings.join("; ")}` });
+      else dialog.current?.close();
+    } catch (error) {
+      setOutcome({ message: messageOf(error) });
+    }
   }
 
   return (
-    <dialog ref={dialog} class="card" onClose={onClose} aria-labelledby="action">
+    <dialog
+      ref={dialog}
+      class="card"
+      onClose={onClose}
+      onCancel={(event) => state === "sending" && event.preventDefault()}
+      aria-labelledby="action"
+    >
       <form onSubmit={submit}>
         <h2 id="action">
-          {action.verb}: {printable(target.name)}
+          {verb}: {printable(name)}
         </h2>
-        {action.field && (
-          <label>
-            {action.field.label}
-            <input
-              type={action.field.type}
-              value={value}
-              spellcheck={false}
-              autocapitalize="off"
-              onInput={(event) => setValue(event.currentTarget.value)}
-            />
-          </label>
-        )}
-        <Loaded answer={answer}>{() => <p>{sentence(plan?.effect ?? String(planned))}</p>}</Loaded>
-        {plan?.details}
-        {changes && <Difference changes={changes} />}
-        {plan && <Command text={plan.command} />}
-        <Failure error={refused ?? outcome.message} />
+        {children}
+        {command && <Command text={command} />}
+        <Failure error={refused ?? message} />
         <div class="controls">
-          <button type="button" onClick={() => dialog.current!.close()}>
-            {outcome.state ? "Close" : "Cancel"}
+          <button type="button" disabled={state === "sending"} onClick={() => dialog.current!.close()}>
+            {state === "done" ? "Close" : "Cancel"}
           </button>
-          <button
-            class={action.destroys ? "primary danger" : "primary"}
-            disabled={!plan || !!refused || !!outcome.state}
-          >
-            {action.verb}
+          <button class={destroys ? "primary danger" : "primary"} disabled={!send || !!refused || !!state}>
+            {verb}
           </button>
         </div>
       </form>
     </dialog>
+  );
+}
+
+function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; target: Target; onClose(): void }) {
+  const [value, setValue] = useState(action.field?.initial ?? "");
+  const answer = useGet<Inspected<Spec>>(target.path);
+  const [newer, setNewer] = useState<Inspected<Spec>>();
+  const shown = newer ?? answer.data;
+  const planned = shown && action.plan(shown, value.trim());
+  const plan = typeof planned === "object" ? planned : undefined;
+
+  async function send(lastError?: string) {
+    const now = await call<Inspected<Spec>>("GET", target.path);
+    if ((["Spec", "PreviousSpec"] as const).some((key) => differences(now[key], shown![key]).length > 0)) {
+      setNewer(now);
+      throw new Error(`someone has just changed ${target.name}. Check the difference, and confirm again`);
+    }
+    return plan!.run(now.Version.Index, lastError);
+  }
+
+  return (
+    <Confirm {...action} {...target} command={plan?.command} send={plan && send} onClose={onClose}>
+      {action.field && (
+        <label>
+          {action.field.label}
+          <input
+            type={action.field.type}
+            value={value}
+            spellcheck={false}
+            autocapitalize="off"
+            onInput={(event) => setValue(event.currentTarget.value)}
+          />
+        </label>
+      )}
+      <Loaded answer={answer}>{() => <p>{sentence(plan?.effect ?? String(planned))}</p>}</Loaded>
+      {plan?.details}
+      {plan?.after && <Difference changes={differences(shown!.Spec, plan.after)} />}
+    </Confirm>
   );
 }
 

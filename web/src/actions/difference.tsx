@@ -2,13 +2,35 @@
 // SPDX-License-Identifier: Apache-2.0
 import { printable } from "../format";
 
-type Change = { path: string[]; before: unknown; after: unknown };
+/** Of a list, only the entries that go or come. */
+type Change = { path: string[]; removed: unknown[]; added: unknown[] };
 
-const isBranch = (value: unknown) => value === undefined || typeof value === "object";
+const isBranch = (value: unknown) => value === undefined || (typeof value === "object" && !Array.isArray(value));
+
+/** Matches entries in order, so one new variable is one line, and a moved argument still shows. */
+function compareLists(before: unknown[], after: unknown[]) {
+  const texts = after.map((entry) => JSON.stringify(entry));
+  const kept = new Set<number>();
+  const removed = [];
+  let from = 0;
+  for (const entry of before) {
+    const at = texts.indexOf(JSON.stringify(entry), from);
+    if (at < 0) {
+      removed.push(entry);
+    } else {
+      kept.add(at);
+      from = at + 1;
+    }
+  }
+  return { removed, added: after.filter((_, at) => !kept.has(at)) };
+}
 
 /** The values that differ. Absent, null and an empty list or object count as the same. */
 export function differences(before: unknown, after: unknown, path: string[] = []): Change[] {
-  if (!isBranch(before) || !isBranch(after)) return before === after ? [] : [{ path, before, after }];
+  if (!isBranch(before) || !isBranch(after)) {
+    const { removed, added } = compareLists([before ?? []].flat(), [after ?? []].flat());
+    return removed.length + added.length > 0 ? [{ path, removed, added }] : [];
+  }
   const old = new Map(Object.entries(before ?? {}));
   const next = new Map(Object.entries(after ?? {}));
   return [...new Set([...old.keys(), ...next.keys()])].flatMap((key) =>
@@ -16,17 +38,24 @@ export function differences(before: unknown, after: unknown, path: string[] = []
   );
 }
 
-const shown = (value: unknown) => printable(String(value)).replace(/(@sha256:\w{12})\w+/, "$1…");
+function shown(value: unknown): string {
+  const text = typeof value === "string" ? value : JSON.stringify(value);
+  return printable(text).replace(/(@sha256:\w{12})\w+/, "$1…");
+}
 
 /** Each field with its old and its new value. */
 export const Difference = ({ changes }: { changes: Change[] }) => (
   <dl class="difference">
-    {changes.map(({ path, before, after }) => (
+    {changes.map(({ path, removed, added }) => (
       <>
         <dt>{printable(path.join(" › "))}</dt>
         <dd>
-          {before != null && <del>{shown(before)}</del>}
-          {after != null && <ins>{shown(after)}</ins>}
+          {removed.map((value) => (
+            <del>{shown(value)}</del>
+          ))}
+          {added.map((value) => (
+            <ins>{shown(value)}</ins>
+          ))}
         </dd>
       </>
     ))}

@@ -81,7 +81,7 @@ const remove = (node: Node): Action<NodeSpec> => ({
   }),
 });
 
-/** Those that its state allows. */
+/** The actions that the node's state allows. */
 export function nodeActions(node: Node): Action<NodeSpec>[] {
   const others = (["active", "drain"] as const).filter((availability) => availability !== node.Availability);
   return [

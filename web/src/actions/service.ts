@@ -6,7 +6,6 @@ import type { Service, ServiceSpec, TaskSpec } from "../api/types";
 import { count, imageName, shell } from "../format";
 import { isJob } from "../model";
 import type { Action } from "./dialog";
-import { differences } from "./difference";
 
 type Maker = (service: Service) => Action<ServiceSpec>;
 type Distribution = { Descriptor: { digest: string }; Platforms?: { architecture: string; os: string }[] };
@@ -14,10 +13,6 @@ type Distribution = { Descriptor: { digest: string }; Platforms?: { architecture
 const command = (...words: string[]) => shell("skep", "service", ...words);
 
 async function update({ ID }: Service, version: number, spec: ServiceSpec): Promise<string[]> {
-  const rounded = differences({}, spec).find(
-    ({ after }) => typeof after === "number" && after > Number.MAX_SAFE_INTEGER,
-  );
-  if (rounded) throw new Error(`a browser would round ${rounded.path.join(".")}, so use the command instead`);
   return (
     (await call<{ Warnings?: string[] }>("POST", `/services/${ID}/update?version=${version}`, spec)).Warnings ?? []
   );
@@ -60,9 +55,6 @@ const scale: Maker = (service) => ({
   },
 });
 
-/** Images whose lookup has failed. The page has no registry's login, so a private image fails just as a typo does. */
-const doubted = new Set<string>();
-
 const changeImage: Maker = (service) => ({
   verb: "Change image",
   field: { label: "Image", initial: imageName(service.Image), type: "text" },
@@ -76,11 +68,12 @@ const changeImage: Maker = (service) => ({
         (image === imageName(service.Image) ? "if the tag names another image by now, " : "") +
         replacement(service, Spec),
       command: command("update", "--image", image, service.Name),
-      async run(version) {
+      async run(version, lastError) {
+        // The page has no login for registries, so a private image fails just as a typo does.
+        const doubt = `the image ${image} can't be looked up`;
         await pinImage(after.TaskTemplate).catch((error) => {
-          if (doubted.delete(image)) return;
-          doubted.add(image);
-          throw new Error(`the image can't be looked up: ${messageOf(error)}. Confirm again to use it anyway`);
+          if (!lastError?.startsWith(doubt))
+            throw new Error(`${doubt}: ${messageOf(error)}. Confirm again to use it anyway`);
         });
         return update(service, version, after);
       },
@@ -130,7 +123,7 @@ const remove: Maker = (service) => ({
   }),
 });
 
-/** Those that its mode allows. */
+/** The actions that the service's mode allows. */
 export function serviceActions(service: Service): Action<ServiceSpec>[] {
   return [...(service.Mode === "replicated" ? [scale] : []), changeImage, restart, rollBack, remove].map((make) =>
     make(service),

@@ -65,16 +65,23 @@ export function failure(status: number, body: string): Error {
   return new Error(body.startsWith('{"message"') ? JSON.parse(body).message : `the server answered with ${status}`);
 }
 
+/** A large number in an answer was rounded when it was parsed, and must not be sent back. */
+function refuseRounded(key: string, value: unknown) {
+  if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    throw new Error(`a browser would round the value of ${key}, so use the command instead`);
+  return value;
+}
+
+const noAnswer = () => Promise.reject(new Error("the manager doesn't answer"));
+
 /** Sends a request. Rejects with a sentence for the user. */
 export async function call<T>(method: string, path: string, body?: unknown): Promise<T> {
   const { login } = session;
   const headers = { "Content-Type": "application/json", ...(login && { Authorization: `Bearer ${login.Token}` }) };
   const send = (to: string, options?: RequestInit) =>
-    fetch(to, { ...options, headers, signal: AbortSignal.timeout(REQUEST_MS_MAX) }).catch(() =>
-      Promise.reject(new Error("the manager doesn't answer")),
-    );
-  const response = await send(path, { method, body: JSON.stringify(body) });
-  const text = await response.text();
+    fetch(to, { ...options, headers, signal: AbortSignal.timeout(REQUEST_MS_MAX) }).catch(noAnswer);
+  const response = await send(path, { method, body: JSON.stringify(body, refuseRounded) });
+  const text = await response.text().catch(noAnswer);
   if (response.ok) return JSON.parse(text || "null");
   // A 401 may be relayed from a registry or a worker. Only the manager itself answers a ping.
   if (response.status === 401 && (await send("/_ping")).status === 401 && login === session.login) {

@@ -78,6 +78,7 @@ export function Logs({ of, sources, endless }: { of: string; sources: number; en
           {found.length > LINES_SHOWN && `; ${LINES_SHOWN} are shown`}
         </span>
         {frozen && endless && <button onClick={() => setFrozen(undefined)}>Follow again</button>}
+        {frozen && frozen.at(-1)?.time !== data?.at(-1)?.time && <span class="muted">New lines have come.</span>}
       </div>
       <Failure error={error}>{endless && "The page keeps trying."}</Failure>
       <div class="console screen log" ref={box} onScroll={scrolled} tabindex={0} role="region" aria-label="Logs">

@@ -1,4 +1,4 @@
-// The list of nodes, and one node with what runs and lies on it.
+// The list of nodes, and one node with its tasks, volumes and drivers.
 // SPDX-License-Identifier: Apache-2.0
 import { Actions } from "../actions/dialog";
 import { nodeActions } from "../actions/node";
