@@ -23,7 +23,7 @@ skep_library(skep_api
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
-  PRIVATE_LINK skep_agent skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
+  PRIVATE_LINK skep_agent skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json
     ${SKEP_RE2} skep_page_files skep_async skep_base fmt::fmt)
 
 add_executable(skep-socket socket/keeper.cpp)

@@ -1,11 +1,76 @@
-// Turns the text of a Compose file into the body of a deploy.
+// Turns the text of a Compose file into the body of a deploy, for clients that have no loader, such
+// as the page (docs/api.md#compose-files).
+//
+// The loader gets no file and no variable of this node, so the answer depends on the request alone.
+// It runs as a large read: off the loop, and a bounded number at a time.
 // SPDX-License-Identifier: Apache-2.0
+#include <nlohmann/json.hpp>
+
+#include "compose/translate.hpp"
 #include "daemon/api/context.hpp"
+#include "daemon/api/json_text.hpp"
 
 namespace skep::api {
+namespace {
+
+// About as much as the command reads from one file.
+constexpr uint64_t kComposeBytesMax = 1 << 20;
+
+Result<compose::LoadOptions> parse_compose_request(const std::string& body) {
+  const auto malformed = fail(
+      ErrorKind::invalid,
+      "the body must be a JSON object with the string File, and optionally Name and Variables");
+  const nlohmann::json json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
+  if (!json.contains("File")) return malformed;
+  for (auto member = json.begin(); member != json.end(); ++member) {
+    if (!member->is_string() || !model::is_among(member.key(), "File Name Variables"))
+      return malformed;
+  }
+  compose::LoadOptions options;
+  options.files = {"-"};
+  options.input = json.value("File", "");
+  options.name = json.value("Name", "");
+  options.env_text = json.value("Variables", "");
+  options.variables["PWD"] = ".";  // else ${PWD}/etc would bind the node's /etc
+  return options;
+}
+
+Result<std::string> translate_compose_request(const std::string& body) {
+  SKEP_TRY_ASSIGN(const compose::LoadOptions options, parse_compose_request(body));
+  const compose::NoDisk disk;
+  SKEP_TRY_ASSIGN(const compose::Project project, compose::load(options, disk));
+  for (const compose::Node& service : project.tree["services"]) {
+    if (const compose::Node& build = service["build"])
+      return build.at.refuse(
+          "a build needs your machine; run `skep stack deploy` in the file's folder");
+  }
+  SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, disk));
+  nlohmann::json json;
+  json["Name"] = project.name;
+  json["Deploy"] = nlohmann::json::parse(translation.deploy);
+  json["Notes"] = translation.notes;
+  return json_text(json);
+}
+
+asio::awaitable<Result<Response>> translate_compose(Context& context, const Request& request,
+                                                    Exchange&) {
+  LargeRead read = co_await LargeRead::begin(context);
+  std::string answer;
+  const auto work = [&]() -> Status {
+    SKEP_TRY_ASSIGN(answer, translate_compose_request(request.body));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(work));
+  co_return Response::json(std::move(answer));
+}
+
+}  // namespace
 
 std::span<const Route> compose_routes() {
-  return {};
+  static const Route routes[] = {
+      {"POST", "/skep/v1/compose", &translate_compose, Role::deploy, Fresh::no, kComposeBytesMax},
+  };
+  return routes;
 }
 
 }  // namespace skep::api
