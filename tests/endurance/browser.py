@@ -78,6 +78,20 @@ class Browser(webdriver.Chrome):
         """Into whatever has the focus."""
         webdriver.ActionChains(self).send_keys(*keys).perform()
 
+    def paste(self, selector, text):
+        """Replaces the text of a field."""
+        self.counts(1, selector)
+        self.execute_script("const field = document.querySelector(arguments[0]); field.focus(); field.select()", selector)
+        self.execute_cdp_cmd("Input.insertText", {"text": text})
+
+    def value(self, selector, name="value"):
+        self.counts(1, selector)
+        return self.find_element(By.CSS_SELECTOR, selector).get_property(name)
+
+    def pick(self, path):
+        """Chooses a file in the view's first picker."""
+        self.find_element(By.CSS_SELECTOR, "input[type=file]").send_keys(path)
+
     def emulate(self, width, height, theme="light", scale=1):
         self.execute_cdp_cmd("Emulation.setDeviceMetricsOverride",
                              {"width": width, "height": height, "deviceScaleFactor": scale, "mobile": False})

@@ -6,7 +6,9 @@ cluster without a leader. tests/integration/logins.py has the server's side of l
 SPDX-License-Identifier: Apache-2.0
 """
 import http.server
+import re
 import sys
+import tempfile
 import threading
 import urllib.parse
 
@@ -218,6 +220,138 @@ def deploy_scales_restarts_and_removes_but_overwrites_no_other_change(page):
     page.click("Remove")
     confirm(page, "Remove")
     assert engine().call("GET", "/services/mine")[0] == 404
+
+
+BLOG = """\
+name: blog
+services:
+  app:
+    image: busybox:1.28.3
+    command: sleep 999
+    init: true
+    cpu_shares: 2
+    environment: {PASSWORD: "${PASSWORD:?}"}
+    deploy: {replicas: 2, update_config: {delay: 1h, monitor: 1s}}
+"""
+SPARE = "  spare: {image: 'busybox:1.28.3', deploy: {replicas: 0}}\n"
+
+
+def review(page, text):
+    page.paste("#input", text)
+    page.click("Show the difference")
+
+
+@case
+def a_file_is_deployed_changed_and_rolled_back(page):
+    page.log_in(link("--role", "deploy"))
+    page.go("stacks")
+    page.click("Deploy a file")
+    page.paste("#variables", "PASSWORD=hush")
+    review(page, BLOG + SPARE)
+    page.sees("blog_app service\nis created", ".changes")
+    page.sees("cpu_shares is ignored", ".notes")
+    page.sees("skep stack deploy --detach -c compose.yaml --env-file .env blog", "dialog")
+    assert "blog" not in skep("service ls") + skep("network ls")
+    confirm(page, "Deploy")
+    page.sees("2 of 2 tasks", ".heading")
+    first = spec("blog_app")
+    assert first["TaskTemplate"]["ContainerSpec"]["Env"] == ["PASSWORD=hush"], first
+
+    page.click("Deploy a file")
+    page.click("Show the difference")  # of the text that is still there
+    page.sees("Nothing would change", "dialog")
+    page.counts(1, "dialog .primary:disabled")
+    confirm(page, "Cancel")
+    page.click("Remove its services that aren't in the file", "label")
+    review(page, BLOG.replace("{PASSWORD: ", f"{{A: '{HTML}', PASSWORD: "))
+    page.sees("blog_spare service\nis removed", ".changes")
+    assert page.text("del, ins") == f"A={HTML}", page.text("dialog")
+    skep("service update -d --label-add by=another blog_app")
+    page.click("Deploy", "dialog button")
+    page.sees("was changed since", "dialog")
+    page.sees("another", "del")
+    assert "blog_spare" in skep("service ls")
+    confirm(page, "Deploy")
+    page.sees("1 new\n0 starting\n1 old", ".rollout")
+    assert "blog_spare" not in skep("service ls")
+
+    page.sees("2 changed outside a deploy")
+    page.click("Roll back to 1")
+    page.sees(f"A={HTML}", "del")
+    confirm(page, "Roll back to 1")
+    page.sees("4 rollback to 1")
+    assert spec("blog_app") == first and "blog_spare" in skep("service ls")
+    page.go("events")
+    page.sees("rolled back stack blog")
+    assert page.text().count("deployed stack blog") == 2 and "compose" not in page.text(), page.text()
+
+    page.log_in(link("--role", "read"))
+    page.go("stacks/blog")
+    page.click("Roll back to 3")
+    page.sees("needs the role deploy", "dialog")
+    confirm(page, "Cancel")
+    page.click("Deploy a file")
+    page.sees("needs the role deploy", ".empty")
+    skep("service rm blog_app blog_spare")
+
+
+@case
+def an_error_points_at_its_line_and_the_text_stays_only_in_memory(page):
+    page.log_in(link("--role", "deploy"))
+    page.go("deploy")
+    page.paste("#variables", "A=1\nPASSWORD='hush")
+    review(page, BLOG)
+    page.sees("2", ".editor:has(#variables) mark")
+    page.paste("#variables", "PASSWORD=hush")
+    for line, error in (("volumes: ['/etc:/host']", "needs the role admin"),
+                        ("ulimits: {core: 9007199254740993}", "would round")):
+        review(page, f"{BLOG}    {line}\n")
+        page.sees(error, "dialog .notice")
+        confirm(page, "Cancel")
+    text = "#\n" * 100 + BLOG.replace("command", "comand")
+    for encoding, error in (("utf-16", "isn't text in UTF-8"), ("utf-8-sig", None)):
+        with tempfile.NamedTemporaryFile("w", encoding=encoding, newline="\r\n", buffering=1) as file:
+            file.write(text)
+            page.pick(file.name)
+            page.sees(error or "105", ".editor")
+    page.click("Show the difference")
+    page.sees("Line 105: ", ".notice")
+    page.sees("105", "mark")
+    assert page.value("#input", "selectionStart") == text.index("comand") and page.value("#input", "scrollTop") > 0
+    page.go("deploy/another")
+    assert page.value("#input") == ""
+    page.get(link())  # only the fragment differs, so the page isn't loaded again
+    page.sees("admin", ".top")
+    page.go("deploy")
+    assert page.value("#input") == text
+    stored = page.execute_script("return JSON.stringify([localStorage, sessionStorage, history.state, location.href])")
+    assert "hush" not in stored and "busybox" not in stored, stored
+    page.click("Log out", "button")
+    page.counts(1, ".login")
+    page.get(link())
+    page.sees("live", ".top")
+    page.go("deploy")
+    assert page.value("#input") == page.value("#variables") == ""
+
+
+@case
+def the_manager_lends_a_file_neither_its_disk_nor_its_variables(_):
+    def translate(text):
+        return engine().call("POST", "/skep/v1/compose", {"File": text, "Variables": "PASSWORD=x"})
+
+    keys = ("volumes: ['./missing:/data']", "volumes: ['~/data:/data']", "volumes: ['${PWD}/etc:/data']", "build: .",
+            "env_file: /etc/os-release", "env_file: [{path: missing, required: false}]", "label_file: /etc/os-release",
+            "extends: {file: other.yaml, service: app}", "secrets: [a]\nsecrets: {a: {file: /etc/passwd}}",
+            "\ninclude: [other.yaml]")
+    for key in keys:
+        status, answer = translate(f"{BLOG}    {key}\n")
+        assert status == 400 and re.match("input:1[01]:.*`skep stack deploy`", answer["message"]), (key, answer)
+    assert "the variable PATH isn't set, so it is empty" in translate(BLOG + "    user: $PATH\n")[1]["Notes"]
+    bomb = "x-0: &0 a\n" + "".join(f"x-{n + 1}: &{n + 1} [*{n}, *{n}, *{n}]\n" for n in range(30))
+    assert translate(BLOG + bomb)[0] == 400
+    assert translate(BLOG + "#" * 2**20)[0] == 413
+    for body in ([], {"File": 1}, {"File": BLOG, "Env": ""}):
+        assert "the body must be" in engine().call("POST", "/skep/v1/compose", body)[1]["message"], body
 
 
 @case

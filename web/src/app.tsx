@@ -12,6 +12,7 @@ import { Badge, Command, Failure, href, Missing, type Children } from "./parts/b
 import "./style/base.css";
 import "./style/layout.css";
 import "./style/pictures.css";
+import { DeployView, forgetDrafts } from "./views/deploy";
 import { Drivers } from "./views/drivers";
 import { Events } from "./views/events";
 import { Nodes, NodeView } from "./views/nodes";
@@ -41,6 +42,8 @@ function View({ section, name, tab }: ReturnType<typeof address>) {
       return <TaskView id={name} tab={tab} />;
     case "stacks":
       return name ? <StackView name={name} /> : <Stacks />;
+    case "deploy":
+      return <DeployView stack={name} />;
     case "nodes":
       return name ? <NodeView id={name} tab={tab} /> : <Nodes />;
     case "volumes":
@@ -96,7 +99,10 @@ function Frame({ user, role }: { user: string; role: string }) {
         </a>
         <nav aria-label="Views">
           {SECTIONS.map((section) => (
-            <a href={href(section)} aria-current={section === place.section && "page"}>
+            <a
+              href={href(section)}
+              aria-current={section === (place.section === "deploy" ? "stacks" : place.section) && "page"}
+            >
               {section || "overview"}
             </a>
           ))}
@@ -104,7 +110,7 @@ function Frame({ user, role }: { user: string; role: string }) {
         <div class="about">
           {lost ? <Badge tone="critical" text="offline" /> : resets > 0 && <Badge tone="ok" text="live" />}
           <span title={user}>{role}</span>
-          <button class="quiet" onClick={logOut}>
+          <button class="quiet" onClick={() => logOut().then(forgetDrafts)}>
             Log out
           </button>
         </div>

@@ -3,10 +3,12 @@
 import { tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Service } from "../api/types";
-import { ago, imageName, sentence } from "../format";
+import { ago, byName, imageName, sentence } from "../format";
 import { isJob, isRolling, isWanted, newestFirst, runs, taskName } from "../model";
 import { Badge, ServiceLink } from "./basics";
+import { useFirst } from "./lists";
 
+const ROLLOUTS_SHOWN = 3;
 const CAUSE_AGE_MS_MAX = 60_000; // a failure from longer before a rollback explains nothing
 const PHRASES: Record<string, string> = {
   updating: "is updating to",
@@ -64,5 +66,18 @@ export function Rollout({ service }: { service: Service }) {
         <p class="muted">{State === "rollback_completed" ? <RolledBack service={service} /> : sentence(Message)}</p>
       )}
     </section>
+  );
+}
+
+/** The updates and rollbacks that are under way among these services. */
+export function Rollouts({ services }: { services: Service[] }) {
+  const [rolling, more] = useFirst(byName(services.filter(isRolling)), ROLLOUTS_SHOWN);
+  return (
+    <>
+      {rolling.map((service) => (
+        <Rollout key={service.ID} service={service} />
+      ))}
+      {more}
+    </>
   );
 }

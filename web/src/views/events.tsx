@@ -18,6 +18,8 @@ const VERBS: Labels = {
   update: "updated",
   remove: "removed",
   destroy: "removed",
+  deploy: "deployed",
+  rollback: "rolled back",
   exec: "ran a command in",
 };
 const UPDATE_STATES: Labels = {
@@ -57,7 +59,8 @@ function detailsOf(attributes: Labels): string {
 /** Puts the usual requests into words. Others stay as they were sent. */
 function requestEntry({ Action, Actor }: Event, names: Map<string, string | undefined>) {
   const { user, status: _, service, rollback, ...rest } = Actor.Attributes;
-  const [, method, noun, last = ""] = /^(\w+) \/(\w+)s\/(?:[^/]+\/)?([^/]+)$/.exec(Action) ?? [];
+  const [, method, noun, last = ""] =
+    /^(\w+) \/(\w+)s\/(?:[^/]+\/)?([^/]+)$/.exec(Action.replace("/skep/v1/stacks", "/stacks")) ?? [];
   const verb = rollback === "previous" ? "rolled back" : VERBS[method === "DELETE" ? "remove" : last];
   if (last === "update") delete rest.image; // it is sent even if it stays; a new one has an event of its own
   const task = cluster.tasks.get(Actor.ID);
@@ -71,10 +74,14 @@ function changeEntry({ Type, Action, Actor }: Event) {
   return { who: "", what: `${Type} ${name || Actor.ID} ${happened}`, details: detailsOf(rest) };
 }
 
-/** Newest first. Leaves out the mounts and connections of containers, and what only repeats a request. */
+const isPreview = ({ Action, Actor }: Event) => Action === "POST /skep/v1/compose" || "dry-run" in Actor.Attributes;
+
+/** Newest first. Leaves out previews, the mounts and connections of containers, and what only repeats a request. */
 function entriesOf(events: Event[]) {
   const changes = events.filter(({ Type, Action }) => Type !== "audit" && VERBS[Action]);
-  const requests = events.filter(({ Type, Action }) => Type === "audit" && !Action.startsWith("POST /exec/"));
+  const requests = events.filter(
+    (event) => event.Type === "audit" && !event.Action.startsWith("POST /exec/") && !isPreview(event),
+  );
   const names = new Map(changes.map(({ Actor }) => [Actor.ID, Actor.Attributes.name])); // of removed objects too
   const moment = ({ Actor, time }: Event) => `${names.get(Actor.ID) ?? Actor.ID} ${time}`;
   const requested = new Set(requests.map(moment));

@@ -1,13 +1,11 @@
 // The first view: whether all is well, what is wrong and why, what is rolling, and where the tasks run.
 // SPDX-License-Identifier: Apache-2.0
 import { cluster } from "../api/cluster";
-import { byName, count, printable } from "../format";
-import { isRolling } from "../model";
+import { count, printable } from "../format";
 import { Badge, Heading, Section } from "../parts/basics";
 import { Hive } from "../parts/hive";
-import { useFirst } from "../parts/lists";
 import { Problems } from "../parts/problems";
-import { Rollout } from "../parts/rollout";
+import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
 
 /** Of the whole cluster, also those that the manager doesn't list. */
@@ -24,7 +22,6 @@ function verdict(): string {
 export function Overview() {
   const services = [...cluster.services.values()];
   const running = services.reduce((sum, service) => sum + service.Running, 0);
-  const [rolling, moreRolling] = useFirst(byName(services.filter(isRolling)), 3);
   return (
     <>
       <Heading
@@ -35,10 +32,7 @@ export function Overview() {
       <section aria-label="Nodes">
         <Hive />
       </section>
-      {rolling.map((service) => (
-        <Rollout key={service.ID} service={service} />
-      ))}
-      {moreRolling}
+      <Rollouts services={services} />
       <div class="columns">
         <Section title="Services">
           <ServiceTable services={services} step={10} />

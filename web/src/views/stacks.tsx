@@ -1,16 +1,21 @@
-// Stacks. As in Docker, a stack is only a label that its services share.
+// The list of stacks, and one stack with its map and its history. As in Docker, a label says which services belong to it.
 // SPDX-License-Identifier: Apache-2.0
-import { filters } from "../api/client";
+import { useState } from "preact/hooks";
+import { StackDialog, stackPath, type StackRequest } from "../actions/stack";
+import { filters, refusal } from "../api/client";
 import { cluster } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Service, ServiceSpec } from "../api/types";
-import { count, naturally, printable } from "../format";
-import { serviceState } from "../model";
+import { ago, count, naturally, printable, shell } from "../format";
+import { isJob, serviceState } from "../model";
 import { Badge, Empty, Heading, href, Loaded, Missing, Section } from "../parts/basics";
 import { Table } from "../parts/lists";
 import { ServiceMap } from "../parts/map";
 import { Problems } from "../parts/problems";
+import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
+
+type Revision = { Revision: number; CreatedAt: string; User: string; Reason: string; Changed: string[] };
 
 const servicesOf = (stack: string) => [...cluster.services.values()].filter((service) => service.Stack === stack);
 
@@ -18,21 +23,29 @@ function StackBadge({ services }: { services: Service[] }) {
   const tones = services.map((service) => serviceState(service).tone);
   const worst = (["critical", "warning", "busy", "ok"] as const).find((tone) => tones.includes(tone));
   const sum = (field: "Running" | "Desired") =>
-    services.reduce((all, service) => all + (service.Mode.endsWith("job") ? 0 : service[field]), 0);
+    services.reduce((all, service) => all + (isJob(service) ? 0 : service[field]), 0);
   return <Badge tone={worst ?? "idle"} text={`${sum("Running")} of ${count(sum("Desired"), "task")}`} />;
 }
+
+const DeployButton = ({ stack = "" }) => (
+  <button class={refusal("deploy") ? "muted" : "primary"} onClick={() => (location.hash = href("deploy", stack))}>
+    Deploy a file
+  </button>
+);
 
 /** At #/stacks. */
 export function Stacks() {
   const names = new Set([...cluster.services.values()].flatMap((service) => service.Stack || []));
   return (
     <>
-      <Heading title="Stacks" about={count(names.size, "stack")} />
+      <Heading title="Stacks" about={count(names.size, "stack")}>
+        <DeployButton />
+      </Heading>
       <Table
         rows={[...names].sort(naturally)}
         id={String}
         empty={
-          <Empty command="docker stack deploy -c compose.yml app">
+          <Empty command="skep stack deploy -c compose.yaml app">
             A stack holds the services of one Compose file. Deploy one to see its map.
           </Empty>
         }
@@ -53,6 +66,56 @@ export function Stacks() {
   );
 }
 
+const rollback = (name: string, to: string): StackRequest => ({
+  verb: `Roll back to ${to}`,
+  name,
+  route: "rollback",
+  query: { to },
+  command: shell("skep", "stack", "rollback", "--detach", "--to", to, name),
+});
+
+/** The newest revision has a button too: it undoes what was changed by hand since. */
+function History({ name, version }: { name: string; version: string }) {
+  const [request, setRequest] = useState<StackRequest>();
+  function closed(done: boolean) {
+    setRequest(undefined);
+    if (done) scrollTo(0, 0); // to the progress
+  }
+  return (
+    <Section title="History">
+      <Loaded answer={useGet<Revision[]>(stackPath(name, "history"), { version })}>
+        {(revisions) => (
+          <Table
+            rows={[...revisions].reverse()}
+            id={({ Revision }) => String(Revision)}
+            empty={
+              <Empty>
+                The history begins with a deploy from this page, or with <code>skep stack deploy</code>.
+              </Empty>
+            }
+            columns={{
+              Revision: ({ Revision, Reason }) => (
+                <>
+                  {Revision} <small>{Reason}</small>
+                </>
+              ),
+              When: ({ CreatedAt }) => <time title={CreatedAt}>{ago(CreatedAt)}</time>,
+              Who: ({ User }) => printable(User),
+              Changed: ({ Changed }) => Changed.join(", "),
+              Actions: ({ Revision }) => (
+                <button class={refusal("deploy") && "muted"} onClick={() => setRequest(rollback(name, `${Revision}`))}>
+                  Roll back to {Revision}
+                </button>
+              ),
+            }}
+          />
+        )}
+      </Loaded>
+      {request && <StackDialog request={request} onClose={closed} />}
+    </Section>
+  );
+}
+
 /** At #/stacks/NAME. */
 export function StackView({ name }: { name: string }) {
   const services = servicesOf(name);
@@ -61,17 +124,22 @@ export function StackView({ name }: { name: string }) {
     `/services?${filters({ label: [`com.docker.stack.namespace=${name}`] })}`,
     { version },
   );
+  if (services.length === 0 && !answer.error && answer.data?.length !== 0) return <p class="loading">Loading…</p>; // the answer to a first deploy may overtake the watch
   if (services.length === 0) return <Missing what={`stack ${name}`} />;
   return (
     <>
-      <Heading title={name} about={<StackBadge services={services} />} />
+      <Heading title={name} about={<StackBadge services={services} />}>
+        <DeployButton stack={name} />
+      </Heading>
       <Problems problems={cluster.status.Problems.filter(({ ID = "" }) => cluster.services.get(ID)?.Stack === name)} />
+      <Rollouts services={services} />
       <section>
         <Loaded answer={answer}>{(inspected) => <ServiceMap inspected={inspected} />}</Loaded>
       </section>
       <Section title="Services">
         <ServiceTable services={services} />
       </Section>
+      <History name={name} version={version} />
     </>
   );
 }
