@@ -135,6 +135,11 @@ Reason failure_of(const store::View& view, const Task& task) {
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
+// Most deploys wait a little for a dependency. One that fails has a problem of its own.
+bool is_brief_wait(const std::string& message, model::WallTime since, model::WallTime now) {
+  return message.starts_with(model::kWaitsForService) && now - since < kStepPatience;
+}
+
 // Nullopt while the slot is only starting, or is done.
 std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
                                 model::WallTime now) {
@@ -142,6 +147,7 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
   const store::Row<model::Node> node = task ? view.node(task->node) : nullptr;
   if (node && store::is_silent(view, node->id))
     return Reason{node->description.hostname + " is down"};
+  if (task && is_brief_wait(task->status.error, task->meta.created_at, now)) return std::nullopt;
   if (task && !task->status.error.empty())
     return Reason{with_settings(task->status.error, view.spec_of(*task)->task)};
   // A failure from long before the task was made explains nothing.
@@ -268,7 +274,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
                 : failure_of_update(view, service));
   } else if (update.message.starts_with(model::kWaitsForService) ||
              update.message.starts_with(model::kWaitsForPromotion)) {
-    add(Level::warning, Check::updates, change + " is on hold", {update.message});
+    if (!is_brief_wait(update.message, update.started_at, now))
+      add(Level::warning, Check::updates, change + " is on hold", {update.message});
   } else if (stuck) {
     add(Level::warning, Check::updates, change + " is stuck", *stuck);
   } else if (rolls_back && service.previous_spec_version == 0 &&  // a rollback by hand keeps one

@@ -38,6 +38,7 @@ export function Rollout({ service }: { service: Service }) {
   const tasks = tasksOf(service.ID).filter(isWanted);
   const fresh = tasks.filter((task) => !task.Outdated);
   const running = fresh.filter(runs).length;
+  const isPlain = isRolling(service) && !/^(waiting|rebalance)/.test(Message ?? ""); // the bar says it all
   const shares = [
     ["ok", running, "new"],
     ["busy", fresh.length - running, "starting"],
@@ -62,7 +63,7 @@ export function Rollout({ service }: { service: Service }) {
           </div>
         </>
       )}
-      {Message && !isRolling(service) && (
+      {Message && !isPlain && (
         <p class="muted">{State === "rollback_completed" ? <RolledBack service={service} /> : sentence(Message)}</p>
       )}
     </section>
