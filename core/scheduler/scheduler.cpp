@@ -15,6 +15,7 @@
 #include "core/scheduler/sharing.hpp"
 #include "core/scheduler/spread.hpp"
 #include "core/scheduler/tunnels.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -202,8 +203,23 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
   return Refusals().passes(demand, {load, siblings.size()});
 }
 
+// A task of a removed service that still has one of the task's shared volumes on the node, or null.
+// It may be the same database under its former name, and still be saving.
+store::Row<Task> removed_sharer(const store::View& view, const Task& task, model::NodeId node) {
+  store::Row<Task> found;
+  for (const std::string& volume : volumes_shared_by(view, task)) {
+    view.each_task_of_node(node, [&](const store::Row<Task>& other) {
+      if (!other->ended() && !view.service(other->service) &&
+          store::mounts_volume(view, *other, volume))
+        found = other;
+    });
+  }
+  return found;
+}
+
 // Whether the task's local volumes let it run on the node.
 bool volumes_allow(const store::View& view, const Task& task, const store::Row<model::Node>& node) {
+  if (removed_sharer(view, task, node->id)) return false;
   const std::vector<std::string> shared = volumes_shared_by(view, task);
   const VolumeGroup sharers =
       shared.empty() ? VolumeGroup() : SharedVolumes(view).group_of(view, shared);
@@ -266,6 +282,12 @@ class GroupPass {
   bool keep_at_home(const store::Row<Task>& task, const Home& home) {
     Refusals refused;
     if (home.node && !home.is_split()) {
+      const store::Row<Task> former = removed_sharer(draft_, *task, home.node->id);
+      if (former && !store::is_silent(draft_, former->node)) {
+        settle(task, {},
+               "waiting for a task of the removed service " + former->service_name + " to stop");
+        return true;
+      }
       if (try_node(task, home.node->id, refused)) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
         settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
