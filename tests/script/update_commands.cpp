@@ -138,6 +138,7 @@ const std::map<std::string, Setting> kSettings = {
                                       .published = static_cast<uint16_t>(std::stoul(v)),
                                       .mode = model::PublishMode::host}};
      }},
+    {"address", [](ServiceSpec& s, const std::string& v) { s.labels["skep.publish.address"] = v; }},
     {"per-node",
      [](ServiceSpec& s, const std::string& v) {
        s.task.placement.emplace().max_replicas_per_node = std::stoull(v);
