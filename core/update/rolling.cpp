@@ -520,6 +520,7 @@ void UpdatePass::begin_slots(size_t due_count) {
 }
 
 void UpdatePass::begin(const SlotTasks& slot) {
+  if (status_->canary != 0) status_->message = model::kUpdateInProgress;  // it may have stood still
   Task next =
       orchestrator::make_task(*service_, slot.all.front()->slot, model::TaskId{ids_.next()}, now_);
   next.by_update = true;
@@ -582,8 +583,8 @@ void UpdatePass::await_promotion() {
     return slot == slots_.end() || !slot->second.next || !serves(*slot->second.next);
   });
   status_->message = std::string(model::kWaitsForPromotion) + ": the new version is in " +
-                     std::to_string(canaries_.size()) + " of " +
-                     std::to_string(std::max(slots_.size(), canaries_.size())) + " slots";
+                     std::to_string(canaries_.size()) +
+                     (canaries_.size() == 1 ? " slot" : " slots");
   if (missing > 0) status_->message += ", but doesn't run in " + std::to_string(missing);
 }
 
