@@ -317,6 +317,7 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
 Status check_at_rest(const store::View& view, const model::Service& service) {
   const std::optional<model::UpdateStatus>& status = service.update_status;
   if (status && !status->completed_at) return broken("it stays at: " + status->message);
+  if (is_uneven(view, service)) return broken("it stays uneven");
   const auto good = [&](const TaskRow& task) {
     return is_current(view, service, *task) && (service.job ? is_complete(task) : serves(task));
   };

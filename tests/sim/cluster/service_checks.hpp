@@ -54,7 +54,7 @@ class ServiceChecks {
   std::set<std::string> released_;  // images that no dependency holds back any more
 };
 
-// Whether its update is over and each slot has exactly one task, which runs the current spec.
+// Whether its update is over, it is even, and each slot has exactly one task, which runs the current spec.
 // For a job: whether it has completed as often as asked.
 Status check_at_rest(const store::View& view, const model::Service& service);
 

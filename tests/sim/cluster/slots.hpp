@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <vector>
 
 #include "core/model/modes.hpp"
@@ -49,6 +50,21 @@ inline uint64_t slots_wanted(const store::View& view, const model::ServiceSpec& 
   uint64_t nodes = 0;
   view.each_node([&](const auto& node) { nodes += is_open(view, spec, node->id); });
   return nodes;
+}
+
+// Whether a service without volumes has two tasks more on one open node than on another.
+inline bool is_uneven(const store::View& view, const model::Service& service) {
+  const model::ServiceSpec& spec = *view.spec_of(service);
+  if (!std::holds_alternative<model::Replicated>(spec.mode) || !spec.task.container.mounts.empty())
+    return false;
+  std::map<model::NodeId, uint64_t> tasks;
+  view.each_task_of_service(service.id,
+                            [&](const auto& task) { tasks[task->node] += task->wanted(); });
+  std::set<uint64_t> counts;
+  view.each_node([&](const auto& node) {
+    if (is_open(view, spec, node->id)) counts.insert(tasks[node->id]);
+  });
+  return !counts.empty() && *counts.rbegin() > *counts.begin() + 1;
 }
 
 }  // namespace skep::sim::cluster

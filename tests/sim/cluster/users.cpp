@@ -116,7 +116,7 @@ Users::Change Users::change_service(const store::View& view, const model::Servic
   if (model::has_canary(service) && random_.per_mille(200))
     return {"promote " + service.name, manager::PromoteCanary{service.id}};
   if (std::holds_alternative<model::Replicated>(view.spec_of(service)->mode) &&
-      random_.per_mille(200))
+      random_.per_mille(is_uneven(view, service) ? 700 : 100))
     return {"rebalance " + service.name, manager::RebalanceService{service.id}};
   const uint64_t kind = random_.below(20);
   if (kind == 0) return {"remove " + service.name, manager::RemoveService{service.id}};
@@ -335,6 +335,8 @@ void Users::repair() {
       return submit(*leader, {"abort " + service->name,
                               manager::RollbackService{service->id, service->meta.version}});
     }
+    if (is_uneven(view, *service))
+      submit(*leader, {"rebalance " + service->name, manager::RebalanceService{service->id}});
     const bool freed = waits_in_vain(view, *service) && spec.labels.erase(model::kDependsOnLabel);
     if (!bad && !paused && !stranded && !freed) return;
     if (bad) spec.task.container.image = std::string(kGoodImage) + std::to_string(++images_);

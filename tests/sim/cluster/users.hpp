@@ -19,7 +19,7 @@ class Users {
   // Makes changes at random times from now until `end`.
   void begin(Time end);
   // Undoes what would keep the cluster from coming to rest: a node that takes no tasks, a bad image,
-  // a placement that can't be met, a paused update, a canary, a wait in vain. Leaves all else alone.
+  // a placement that can't be met, a paused update, a canary, a wait in vain, an uneven service. Leaves all else alone.
   void repair();
   uint64_t writes() const { return writes_; }
 
