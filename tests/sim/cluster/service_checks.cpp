@@ -7,6 +7,7 @@
 #include "core/model/dependencies.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/model/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
 
@@ -208,6 +209,30 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
   return {};
 }
 
+bool shares(const store::View& view, const std::string& service_name, const std::string& volume) {
+  const store::Row<model::Service> service = view.service_by_name(service_name);
+  return service && model::shares_volumes(*view.spec_of(*service)) &&
+         std::ranges::count(model::shareable_volumes(*view.spec_of(*service)), volume) > 0;
+}
+
+Status check_shared_volumes(const Decision& decision, const model::Task& task) {
+  const store::View& view = decision.after;
+  const TaskRow before = decision.before.task(task.id);
+  if (!task.node || (before && before->node)) return {};
+  for (const std::string& volume : model::shareable_volumes(*view.spec_of(task))) {
+    if (!shares(view, task.service_name, volume)) continue;
+    bool is_apart = false;
+    view.each_task([&](const TaskRow& other) {
+      if (!other->wanted() || !shares(view, other->service_name, volume)) return;
+      const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(*other, volume));
+      is_apart |= claim && claim->node != task.node;
+      is_apart |= other->node && !other->ended() && other->node != task.node;
+    });
+    if (is_apart) return broken(short_name(task) + " is placed away from volume " + volume);
+  }
+  return {};
+}
+
 }  // namespace
 
 bool is_down(const store::Row<model::Node>& node) {
@@ -229,6 +254,7 @@ Status ServiceChecks::check(const Decision& decision) {
     for (const TaskRow& task : tasks) {
       if (!may_lose_volume) SKEP_TRY(check_lost_node(decision, task, tasks));
       SKEP_TRY(check_host_port(decision, task));
+      SKEP_TRY(check_shared_volumes(decision, *task));
     }
   }
   if (decision.service.job) SKEP_TRY(check_job(decision, slots));

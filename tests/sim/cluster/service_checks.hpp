@@ -2,6 +2,7 @@
 //
 //   - It has the slots that its mode asks for, none with more than two wanted tasks, and no node runs
 //     more of them than its limit. No task is told to run where another has its host port.
+//   - A task that shares a local volume is placed where the other sharers run, and have their data.
 //   - A job runs no more slots at a time than it may, and none again that has completed.
 //   - An update begins no more slots at a time than its parallelism, and stops no more.
 //   - It stays above its floor: all replicas serve with start-first, and all but the parallelism with

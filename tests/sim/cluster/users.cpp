@@ -34,11 +34,13 @@ bool has_room(const store::View& view, const model::ServiceSpec& spec) {
 }
 
 // Whether a task waits for the local volume of a node that was removed, or that a constraint excludes.
+// Or for shared volumes that are on two nodes.
 bool has_lost_its_data(const store::View& view, const model::Service& service) {
   bool lost = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     const std::string& error = task->status.error;
-    for (const char* why : {"it has left the cluster", "constraints not satisfied"})
+    for (const char* why :
+         {"it has left the cluster", "constraints not satisfied", " is on ", "on both"})
       lost |= error.starts_with("waiting for") && error.find(why) != std::string::npos;
   });
   return lost;
@@ -53,6 +55,16 @@ bool waits_in_vain(const store::View& view, const model::Service& service) {
   const model::ServiceSpec& spec = *view.spec_of(*other);
   return (model::is_global(spec.mode) && slots_wanted(view, spec) == 0) ||
          (!other->job && service.waits_for.ends_with("complete"));
+}
+
+// Two volumes, so that a service with both can tie two others together.
+void draw_shared_volumes(Random& random, model::ServiceSpec& spec) {
+  spec.labels["skep.volumes"] = "share";
+  std::vector<model::Mount>& mounts = spec.task.container.mounts;
+  mounts = {{model::MountType::volume, "left", "/left"},
+            {model::MountType::volume, "right", "/right"}};
+  if (random.per_mille(600))
+    mounts.erase(random.per_mille(500) ? mounts.begin() : mounts.begin() + 1);
 }
 
 // Does nothing in a global mode.
@@ -72,7 +84,8 @@ Users::Users(Machines& machines, Nodes& nodes, Checks& checks, bool has_volumes)
       services_max_(random_.between(1, 3)),
       bad_images_(one_of<uint64_t>(random_, {0, 150, 400})),
       node_changes_(one_of<uint64_t>(random_, {0, 100, 300})),
-      has_volumes_(has_volumes) {}
+      has_volumes_(has_volumes),
+      shares_volumes_(!has_volumes && random_.per_mille(300)) {}
 
 void Users::begin(Time end) {
   for (uint64_t i = 1; i <= services_max_; ++i) {
@@ -207,6 +220,8 @@ model::ServiceSpec Users::draw_spec(std::string name) {
     spec.task.placement.emplace().constraints = {"node.id==" + node.str()};
   }
   if (has_volumes_) draw_volumes(spec);
+  const bool fits_one_node = !spec.task.placement && !spec.endpoint && !model::is_global(spec.mode);
+  if (shares_volumes_ && fits_one_node) draw_shared_volumes(random_, spec);
   return spec;
 }
 
@@ -327,8 +342,8 @@ void Users::repair() {
     const std::optional<model::UpdateStatus>& status = service->update_status;
     const bool paused = status && (status->state == model::UpdateState::paused ||
                                    status->state == model::UpdateState::rollback_paused);
-    const bool stranded =
-        has_lost_its_data(view, *service) && spec.labels.emplace("skep.volumes", "move").second;
+    const bool stranded = has_lost_its_data(view, *service) &&
+                          std::exchange(spec.labels["skep.volumes"], "move") != "move";
     if (model::has_canary(*service) && !paused)
       return submit(*leader, {"promote " + service->name, manager::PromoteCanary{service->id}});
     if (model::has_canary(*service)) {

@@ -55,6 +55,7 @@ class Users {
   uint64_t bad_images_;    // per mille
   uint64_t node_changes_;  // per mille
   bool has_volumes_;
+  bool shares_volumes_;  // local ones
   uint64_t images_ = 0;
   uint64_t writes_ = 0;
 };

@@ -1,0 +1,67 @@
+// Shared volumes, ports on one address and dotted names: the cases that no transcript can show.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/model/roles.hpp"
+#include "core/model/validate.hpp"
+#include "core/scheduler/homes.hpp"
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::test {
+namespace {
+
+model::ServiceSpec sharer_spec(const std::string& name) {
+  model::ServiceSpec spec = World::spec(name, 1);
+  spec.labels["skep.volumes"] = "share";
+  spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+  return spec;
+}
+
+TEST_CASE("a port on one address needs no admin, but a node that knows the label") {
+  World world(1);
+  world.ask([&](store::Draft& draft) {
+    model::Node old = *draft.node(world.node(0));
+    old.description.feature_level = model::FeatureLevel::volumes;
+    draft.put(old);
+    return 0;
+  });
+  model::ServiceSpec spec = World::spec("db", 1);
+  spec.endpoint.emplace().ports = {{.target = 80, .published = 80}};
+  spec.labels["skep.publish.address"] = "127.0.0.1:80";
+  CHECK_FALSE(model::validate_service_spec(spec));  // it would be in the mesh
+  spec.endpoint->ports[0].mode = model::PublishMode::host;
+  CHECK(model::host_access(spec).empty());
+  CHECK(world.tasks(world.create(spec)).at(0)->status.error ==
+        "no suitable node (skep is too old on 1 node)");
+}
+
+TEST_CASE("a drain warns of every sharer") {
+  World world(2);
+  for (const char* name : {"a", "b"}) world.create(sharer_spec(name));
+  world.agents_obey();
+  CHECK(scheduler::drain_warning(world.store(), *world.store().node(world.node(0)))
+            .starts_with("the tasks of a, b stop"));
+}
+
+TEST_CASE("a volume that its node finds to be on a server ties no sharer to that node") {
+  World world(2);
+  const auto first = world.tasks(world.create(sharer_spec("a"))).at(0);
+  REQUIRE(world.set_availability(0, model::NodeAvailability::pause));
+  const model::ServiceId second = world.create(sharer_spec("b"));
+  CHECK(world.tasks(second).at(0)->node.none());
+  world.ask([&](store::Draft& draft) {
+    const model::TaskStatus status{.state = model::TaskState::running,
+                                   .nonlocal_volumes = {"data"}};
+    planner::report_status(draft, first->node, {{first->id, status}}, world.now());
+    return 0;
+  });
+  CHECK(world.tasks(second).at(0)->node == world.node(1));
+}
+
+TEST_CASE("a name may have single dots inside") {
+  CHECK(model::validate_name("Name", "example.org_web.1"));
+  for (const char* name : {".a", "a.", "a..b"}) CHECK_FALSE(model::validate_name("Name", name));
+}
+
+}  // namespace
+}  // namespace skep::test
