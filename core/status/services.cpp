@@ -135,9 +135,11 @@ Reason failure_of(const store::View& view, const Task& task) {
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
-// Most deploys wait a little for a dependency. One that fails has a problem of its own.
+// Most deploys wait a little for a dependency. A remark in parentheses says that it has failed or
+// is missing, which is a problem at once.
 bool is_brief_wait(const std::string& message, model::WallTime since, model::WallTime now) {
-  return message.starts_with(model::kWaitsForService) && now - since < kStepPatience;
+  return message.starts_with(model::kWaitsForService) && !message.ends_with(')') &&
+         now - since < kStepPatience;
 }
 
 // Nullopt while the slot is only starting, or is done.
