@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 
-#include <cstdio>
+#include <algorithm>
 #include <iostream>
 #include <nlohmann/json.hpp>
 
@@ -21,17 +21,18 @@ namespace {
 struct ImportOptions {
   std::optional<std::string> from, image;
   bool yes = false, dry_run = false, with_login = false, take_over = false;
-  Words stopped;
+  Assurances assured;
 };
 
 std::string stack_in(const Json& spec) {
   return text_at(spec, std::string("/Labels/") + model::kStackLabel);
 }
 
-// Stores a job without running it. With "?dry-run=1", asks whether skep takes any spec.
+// Stores a job without running it. With "?dry-run=1", asks whether skep takes a spec and `networks`.
 Status deploy_alone(const Daemon& skep, const Json& spec, const std::string& login,
-                    const std::string& query) {
+                    const std::string& query, const Json& networks = Json::array()) {
   Json body = Json::parse(R"({"ResolveImage":"never","SkipJobs":true})");
+  body["Networks"] = networks;
   body["Services"] += spec;
   body["RegistryAuth"][text_at(spec, "/Name")] = login;
   const std::string stack = stack_in(spec).empty() ? kImportName : stack_in(spec);
@@ -48,12 +49,10 @@ class Import {
     SKEP_TRY(plan_machines());
     SKEP_TRY_ASSIGN(tasks_, swarm_.get("/tasks"));
     for (const char* kind : {"network", "config", "secret", "service"}) SKEP_TRY(plan(kind));
-    for (const auto& [machine, names] : with_data_)
-      tell("Before " + machine + " leaves, stop these in the swarm, or it starts them elsewhere: " +
-           model::join({names.begin(), names.end()}, " "));
+    const std::string image = options_.image.value_or("busybox");
     if (!new_["secret"].empty())
-      tell(std::string("To read the secrets, the swarm will run the service ") + kReaderName +
-           " for a moment.");
+      tell("To read the secrets, the swarm will run " + image + " for a moment, as the service " +
+           kReaderName + ".");
     if (options_.dry_run) return refused_.empty() ? 0 : 1;
     if (!options_.yes) {
       std::cout << "Go on? [y/N] " << std::flush;
@@ -61,8 +60,7 @@ class Import {
           !std::getline(std::cin, answer) || !model::is_among(answer, "y Y yes"))
         return fail(ErrorKind::cancelled, "nothing was imported");
     }
-    if (!new_["secret"].empty())
-      SKEP_TRY(read_secrets(swarm_, options_.image.value_or("busybox"), new_["secret"]));
+    if (!new_["secret"].empty()) SKEP_TRY(read_secrets(swarm_, image, new_["secret"]));
     SKEP_TRY(store_machines());
     for (const std::string kind : {"network", "config", "secret", "service"}) {
       for (const Json& object : new_[kind]) {
@@ -71,8 +69,8 @@ class Import {
       }
     }
     tell(
-        "Next, on each machine: `docker swarm leave`, `skep swarm join`, `skep import "
-        "--take-over`.");
+        "Before a machine leaves, pause all nodes of the swarm, or it may start a database "
+        "elsewhere without its data. docs/from-swarm.md has the next steps.");
     if (refused_.empty()) return 0;
     return fail(ErrorKind::unimplemented,
                 "not imported: " + model::printable(model::join(refused_, ", ")));
@@ -92,15 +90,12 @@ class Import {
     for (const Json& node : *nodes) {
       const std::string name = hostnames_[text_at(node, "/ID")] =
           text_at(node, "/Description/Hostname");
-      if (text_at(node, "/Status/State") == "down") {
-        tell("machine " + name +
-             " is down; a service with data there won't start before it is taken over");
-      } else if (!machines_.emplace(name, compact(value_at(node, "/Spec"))).second) {
-        return fail(ErrorKind::conflict,
-                    "two machines have the host name " + model::printable(name) + "; rename one");
-      } else if (const Json& labels = value_at(node, "/Spec/Labels"); !labels.empty()) {
-        tell("machine " + name + " will get the labels " + labels_text(labels));
-      }
+      if (!machines_.emplace(name, value_at(node, "/Spec")).second)
+        return fail(ErrorKind::conflict, "two of the swarm's nodes have the host name " +
+                                             model::printable(name) + "; remove or rename one");
+      const std::string labels = labels_text(value_at(node, "/Spec/Labels"));
+      tell("machine " + name + ": " + text_at(node, "/Status/State") + ", " +
+           text_at(node, "/Spec/Availability") + (labels.empty() ? "" : ", labels " + labels));
     }
     return {};
   }
@@ -118,8 +113,10 @@ class Import {
         continue;
       Words notes;
       if (present.contains(name)) {
-        tell("keep " + kind + " " + name + ", which skep has already");
-        if (kind == "service") notice_move(object, present[name]["Spec"]);
+        const Status current =
+            kind == "service" ? check_current(object, present[name]["Spec"]) : Status();
+        current ? tell("keep " + kind + " " + name + ", which skep has already")
+                : refuse(kind + " " + name, current.error());
         continue;
       }
       const Result<Json> spec = kind == "network"   ? network_spec(object)
@@ -138,19 +135,33 @@ class Import {
   }
 
   // Only the user can tell which of two machines has the data that counts.
-  void notice_move(const Json& service, const Json& imported) const {
+  Status check_current(const Json& service, const Json& imported) const {
+    Json before = import_state(imported);
+    if (before.is_null() || flag_at(before, "/Started")) return {};
+    const std::string advice =
+        " since its import; to take it as it is now, remove it in skep and import again";
+    if (before["Version"] != value_at(service, "/Version/Index"))
+      return fail(ErrorKind::conflict, "it has changed" + advice);
     Words ignored;
-    const Json before = import_state(imported);
-    const Json now =
-        import_state(stopped_copy(service, tasks_, hostnames_, ignored).value_or(Json()));
-    if (integer_at(before, "/Data") != 0 && !now.is_null() &&
-        value_at(before, "/Machines") != now["Machines"])
-      tell("    it has moved from " + compact(value_at(before, "/Machines")) + " to " +
-           compact(now["Machines"]) +
-           "; to take the data from there, remove it in skep and import again");
+    SKEP_TRY_ASSIGN(const Json copy, stopped_copy(service, tasks_, hostnames_, ignored));
+    const Json machines = import_state(copy)["Machines"];
+    if (before["Data"] == Data::none || before["Machines"] == machines) return {};
+    return fail(ErrorKind::conflict, "it has moved from " + compact(before["Machines"]) + " to " +
+                                         compact(machines) + advice);
   }
 
-  static Result<Json> network_spec(const Json& network) {
+  Status check_imported(const std::string& what) const {
+    if (std::ranges::count(refused_, what) == 0) return {};
+    return fail(ErrorKind::precondition, "it needs the " + what);
+  }
+
+  Result<std::string> login_for(const std::string& image) const {
+    if (!options_.with_login) return "";
+    SKEP_TRY_ASSIGN(const Json config, read_docker_config());
+    return registry_login(config, image);
+  }
+
+  Result<Json> network_spec(const Json& network) const {
     if (text_at(network, "/Driver") != "overlay")
       return fail(ErrorKind::unimplemented,
                   "skep has no " + text_at(network, "/Driver") + " networks");
@@ -159,6 +170,9 @@ class Import {
          {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Labels", "Options"})
       spec[key] = network.value(key, Json());
     if (spec["Options"].is_object()) spec["Options"].erase(std::string(model::kVxlanIdOption));
+    Json stand_in = Json::parse(R"({"TaskTemplate":{"ContainerSpec":{"Image":"none"}}})");
+    stand_in["Name"] = kImportName;  // a deploy needs a service
+    SKEP_TRY(deploy_alone(skep_, stand_in, "", "?dry-run=1", Json::array({spec})));
     return spec;
   }
 
@@ -191,19 +205,28 @@ class Import {
     for (Json& attachment : networks) {
       SKEP_TRY_ASSIGN(const Json network,
                       swarm_.get("/networks/" + url_escape(text_at(attachment, "/Target"))));
-      if (!model::is_node_network(text_at(network, "/Name"))) SKEP_TRY(network_spec(network));
+      SKEP_TRY(check_imported("network " + text_at(network, "/Name")));
       attachment["Target"] = text_at(network, "/Name");
     }
     spec["TaskTemplate"]["Networks"] = networks;
+    for (const Json& secret : array_at(spec, "/TaskTemplate/ContainerSpec/Secrets"))
+      SKEP_TRY(check_imported("secret " + text_at(secret, "/SecretName")));
+    const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
+    SKEP_TRY_ASSIGN(const std::string login, login_for(image));
+    const Result<Response> found =
+        skep_.client().call(Method::get, "/distribution/" + url_escape(image) + "/json", {},
+                            {.headers = {{"X-Registry-Auth", login}}});
+    if (!found)
+      return fail(found.error().within(
+          "skep can't find its image, which may need --with-registry-auth or `skep image push`"));
     if (state.is_null()) {
       notes.push_back("it is a job, and won't run again");
       return spec;
     }
+    if (value_at(state, "/Mode/Replicated/Replicas") == 0) return spec;
     const std::set<std::string> unique = state["Machines"];
     const Words machines(unique.begin(), unique.end());
     const bool needs_all = state["Data"] != Data::none && spec["Mode"].contains("Replicated");
-    for (const std::string& machine : needs_all ? machines : Words())
-      with_data_[machine].insert(text_at(spec, "/Name"));
     notes.push_back(
         state["Data"] == Data::shared || machines.empty()
             ? "stopped until all machines are taken over, or you name it with --stopped-in-swarm"
@@ -211,16 +234,21 @@ class Import {
     return spec;
   }
 
-  // Keeps the machines that have left since the last run.
+  // Keeps the machines that have left since the first run, and the availability from before the pause.
   Status store_machines() {
-    const Result<Json> record = skep_.get(std::string("/configs/") + kImportName);
-    if (!record && record.error().kind != ErrorKind::not_found) return fail(record.error());
-    Json spec = value_at(record.value_or(Json()), "/Spec");
+    SKEP_TRY_ASSIGN(const Json record, machine_record(skep_));
+    Json spec = value_at(record, "/Spec");
     spec["Name"] = kImportName;
     spec["Data"] = model::to_base64(
         "The labels list the machines of the swarm that `skep import` has read.\n");
-    for (const auto& [name, node] : machines_) spec["Labels"].emplace(name, node);
-    return record ? update_spec(skep_, "configs", *record, spec) : create("config", spec);
+    for (auto& [name, node] : machines_) {
+      Json& label = spec["Labels"][name];
+      if (!label.is_null())
+        node["Availability"] =
+            text_at(Json::parse(text_at(label, ""), nullptr, false), "/Availability");
+      label = compact(node);
+    }
+    return record.is_null() ? create("config", spec) : update_spec(skep_, "configs", record, spec);
   }
 
   Status create(const std::string& kind, Json spec) {
@@ -235,10 +263,7 @@ class Import {
           reference[noun + "ID"] = file["ID"];
         }
       }
-      if (options_.with_login) {
-        SKEP_TRY_ASSIGN(const Json config, read_docker_config());
-        SKEP_TRY_ASSIGN(login, registry_login(config, text_at(container, "/Image")));
-      }
+      SKEP_TRY_ASSIGN(login, login_for(text_at(container, "/Image")));
       if (import_state(spec).is_null()) return deploy_alone(skep_, spec, login, "");
     }
     SKEP_TRY_ASSIGN(const Json made,
@@ -249,15 +274,20 @@ class Import {
 
   const Daemon &swarm_, &skep_;
   const ImportOptions& options_;
-  Json tasks_;                                              // the swarm's
-  std::map<std::string, std::string> hostnames_;            // by node id
-  std::map<std::string, std::string> machines_;             // each node's spec, by host name
-  std::map<std::string, Json> new_;                         // the objects to create, by kind
-  std::map<std::string, std::set<std::string>> with_data_;  // services, by machine
+  Json tasks_;                                    // the swarm's
+  std::map<std::string, std::string> hostnames_;  // by node id
+  std::map<std::string, Json> machines_;          // each node's spec, by host name
+  std::map<std::string, Json> new_;               // the objects to create, by kind
   Words refused_;
 };
 
 }  // namespace
+
+Result<Json> machine_record(const Daemon& skep) {
+  const Result<Json> record = skep.get(std::string("/configs/") + kImportName);
+  if (!record && record.error().kind == ErrorKind::not_found) return Json();
+  return record;
+}
 
 void tell(const std::string& line) {
   std::cout << model::printable(line) << std::endl;
@@ -284,21 +314,23 @@ void add_import_commands(Command root, const Session& session) {
   command.flag("--take-over", options.take_over,
                "On a machine that has left the swarm: copy its volumes, and start its services");
   command.list(
-      "--stopped-in-swarm", options.stopped, "list",
+      "--stopped-in-swarm", options.assured.stopped, "list",
       "With --take-over: a service that may start now, since you have stopped it in the swarm");
+  command.list("--lost", options.assured.lost, "list",
+               "With --take-over: a machine that is gone for good, and isn't waited for");
   command.run([&](const Words&) -> Result<int> {
-    if (options.take_over ? options.dry_run || options.image || options.with_login
-                          : !options.stopped.empty())
-      return fail(
-          ErrorKind::invalid,
-          "--take-over goes with --from and --stopped-in-swarm only, and the latter needs it");
+    if (options.take_over && (options.dry_run || options.image || options.with_login))
+      return fail(ErrorKind::invalid,
+                  "--take-over excludes --dry-run, --image and --with-registry-auth");
+    if (!options.take_over && !(options.assured.stopped.empty() && options.assured.lost.empty()))
+      return fail(ErrorKind::invalid, "--stopped-in-swarm and --lost need --take-over");
     SKEP_TRY_ASSIGN(const Daemon docker, Daemon::open(options.from.value_or(kLocalDockerSocket)));
     SKEP_TRY_ASSIGN(const Daemon skep, session.daemon());
     if (!skep.get("/skep/v1/status"))
       return fail(ErrorKind::precondition,
                   skep.client().address() + " isn't a manager of skep; name one with -H");
     if (!options.take_over) return Import(docker, skep, options).run();
-    SKEP_TRY(take_over(docker, skep, options.stopped));
+    SKEP_TRY(take_over(docker, skep, options.assured));
     return 0;
   });
 }

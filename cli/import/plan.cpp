@@ -39,7 +39,7 @@ void confine(Json& spec, const std::string& value) {
   spec["TaskTemplate"]["Placement"]["Constraints"] = constraints;
 }
 
-// For each slot, the node of the newest task that got as far as a container.
+// For each slot, the newest task that got as far as a container.
 std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& service,
                                                                   const Json& tasks) {
   const auto rank = [](const Json& task) {
@@ -71,19 +71,34 @@ Words constraints_by_hostname(const Json& spec,
   return constraints;
 }
 
+// A bind has no home, so only the placement can keep replicas at their folders. Returns a note.
+std::string keep_at_binds(Json& placement, const Words& machines,
+                          const std::map<std::string, std::string>& hostnames) {
+  if (std::ranges::count(machines, machines[0]) == std::ssize(machines)) {
+    placement["Constraints"] += "node.hostname==" + machines[0];
+    return "it gets a constraint to " + machines[0] + ", where its bind is";
+  }
+  ptrdiff_t most = 0;
+  for (const auto& [id, host] : hostnames) {
+    const ptrdiff_t replicas = std::ranges::count(machines, host);
+    if (replicas == 0) placement["Constraints"] += "node.hostname!=" + host;
+    most = std::max(most, replicas);
+  }
+  placement["MaxReplicas"] = most;
+  return "because of its bind it is kept off the swarm's other machines, and limited to " +
+         std::to_string(most) + " per node";
+}
+
 }  // namespace
 
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
                           const std::map<std::string, std::string>& hostnames, Words& notes) {
   const auto cannot = [](const std::string& why) { return fail(ErrorKind::unimplemented, why); };
   Json spec = value_at(service, "/Spec");
-  Json& constraints = spec["TaskTemplate"]["Placement"]["Constraints"] =
-      constraints_by_hostname(spec, hostnames);
-  if (text_at(spec, "/TaskTemplate/ContainerSpec/Image").find('@') == std::string::npos)
-    notes.push_back("its image has no digest; if no registry has it, run `skep image push`");
+  spec["TaskTemplate"]["Placement"]["Constraints"] = constraints_by_hostname(spec, hostnames);
   if (service.contains("JobStatus")) return spec;
   Data data = Data::none;
-  bool has_bind = false, has_template = false;
+  bool has_bind = false, by_slot = false;
   for (const Json& mount : array_at(spec, kMountsPath)) {
     const std::string type = text_at(mount, "/Type"), source = text_at(mount, "/Source");
     if (type == "cluster") return cannot("it has a CSI volume, and skep has other drivers");
@@ -93,38 +108,52 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
       notes.push_back("its anonymous volume at " + text_at(mount, "/Target") + " starts empty");
     data = std::max(data, data_in(mount));
     has_bind |= type == "bind" && data_in(mount) == Data::shared;
-    has_template |= source.find("{{") != source.npos;
+    by_slot |= source.find(".Task.Slot") != source.npos;
   }
   Words machines;
-  const bool has_slot_data =
-      (has_bind || !volumes_of_slot(spec, 1).empty()) && !is_global_spec(spec);
+  // Before Swarm had jobs, a migration was a service that isn't restarted.
+  bool has_ended =
+      model::is_among(text_at(spec, "/TaskTemplate/RestartPolicy/Condition"), "none on-failure");
   for (const auto& [slot, task] : last_tasks(service, tasks)) {
     if (const auto host = hostnames.find(text_at(*task, "/NodeID")); host != hostnames.end())
       machines.push_back(host->second);
-    if (has_template && has_slot_data && slot.first != std::ssize(machines))
+    if (by_slot && !is_global_spec(spec) && slot.first != std::ssize(machines))
       return cannot("its slots have gaps, so its replicas would get other volumes");
+    has_ended &= text_at(*task, "/Status/State") == "complete";
   }
-  if (has_slot_data) {
+  const std::string volumes = model::join(volumes_of_slot(spec, 1), " ");
+  if ((has_bind || !volumes.empty()) && !is_global_spec(spec)) {
     if (std::ssize(machines) != integer_at(spec, "/Mode/Replicated/Replicas") || machines.empty())
       return cannot("the swarm doesn't show where its data is; run all its replicas there first");
-    if (model::join(volumes_of_slot(spec, 1), "").find("{{") != std::string::npos)
+    if (volumes.find("{{") != volumes.npos)
       return cannot(
           "a volume's name has a template other than {{.Task.Slot}} and {{.Service.Name}}");
-    if (has_bind && std::ranges::count(machines, machines[0]) == std::ssize(machines)) {
-      constraints += "node.hostname==" + machines[0];
-      notes.push_back("it gets a constraint to " + machines[0] + ", where its bind is");
-    } else if (has_bind) {
-      notes.push_back("its replicas may start on other machines, where its bind has other files");
-    }
-    spec["Labels"][std::string(model::kVolumesLabel)] = "pin";
+    if (volumes.empty() && by_slot &&
+        std::ranges::count(machines, machines[0]) < std::ssize(machines))
+      return cannot("each slot has its own bind, and might start on another slot's machine");
+    if (has_bind)
+      notes.push_back(keep_at_binds(spec["TaskTemplate"]["Placement"], machines, hostnames));
+    if (!volumes.empty()) spec["Labels"][std::string(model::kVolumesLabel)] = "pin";
+  }
+  if (has_ended && !machines.empty()) {
+    if (is_global_spec(spec))
+      return cannot("it has run to its end, and would run again on each node");
+    spec["Mode"]["Replicated"]["Replicas"] = 0;
+    notes.push_back("it has run to its end, so it keeps 0 replicas");
   }
   Json state;
   state["Data"] = data;
   state["Machines"] = machines;
+  state["Version"] = value_at(service, "/Version/Index");
   state["Mode"] = spec["Mode"];
   state["Ports"] = array_at(service, "/Endpoint/Ports");  // with the numbers that the swarm chose
   spec["Labels"][kImportName] = compact(state);
-  spec["EndpointSpec"]["Ports"] = Json::array();
+  // Host-mode ports open only with a task. Adding them later would be an update, which an early
+  // failure could roll back.
+  Json& ports = spec["EndpointSpec"]["Ports"] = Json::array();
+  for (const Json& port : state["Ports"]) {
+    if (text_at(port, "/PublishMode") == "host") ports += port;
+  }
   if (!is_global_spec(spec)) spec["Mode"]["Replicated"]["Replicas"] = 0;
   confine(spec, "not-yet");
   return spec;
@@ -136,19 +165,27 @@ Json import_state(const Json& spec) {
   return state.is_object() ? state : Json();
 }
 
+Json with_volumes_of(Json spec, const std::string& machine, Data found) {
+  Json state = import_state(spec);
+  state["Copied"][machine] = true;
+  if (found == Data::shared) state["Data"] = found;
+  spec["Labels"][kImportName] = compact(state);
+  return spec;
+}
+
 Json advanced(Json spec, const std::set<std::string>& taken, size_t remaining, Swarm swarm) {
   Json state = import_state(spec);
   if (state.is_null()) return spec;
   if (!flag_at(state, "/Started")) {
-    const Json& machines = array_at(state, "/Machines");
-    const auto moved = std::ranges::count_if(taken, [&](const auto& name) {
-      return std::count(machines.begin(), machines.end(), name) > 0;
-    });
     const auto data = static_cast<Data>(integer_at(state, "/Data"));
-    const bool needs_all = data != Data::none && !is_global_spec(spec);
-    if (needs_all && moved < std::ssize(std::set<Json>(machines.begin(), machines.end())))
-      return spec;
-    if (remaining > 0 && swarm != Swarm::stopped && (moved == 0 || data == Data::shared))
+    bool any_moved = false;
+    for (const std::string machine : array_at(state, "/Machines")) {
+      any_moved |= taken.contains(machine);
+      const bool is_needed =
+          data != Data::none && (taken.contains(machine) || !is_global_spec(spec));
+      if (is_needed && !value_at(state, "/Copied").contains(machine)) return spec;
+    }
+    if (remaining > 0 && swarm != Swarm::stopped && (!any_moved || data == Data::shared))
       return spec;
     spec["Mode"] = state["Mode"];
     spec["EndpointSpec"]["Ports"] = state["Ports"];

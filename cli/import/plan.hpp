@@ -1,6 +1,6 @@
 // How a swarm's service moves to skep: what its stopped copy looks like, and when it may start.
 //
-// The copy has no replicas, no ports, and a constraint that no node meets. A label holds what it lacks,
+// The copy has no replicas, no ingress ports, and a constraint that no node meets. A label holds what it lacks,
 // and the machine that ran each task. So the later steps need no answer from the swarm, whose API goes
 // with its last manager.
 //
@@ -13,11 +13,11 @@
 
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
+#include "core/model/import_label.hpp"
 
 namespace skep::cli {
 
-// The label of a service whose move isn't finished. Also the config whose labels list the machines.
-inline constexpr const char* kImportName = "swarm-import";
+using model::kImportName;
 // Node label: the machine has left the swarm, and its volumes were copied.
 inline constexpr const char* kTakenOverLabel = "left-swarm";
 
@@ -33,8 +33,13 @@ enum class Data : uint8_t {
 Result<Json> stopped_copy(const Json& service, const Json& tasks,
                           const std::map<std::string, std::string>& hostnames, Words& notes);
 
-// The label's value: {"Data", "Machines": [one for each slot], "Mode", "Ports", "Started"}; else null.
+// The label's value, or null: "Data", "Machines" (one for each slot), the swarm's "Version", "Mode" and
+// "Ports", and later "Copied" (an object with host names as keys) and "Started".
 Json import_state(const Json& spec);
+
+// Records that the service's volumes on `machine` are in skep. `found` is what they turned out to be:
+// a spec doesn't show that an external volume is NFS. Requires: it has a state.
+Json with_volumes_of(Json spec, const std::string& machine, Data found);
 
 // The spec after the machines `taken` were taken over, with `remaining` still in the swarm. It may be the
 // same. `Swarm::stopped`: the user says that the swarm no longer runs the service.

@@ -78,7 +78,7 @@ Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets
   }
   sigset_t interrupt, before;
   sigemptyset(&interrupt);
-  sigaddset(&interrupt, SIGINT);
+  for (const int signal : {SIGINT, SIGTERM, SIGHUP}) sigaddset(&interrupt, signal);
   pthread_sigmask(SIG_BLOCK, &interrupt, &before);
   const Result<Json> made = swarm.post("/services/create", spec);
   const Status read = made ? read_each(swarm, text_at(*made, "/ID"), secrets) : fail(made.error());

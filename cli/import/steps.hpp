@@ -14,11 +14,18 @@ inline constexpr const char* kReaderName = "skep-import-secrets";
 // Removes its service also after an error or Ctrl-C.
 Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets);
 
-// Copies this machine's volumes from `docker`, labels its node, and starts the services that may. `skep`
-// is a manager, and `stopped` names services that the swarm no longer runs. It can be repeated.
-// Errors: precondition, if the machine is in the swarm or isn't a node.
-Status take_over(const Daemon& docker, const Daemon& skep, const Words& stopped);
+// What only the user can know of the swarm.
+struct Assurances {
+  Words stopped;  // services that it no longer runs
+  Words lost;     // machines that will never run again
+};
 
+// Copies this machine's volumes from `docker`, labels its node, and starts the services that may. `skep`
+// is a manager. It can be repeated. Errors: precondition, if the machine is in the swarm or isn't a node.
+Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured);
+
+// The config whose labels hold the spec of each of the swarm's nodes, by host name. Null if there is none.
+Result<Json> machine_record(const Daemon& skep);
 // Prints a line that may quote either cluster.
 void tell(const std::string& line);
 // Replaces the spec of an inspected object of that `kind`, such as "nodes".

@@ -44,11 +44,13 @@ class TakeOver {
  public:
   TakeOver(const Daemon& docker, const Daemon& skep) : docker_(docker), skep_(skep) {}
 
-  Status run(const Words& stopped) {
+  Status run(const Assurances& assured) {
     SKEP_TRY(find_machine());
-    for (const std::string& name : stopped) SKEP_TRY(skep_.get("/services/" + url_escape(name)));
+    for (const std::string& name : assured.stopped)
+      SKEP_TRY(skep_.get("/services/" + url_escape(name)));
+    if (!assured.lost.empty()) SKEP_TRY(forget(assured.lost));
+    SKEP_TRY(copy_volumes());
     if (taken_.insert(host_).second) {
-      SKEP_TRY(copy_volumes());
       const Json before = Json::parse(machines_.value(host_, ""), nullptr, false);
       Json spec = node_["Spec"];
       for (const auto& label : value_at(before, "/Labels").items())
@@ -56,10 +58,12 @@ class TakeOver {
       spec["Labels"][kTakenOverLabel] = "true";
       spec["Availability"] = text_at(before, "/Availability");
       SKEP_TRY(update_spec(skep_, "nodes", node_, spec));
+      if (text_at(before, "/Role") == "worker" && text_at(spec, "/Role") != "worker")
+        tell(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
     }
     // Published ports open on every node.
     for (const std::string& other : joined_) {
-      if (taken_.contains(other)) continue;
+      if (taken_.contains(other) || !machines_.contains(other)) continue;
       tell("Nothing starts before " + other +
            " is taken over too: it is a node, and the swarm may hold its ports.");
       return {};
@@ -69,10 +73,16 @@ class TakeOver {
       if (!taken_.contains(machine.key())) remaining.push_back(machine.key());
     }
     SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
-    for (const Json& service : services) SKEP_TRY(advance(service, remaining.size(), stopped));
+    Status all;  // one service that skep refuses doesn't keep the others down
+    for (const Json& service : services) {
+      if (const Status one = advance(service, remaining.size(), assured.stopped); !one) {
+        tell("CAN'T update service " + text_at(service, "/Spec/Name") + ": " + one.error().message);
+        all = fail(one.error().kind, "mend what is named above, and run this again");
+      }
+    }
     tell(remaining.empty() ? "All machines have moved."
                            : "Still in the swarm: " + model::join(remaining, ", ") + ".");
-    return {};
+    return all;
   }
 
  private:
@@ -84,21 +94,24 @@ class TakeOver {
     if (gethostname(own, sizeof own - 1) != 0 || host_ != own || geteuid() != 0)
       return not_yet("run this as root on " + host_);
     if (text_at(info, "/Swarm/LocalNodeState") != "inactive")
-      return not_yet(host_ + " is still in the swarm; run `docker swarm leave` first");
-    const Result<Json> record = skep_.get(std::string("/configs/") + kImportName);
-    if (!record && record.error().kind != ErrorKind::not_found) return fail(record.error());
-    if (record) machines_ = value_at(*record, "/Spec/Labels");
+      return not_yet(host_ + " is still in the swarm; docs/from-swarm.md shows how it leaves");
+    SKEP_TRY_ASSIGN(record_, machine_record(skep_));
+    machines_ = value_at(record_, "/Spec/Labels");
     if (!machines_.contains(host_))
       return not_yet("no swarm with a machine " + host_ + " was imported");
     SKEP_TRY_ASSIGN(const Json nodes, skep_.get("/nodes"));
     for (const Json& node : nodes) {
       const std::string name = text_at(node, "/Description/Hostname");
-      if (machines_.contains(name)) joined_.insert(name);
+      joined_.insert(name);
       if (value_at(node, "/Spec/Labels").contains(kTakenOverLabel)) taken_.insert(name);
       if (name == host_ && text_at(node, "/Status/State") == "ready") node_ = node;
     }
     if (node_.is_null())
       return not_yet(host_ + " isn't a ready node of skep; run `skep swarm join` first");
+    if (taken_.contains(host_) && !value_at(node_, "/Spec/Labels").contains(kTakenOverLabel))
+      return not_yet(host_ +
+                     " was taken over as another node, so its copies may be outdated; import into "
+                     "a new cluster");
     SKEP_TRY_ASSIGN(containers_, docker_.get("/containers/json"));
     for (const Json& container : containers_) {
       if (value_at(container, "/Labels").contains("com.docker.swarm.task.id"))
@@ -109,22 +122,43 @@ class TakeOver {
     return {};
   }
 
+  Status forget(const Words& lost) {
+    for (const std::string& name : lost) {
+      if (taken_.contains(name) || name == host_ || machines_.erase(name) == 0)
+        return fail(ErrorKind::invalid,
+                    "--lost: " + name + " isn't a machine that is still in the swarm");
+    }
+    record_["Spec"]["Labels"] = machines_;
+    return update_spec(skep_, "configs", record_, record_["Spec"]);
+  }
+
   Status copy_volumes() {
     SKEP_TRY_ASSIGN(const Json volumes, docker_.get("/volumes"));
     SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
     std::set<std::string> copied;
     for (const Json& service : services) {
-      Json spec = service["Spec"], state = import_state(spec);
-      if (state.is_null() && !flag_at(service, "/JobStatus/Skipped")) continue;
+      const Json &spec = service["Spec"], state = import_state(spec);
+      const bool is_due = state.is_null()
+                              ? flag_at(service, "/JobStatus/Skipped") && !taken_.contains(host_)
+                              : !value_at(state, "/Copied").contains(host_);
+      if (!is_due) continue;
+      const Words machines = array_at(state, "/Machines");
+      const bool has_slots = spec["Mode"].contains("Replicated");
+      Data found = Data::none;
       for (const Json& volume : array_at(volumes, "/Volumes")) {
-        if (!may_mount(service, text_at(volume, "/Name"))) continue;
-        if (copied.insert(text_at(volume, "/Name")).second) SKEP_TRY(copy_volume(volume));
-        if (is_folder(volume) || state.is_null()) continue;
-        state["Data"] = Data::shared;  // a spec doesn't show that of an external volume
-        spec["Labels"][kImportName] = compact(state);
+        const std::string name = text_at(volume, "/Name");
+        if (!may_mount(service, name)) continue;
+        if (!is_folder(volume)) found = Data::shared;
+        if (is_folder(volume) && has_slots && std::ranges::count(machines, host_) == 0) {
+          tell("service " + text_at(spec, "/Name") +
+               " last ran elsewhere, and won't use this machine's " + name);
+        } else if (copied.insert(name).second) {
+          SKEP_TRY(copy_volume(volume));
+        }
       }
-      if (spec != service["Spec"]) SKEP_TRY(update_spec(skep_, "services", service, spec));
-      if (spec["Mode"].contains("Replicated")) SKEP_TRY(record_homes(spec, state, copied));
+      if (has_slots) SKEP_TRY(record_homes(spec, machines, copied));
+      if (!state.is_null())
+        SKEP_TRY(update_spec(skep_, "services", service, with_volumes_of(spec, host_, found)));
     }
     return {};
   }
@@ -146,8 +180,8 @@ class TakeOver {
     Json wanted;
     for (const char* key : {"Name", "Driver", "Labels"}) wanted[key] = volume.value(key, Json());
     wanted["DriverOpts"] = value_at(volume, "/Options");
-    wanted["Labels"][kImportName] =
-        text_at(node_, "/ID");  // a copy from an earlier attempt is outdated
+    // Tells this copy from the outdated one of an earlier attempt.
+    wanted["Labels"][kImportName] = text_at(node_, "/ID");
     SKEP_TRY_ASSIGN(const Json made,
                     skep_.on_node(text_at(node_, "/ID")).post("/volumes/create", wanted));
     if (!is_folder(volume)) return {};
@@ -163,8 +197,8 @@ class TakeOver {
   }
 
   // Other machines may have an outdated volume of the same name.
-  Status record_homes(const Json& spec, const Json& state, const std::set<std::string>& copied) {
-    const Json& machines = array_at(state, "/Machines");
+  Status record_homes(const Json& spec, const Words& machines,
+                      const std::set<std::string>& copied) {
     for (size_t slot = 1; slot <= machines.size(); ++slot) {
       if (machines[slot - 1] != host_) continue;
       for (const std::string& volume : volumes_of_slot(spec, slot)) {
@@ -185,13 +219,15 @@ class TakeOver {
     const Json after =
         advanced(before, taken_, remaining,
                  std::ranges::count(stopped, name) > 0 ? Swarm::stopped : Swarm::may_run_it);
+    const bool starts = after != before && value_at(after, "/Mode/Replicated/Replicas") != 0;
     if (const Json state = import_state(before); !state.is_null() && !flag_at(state, "/Started"))
-      tell(after == before ? "service " + name + " stays stopped" : "start service " + name);
+      tell(starts ? "start service " + name : "service " + name + " stays stopped");
     return after == before ? Status() : update_spec(skep_, "services", service, after);
   }
 
   const Daemon &docker_, &skep_;
   std::string host_;
+  Json record_;      // the config that holds machines_
   Json machines_;    // the swarm's: each host name with its node's spec, as text
   Json node_;        // this machine's, in skep
   Json containers_;  // that Docker still runs here
@@ -200,8 +236,8 @@ class TakeOver {
 
 }  // namespace
 
-Status take_over(const Daemon& docker, const Daemon& skep, const Words& stopped) {
-  return TakeOver(docker, skep).run(stopped);
+Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured) {
+  return TakeOver(docker, skep).run(assured);
 }
 
 }  // namespace skep::cli

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/files.hpp"
+#include "core/model/import_label.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/roles.hpp"
 #include "core/model/shared_volumes.hpp"
@@ -85,6 +86,10 @@ Status check_left_data(const model::ContainerSpec& before, const model::Containe
 Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
                        const model::ServiceSpec* before, model::ServiceSpec& spec,
                        std::vector<std::string>& warnings) {
+  if (before && before->labels.contains(model::kImportName))
+    return fail(ErrorKind::conflict,
+                "it is being imported, and might start without its data; take over the swarm's "
+                "machines first, or remove it");
   std::vector<std::string> own;
   if (before) SKEP_TRY(check_left_data(before->task.container, spec.task.container, own));
   if (before && before->mode.index() != spec.mode.index()) before = nullptr;
