@@ -61,10 +61,10 @@ start_firewalld() {
 # dockerd NODE ARGUMENTS...: the docker client, against the node's dockerd.
 dockerd() { on "$1" /usr/bin/docker -H unix:///run/dockerd.sock "${@:2}"; }
 
-# It shares the node's containerd, as on a real machine.
+# start_dockerd NODE [DAEMON.JSON]: it shares the node's containerd, as on a real machine.
 start_dockerd() {
   local folder=$SKEP_PLAYGROUND_DIR/$SKEP_PLAYGROUND_PREFIX$1
-  echo '{}' >"$folder/daemon.json"
+  echo "${2:-"{}"}" >"$folder/daemon.json"
   in_background "$1" dockerd /usr/sbin/dockerd -H unix:///run/dockerd.sock --containerd "$folder/containerd.sock" \
     --data-root "$folder/docker" --storage-driver overlay2 --config-file "$folder/daemon.json" \
     --exec-opt native.cgroupdriver=cgroupfs --cgroup-parent "/skep/$SKEP_PLAYGROUND_PREFIX$1"
