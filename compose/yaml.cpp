@@ -180,6 +180,13 @@ int add_yaml(yaml_document_t& document, const Json& json) {
 
 Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view text,
                                      Budget& budget) {
+  // libyaml takes quadratic time for these, before any budget sees them. A line may start after a
+  // character that isn't ASCII, too.
+  for (size_t at = text.find("%TAG"); at != text.npos; at = text.find("%TAG", at + 1)) {
+    const unsigned char before = at == 0 ? '\n' : text[at - 1];
+    if (before == '\n' || before == '\r' || before >= 0x80)
+      return fail(ErrorKind::invalid, name + ": a Compose file has no use for %TAG; remove it");
+  }
   return YamlReader(name, text, budget).documents();
 }
 
