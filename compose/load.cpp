@@ -285,9 +285,9 @@ Result<Disk::Entry> NoDisk::inspect(const std::string& path) const {
 }
 
 Result<std::string> NoDisk::read(const std::string& path) const {
-  return fail(
-      ErrorKind::invalid,
-      "this needs ." + path + " from your machine; run `skep stack deploy` in the file's folder");
+  return fail(ErrorKind::invalid,
+              "this needs " + (path == "/" ? "its folder" : Path(path).filename().string()) +
+                  " from your machine; run `skep stack deploy` in the file's folder");
 }
 
 Result<Project> load(const LoadOptions& options, const Disk& disk) {
