@@ -5,7 +5,9 @@ cluster without a leader. tests/integration/logins.py has the server's side of l
 
 SPDX-License-Identifier: Apache-2.0
 """
+import contextlib
 import http.server
+import pathlib
 import re
 import sys
 import tempfile
@@ -248,23 +250,28 @@ def a_file_is_deployed_changed_and_rolled_back(page):
     page.click("Deploy a file")
     page.paste("#variables", "PASSWORD=hush")
     review(page, BLOG + SPARE)
-    page.sees("blog_app service\nis created", ".changes")
+    page.sees("blog_app service\nwill be created", ".changes")
     page.sees("cpu_shares is ignored", ".notes")
-    page.sees("skep stack deploy --detach -c compose.yaml --env-file .env blog", "dialog")
+    command = page.text(".command code")
     assert "blog" not in skep("service ls") + skep("network ls")
     confirm(page, "Deploy")
     page.sees("2 of 2 tasks", ".heading")
     first = spec("blog_app")
     assert first["TaskTemplate"]["ContainerSpec"]["Env"] == ["PASSWORD=hush"], first
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
+        pathlib.Path("compose.yaml").write_text(BLOG + SPARE)
+        pathlib.Path(".env").write_text("PASSWORD=hush")
+        skep(command.removeprefix("skep "))
+    assert len(engine().get("/skep/v1/stacks/blog/history")) == 1, "the command means something else"
 
     page.click("Deploy a file")
     page.click("Show the difference")  # of the text that is still there
     page.sees("Nothing would change", "dialog")
     page.counts(1, "dialog .primary:disabled")
     confirm(page, "Cancel")
-    page.click("Remove its services that aren't in the file", "label")
+    page.click("Prune: remove its services that the file lacks", "label")
     review(page, BLOG.replace("{PASSWORD: ", f"{{A: '{HTML}', PASSWORD: "))
-    page.sees("blog_spare service\nis removed", ".changes")
+    page.sees("blog_spare service\nwill be removed", ".changes")
     assert page.text("del, ins") == f"A={HTML}", page.text("dialog")
     skep("service update -d --label-add by=another blog_app")
     page.click("Deploy", "dialog button")
@@ -278,12 +285,13 @@ def a_file_is_deployed_changed_and_rolled_back(page):
     page.sees("2 changed outside a deploy")
     page.click("Roll back to 1")
     page.sees(f"A={HTML}", "del")
+    assert "blog_spare" in skep(page.text(".command code").removeprefix("skep "), "--dry-run")
     confirm(page, "Roll back to 1")
     page.sees("4 rollback to 1")
     assert spec("blog_app") == first and "blog_spare" in skep("service ls")
     page.go("events")
     page.sees("rolled back stack blog")
-    assert page.text().count("deployed stack blog") == 2 and "compose" not in page.text(), page.text()
+    assert page.text().count("deployed stack blog") == 3 and "compose" not in page.text(), page.text()
 
     page.log_in(link("--role", "read"))
     page.go("stacks/blog")
@@ -309,7 +317,7 @@ def an_error_points_at_its_line_and_the_text_stays_only_in_memory(page):
         page.sees(error, "dialog .notice")
         confirm(page, "Cancel")
     text = "#\n" * 100 + BLOG.replace("command", "comand")
-    for encoding, error in (("utf-16", "isn't text in UTF-8"), ("utf-8-sig", None)):
+    for encoding, error in (("utf-16-le", "isn't text in UTF-8"), ("utf-8-sig", None)):
         with tempfile.NamedTemporaryFile("w", encoding=encoding, newline="\r\n", buffering=1) as file:
             file.write(text)
             page.pick(file.name)
@@ -349,6 +357,8 @@ def the_manager_lends_a_file_neither_its_disk_nor_its_variables(_):
     assert "the variable PATH isn't set, so it is empty" in translate(BLOG + "    user: $PATH\n")[1]["Notes"]
     bomb = "x-0: &0 a\n" + "".join(f"x-{n + 1}: &{n + 1} [*{n}, *{n}, *{n}]\n" for n in range(30))
     assert translate(BLOG + bomb)[0] == 400
+    tags = "".join(f"%TAG !{n}! a\n" for n in range(60_000))  # they once held a thread for more than 10 s
+    assert translate(f"{tags}---\n{BLOG}")[0] == 400
     assert translate(BLOG + "#" * 2**20)[0] == 413
     for body in ([], {"File": 1}, {"File": BLOG, "Env": ""}):
         assert "the body must be" in engine().call("POST", "/skep/v1/compose", body)[1]["message"], body

@@ -12,11 +12,11 @@ import { Confirm } from "./dialog";
 import { Difference, differences } from "./difference";
 
 const ACTIONS = {
-  remove: { tone: "critical", text: "is removed" },
-  replace: { tone: "critical", text: "is removed, and created in its new mode" },
-  update: { tone: "busy", text: "is updated" },
-  retry: { tone: "busy", text: "tries again" },
-  create: { tone: "ok", text: "is created" },
+  remove: { tone: "critical", text: "will be removed" },
+  replace: { tone: "critical", text: "will be removed, and created in its new mode" },
+  update: { tone: "busy", text: "will be updated" },
+  retry: { tone: "busy", text: "will try again" },
+  create: { tone: "ok", text: "will be created" },
   keep: { tone: "idle", text: "stays" },
 } as const;
 
@@ -34,7 +34,7 @@ export const stackPath = (name: string, route: string) => `/skep/v1/stacks/${enc
 
 function ChangeRow({ Kind, Name, Action, Restarts, Fields = [] }: Change) {
   const { tone, text } = ACTIONS[Action];
-  const steps = (path: string) => path.split(/\.(?=[A-Z])/); // a label's name has dots of its own
+  const steps = (path: string) => path.split(/\.(?=[A-Z])|(?<=Labels)\./); // a label's name has dots of its own
   return (
     <li>
       <header>

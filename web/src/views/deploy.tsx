@@ -103,7 +103,7 @@ export function DeployView({ stack }: { stack: string }) {
             </label>
             <label class="switch">
               <input type="checkbox" checked={draft.prune} onChange={() => edit({ prune: !draft.prune })} />
-              Remove its services that aren't in the file
+              Prune: remove its services that the file lacks
             </label>
             {!fault?.source && <Failure error={fault?.message} />}
             <button class="primary" disabled={busy || !draft.input.text.trim()}>
