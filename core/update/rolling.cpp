@@ -437,6 +437,9 @@ bool UpdatePass::failed_too_often(const std::vector<Failure>& failures) {
     const TaskRow task = draft_.task(failure.task);
     if (!moves && (!task || !task->by_update || match_.outdated(*task))) continue;
     if (failure.ran_for && *failure.ran_for > config_.monitor) continue;
+    const bool may_end =
+        spec_->task.restart && spec_->task.restart->condition != model::RestartCondition::any;
+    if (may_end && task->status.state == TaskState::complete) continue;  // its work is done
     ++status_->failures;
     last_failed_ = failure.task;
   }

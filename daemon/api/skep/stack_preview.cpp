@@ -82,6 +82,18 @@ Status check_left_data(const model::ContainerSpec& before, const model::Containe
   return {};
 }
 
+// Whether both write to one volume at the same path, as a service does before and after it is renamed.
+bool has_same_data(const model::ServiceSpec& one, const model::ServiceSpec& other) {
+  for (const model::Mount& a : one.task.container.mounts) {
+    for (const model::Mount& b : other.task.container.mounts) {
+      if (model::may_be_local(a) && !a.read_only && !b.read_only && a.source == b.source &&
+          a.target == b.target)
+        return true;
+    }
+  }
+  return false;
+}
+
 // Keeps what a file can't know of a running service, and the whole spec if it means the same.
 Status settle_in_stack(const store::View& store, const docker_json::StackDeploy& deploy,
                        const model::ServiceSpec* before, model::ServiceSpec& spec,
@@ -123,9 +135,16 @@ Result<StackPreview> preview_deploy(const store::View& store, const model::Princ
   for (const auto& [name, service] : others) {
     if (deploy.prune) {
       change.removed.push_back(name);
-    } else {
-      warnings.push_back(name + " isn't in the file, and stays; --prune removes it");
+      continue;
     }
+    for (const model::ServiceSpec& spec : change.services) {
+      if (store.service_by_name(spec.name) || !has_same_data(spec, *store.spec_of(*service)))
+        continue;
+      return fail(ErrorKind::conflict,
+                  spec.name + " would write to the volume of " + name +
+                      ", which isn't in the file; add --prune if it was renamed");
+    }
+    warnings.push_back(name + " isn't in the file, and stays; --prune removes it");
   }
   return preview_change(store, principal, std::move(change), std::move(warnings));
 }
