@@ -43,8 +43,8 @@ class ComposeScript {
   }
 
   Result<std::string> deploy(const std::string& file) {
-    const compose::Translation plain =
-        *compose::translate(*load("services: {web: {image: a}}"), disk_);
+    SKEP_TRY_ASSIGN(const compose::Project plainest, load("services: {web: {image: a}}"));
+    SKEP_TRY_ASSIGN(const compose::Translation plain, compose::translate(plainest, disk_));
     SKEP_TRY_ASSIGN(const compose::Project project, load(file));
     SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
     std::string text;
