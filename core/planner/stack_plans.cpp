@@ -35,6 +35,13 @@ std::string_view unfit_setting(const model::Network& present, const model::Netwo
   return {};
 }
 
+// Any subnet and gateway will do where none is asked for.
+bool has_same_settings(const model::NetworkSpec& present, model::NetworkSpec wanted) {
+  if (!wanted.subnet) wanted.subnet = present.subnet;
+  if (!wanted.gateway) wanted.gateway = present.gateway;
+  return present == wanted;
+}
+
 Status drop_existing_networks(const store::View& view, model::StackChange& change,
                               std::vector<std::string>& warnings) {
   for (model::NetworkSpec& wanted : std::exchange(change.networks, {})) {
@@ -48,7 +55,7 @@ Status drop_existing_networks(const store::View& view, model::StackChange& chang
                                            ", and can't be changed; give it a new name");
     } else if (model::stack_name(present->spec.labels) != change.stack) {
       warnings.push_back(network + " exists outside this stack, and is used as it is");
-    } else if (present->spec != wanted) {
+    } else if (!has_same_settings(present->spec, wanted)) {
       warnings.push_back(network + " keeps its settings; give it a new name to change them");
     }
   }

@@ -40,8 +40,13 @@ asio::awaitable<void> look_up_tags(agent::Images& images, std::shared_ptr<TagLoo
   }
 }
 
-// A platform that the user chose wins over the image's.
-void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found) {
+// A platform that the user chose wins over the image's. The same digest keeps its platforms, which
+// Docker may have listed otherwise.
+void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
+                   const model::ServiceSpec* before) {
+  if (before && before->task.container.image.ends_with("@" + found.digest) &&
+      keep_digest(&before->task, task))
+    return;
   const std::optional<model::Placement> chosen = task.placement;
   pin_image(task, found);
   if (chosen && !chosen->platforms.empty()) task.placement = chosen;
@@ -65,7 +70,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
       continue;
     if (fixed) continue;
     if (const auto held = resolve_held_image(store, image)) {
-      pin_for_stack(task, *held);
+      pin_for_stack(task, *held, before.get());
     } else if (deploy.resolve_image != "never") {
       lookups->tags[{image, task.registry_auth}].users.emplace_back(&task, before);
     }
@@ -78,7 +83,7 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
   for (const auto& [key, tag] : lookups->tags) {
     for (const auto& [task, before] : tag.users) {
       if (tag.found) {
-        pin_for_stack(*task, *tag.found);
+        pin_for_stack(*task, *tag.found, before.get());
       } else {
         warnings.insert(without_lookup(tag.found.error(), before ? &before->task : nullptr, *task));
       }
