@@ -324,10 +324,12 @@ void place_with_volumes(Translator& stack) {
   for (const Node& node : stack.project.tree["services"]) {
     Json& spec = *next++;
     const std::set<std::string> volumes = local_volumes_in(spec);
-    const bool spread = (node["deploy.replicas"].amount > 1 && node["deploy.placement"]) ||
-                        std::ranges::any_of(volumes, [&](const auto& name) {
-                          return constraints[name].size() > 1;
-                        });
+    const bool has_host_port = std::ranges::any_of(
+        node["ports"], [](const Node& port) { return port["mode"].text == "host"; });
+    const bool spread =
+        (node["deploy.replicas"].amount > 1 && (node["deploy.placement"] || has_host_port)) ||
+        std::ranges::any_of(volumes,
+                            [&](const auto& name) { return constraints[name].size() > 1; });
     if (volumes.empty() ||
         !spec["Labels"].emplace(std::string(model::kVolumesLabel), spread ? "pin" : "share").second)
       continue;
