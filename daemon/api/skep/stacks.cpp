@@ -48,6 +48,8 @@ void pin_for_stack(model::TaskSpec& task, const agent::RemoteImage& found,
       keep_digest(&before->task, task))
     return;
   const std::optional<model::Placement> chosen = task.placement;
+  task.container.image =
+      model::familiar_image_name(model::full_image_name(task.container.image));  // with :latest
   pin_image(task, found);
   if (chosen && !chosen->platforms.empty()) task.placement = chosen;
 }
