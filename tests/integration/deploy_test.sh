@@ -16,7 +16,7 @@ version: "3.8"
 services:
   web:
     image: busybox:1.28.3
-    command: sh -c 'cat /greeting; exec sleep 900'
+    command: sh -c 'cat /greeting; exec httpd -f'
     stop_signal: KILL
     environment: {B: 2, A: "{{.Task.Slot}}"}
     labels: [tier=front]
