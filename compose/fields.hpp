@@ -147,10 +147,8 @@ inline constexpr Field kFileFields[] = {
 inline constexpr Field kReferenceFields[] = {
     {"target", "/File/Name"}, {"uid", "/File/UID"}, {"gid", "/File/GID"}, {"mode", "/File/Mode"}};
 
-inline constexpr Field kNetworkFields[] = {{"name", "/Name"},
-                                           {"labels", "/Labels"},
-                                           {"internal", "/Internal"},
-                                           {"attachable", "/Attachable"}};
+inline constexpr Field kNetworkFields[] = {
+    {"labels", "/Labels"}, {"internal", "/Internal"}, {"attachable", "/Attachable"}};
 inline constexpr Field kSubnetFields[] = {{"subnet", "/Subnet"},
                                           {"ip_range", "/IPRange"},
                                           {"gateway", "/Gateway"},

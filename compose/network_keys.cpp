@@ -15,10 +15,10 @@ namespace {
 // Adds an overlay to the body, unless it has one of that name.
 Json& stack_overlay(Translator& stack, const std::string& name) {
   for (Json& known : stack.deploy["Networks"]) {
-    if (known["Name"] == name) return known;
+    if (known["Name"] == stack.fitted(name)) return known;
   }
   Json& added = stack.deploy["Networks"].emplace_back();
-  added["Name"] = name;
+  added["Name"] = stack.fitted(name);
   added["Driver"] = "overlay";
   return added;
 }
@@ -109,7 +109,7 @@ Status translate_attachments(ServiceDraft& service) {
   const bool has_names = !joined.contains(std::string(model::kHostNetwork));
   SKEP_TRY_ASSIGN(const auto names, has_names ? host_names(service) : std::vector<std::string>());
   for (auto& [network, json] : joined) {
-    json["Target"] = network;
+    json["Target"] = stack.fitted(network);
     for (const std::string& name : names) {
       SKEP_TRY(stack.budget.spend(service.node.at, 1, name.size()));
       if (!model::is_node_network(network) &&

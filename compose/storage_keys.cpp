@@ -39,15 +39,11 @@ std::string in_project(const Translator& stack, const std::string& path) {
 
 // "app_conf-site-conf-1a2b3c". The hash is the path's. Volumes have these names: never change them.
 std::string name_for_path(const Translator& stack, const std::string& path) {
-  uint32_t hash = 2166136261;  // FNV-1a
   std::string name;
   for (const unsigned char c : in_project(stack, path)) {
-    hash = (hash ^ c) * 16777619;
     if (std::isalnum(c) || !name.empty()) name += std::isalnum(c) ? static_cast<char>(c) : '-';
   }
-  char digits[8];
-  std::snprintf(digits, sizeof digits, "-%06x", hash >> 8);
-  return stack.scoped(name.substr(0, kPathInNameMax) + digits);
+  return stack.scoped(name.substr(0, kPathInNameMax) + hash_suffix(in_project(stack, path)));
 }
 
 // A config can't be empty, but its template may expand to nothing.
@@ -101,9 +97,7 @@ class RelativeBind {
         (entry.kind == EntryKind::folder && entry.names.empty()))
       return use_volume();
     if (entry.kind == EntryKind::folder) {
-      // Files often omit :ro for these.
-      if (writable_ &&
-          !starts_with_any(target_, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint"))
+      if (writable_ && !is_only_read())
         return refuse("is a writable folder with files in it", "add :ro to send a copy, ");
       // Like a bind, it hides the image's files. A write fails, instead of getting lost.
       add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
@@ -115,6 +109,13 @@ class RelativeBind {
   }
 
  private:
+  // Files often omit :ro for settings, and for the source code that the service is built from.
+  bool is_only_read() const {
+    const Node& context = service_.node["build.context"];
+    return (context && (source_ == context.text || source_ == context.text + "/src")) ||
+           starts_with_any(target_, "/etc/ /usr/local/etc/ /usr/share/nginx/ /docker-entrypoint");
+  }
+
   Status refuse(const std::string& what, const std::string& first_way) const {
     return fail(ErrorKind::invalid, shown_ + " " + what + ", and the nodes don't have it; " +
                                         first_way +

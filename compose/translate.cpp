@@ -9,6 +9,7 @@
 #include "core/model/dependencies.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/validate.hpp"
 
 namespace skep::compose {
 namespace {
@@ -76,7 +77,8 @@ void note_leftovers(Translator& stack, const std::string& subject, const Node& n
   for (const Node& child : node) {
     if (child.taken || says_nothing(child)) continue;
     const std::string inner = path + (path.empty() || child.key.empty() ? "" : ".") + child.key;
-    if (any_taken(child) || (inner.starts_with("networks") && !child.is_scalar())) {
+    if (any_taken(child) ||
+        ((inner.starts_with("networks") || inner.starts_with("volumes")) && !child.is_scalar())) {
       note_leftovers(stack, subject, child, inner);
       continue;
     }
@@ -188,7 +190,8 @@ Status translate_dependencies(ServiceDraft& service) {
     dependency.take("required");
     if (!service.stack.project.tree["services"].find(dependency.key)) continue;  // it is optional
     for (const auto& [word, own] : kConditions) {
-      if (condition == word) entries.push_back(service.stack.scoped(dependency.key) + ":" + own);
+      if (condition == word)
+        entries.push_back(service.stack.fitted(service.stack.scoped(dependency.key)) + ":" + own);
     }
   }
   std::ranges::sort(entries);
@@ -240,7 +243,7 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
       image += static_cast<char>(std::tolower(c));
   }
   if (node["build"]) builds.push_back(build_of(service, image));
-  spec["Name"] = stack.scoped(node.key);
+  spec["Name"] = stack.fitted(stack.scoped(node.key));
   container["Image"] = labels[kImageLabel] = image;
   for (const auto step : {&translate_labels, &translate_task, &translate_mode, &translate_restart,
                           &translate_dependencies, &translate_container, &translate_attachments,
@@ -257,6 +260,22 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
 }
 
 }  // namespace
+
+std::string hash_suffix(const std::string& text) {
+  uint32_t hash = 2166136261;  // FNV-1a
+  for (const unsigned char c : text) hash = (hash ^ c) * 16777619;
+  char digits[8];
+  std::snprintf(digits, sizeof digits, "-%06x", hash >> 8);
+  return digits;
+}
+
+std::string Translator::fitted(const std::string& name) {
+  if (name.size() <= model::kNameLengthMax) return name;
+  const std::string suffix = hash_suffix(name);
+  const std::string shorter = name.substr(0, model::kNameLengthMax - suffix.size()) + suffix;
+  notes["this name is too long, and becomes " + shorter].insert(name);
+  return shorter;
+}
 
 void ServiceDraft::label(std::string_view name, const std::string& value) const {
   if (!value.empty()) labels.emplace(std::string(name), value);
@@ -279,7 +298,7 @@ Result<Translation> translate(const Project& project, const Disk& disk) {
   SKEP_TRY(translate_files(stack));
   place_with_volumes(stack);
   for (const std::string& name : project.inactive) {
-    deploy["Keep"] += stack.scoped(name);
+    deploy["Keep"] += stack.fitted(stack.scoped(name));
     stack.notes["not deployed without --profile"].insert(name);
   }
   for (const std::string noun : {"network", "volume", "config", "secret"}) {

@@ -7,6 +7,9 @@
 
 namespace skep::compose {
 
+// "-1a2b3c". Names of volumes and services end in it, so never change it.
+std::string hash_suffix(const std::string& text);
+
 struct Translator {
   const Project& project;
   const Disk& disk;
@@ -15,6 +18,8 @@ struct Translator {
   std::set<std::string> sent_paths{};                    // files that are in the body already
   Budget budget{};
 
+  // The name, or a short form with a note if it is too long for a service or a network.
+  std::string fitted(const std::string& name);
   // "app_web"
   std::string scoped(const std::string& name) const { return project.name + "_" + name; }
 };

@@ -72,8 +72,8 @@ def refusal(place, project):
         run(place, SKEP, kind, "create", *(("-d", "overlay", name) if kind == "network" else (name, "-")), text="x")
     names = (NAMES, [name.replace(".y", ".override.y") for name in NAMES])
     files = [word for group in names for name in [one for one in group if os.path.exists(f"{place}/{one}")][:1] for word in ("-c", name)]
-    images = "services:\n" + "".join(f"  '{name}': {{image: busybox, build: !reset null}}\n" for name in project["services"])
-    done = run(place, SKEP, "stack", "deploy", "-d", "--resolve-image=never", *files, "-c", "-", text=images)
+    images = "services:\n" + "".join(f"  '{name}': {{image: busybox, pull_policy: !reset null}}\n" for name in project["services"])
+    done = run(place, SKEP, "stack", "deploy", "-d", "--resolve-image=never", "--builder=unix:///none", *files, "-c", "-", text=images)
     if done.returncode == 0:
         again = run(place, SKEP, "stack", "deploy", "--dry-run", "--resolve-image=never", "-c", "-",
                     text=run(place, SKEP, "stack", "export", project["name"]).stdout)
