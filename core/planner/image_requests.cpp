@@ -27,6 +27,11 @@ std::map<std::string, std::string> used_images(const store::View& view, ImageUse
       }
     }
   });
+  if (use == ImageUse::present) return used;
+  view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
+    for (const model::ServiceSpec& spec : revision->services)
+      used.emplace(spec.task.container.image, spec.name);
+  });
   return used;
 }
 

@@ -22,4 +22,6 @@ echo two >text
 expect_match 'exists; --build builds it again' deploy
 deploy --build
 expect_match '\| text two$' at 1 stack logs
-at 1 stack rollback
+for text in three four; do echo $text >text && deploy --build; done
+expect 4 eval 'at 1 image ls --cluster -q | wc -l'  # each revision keeps its image
+at 1 stack rollback --to 1
