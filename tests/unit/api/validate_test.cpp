@@ -87,8 +87,8 @@ TEST_CASE("a plain service is accepted, named or not") {
   CHECK(validate_service_spec(spec));
 }
 
-TEST_CASE("a service name is a DNS label with underscores") {
-  for (const char* name : {"-web", "web-", "we b", "web.1", "wéb"}) {
+TEST_CASE("a service name is a DNS label with underscores and dots") {
+  for (const char* name : {"-web", "web-", "we b", "web..1", "wéb"}) {
     ServiceSpec spec = good();
     spec.name = name;
     check_refused(spec, "Name");
