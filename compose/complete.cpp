@@ -3,9 +3,9 @@
 #include "compose/complete.hpp"
 
 #include <algorithm>
-#include <filesystem>
 
 #include "compose/schema.hpp"
+#include "core/model/mounts.hpp"
 
 namespace skep::compose {
 namespace {
@@ -92,7 +92,7 @@ Status add_defaults(Node& service, const Scope& scope) {
     if (!mount["type"] || mount["target"].text.empty())
       return mount.at.refuse("a mount needs a type and a target");
     std::string& target = mount.member("target").text;
-    target = (std::filesystem::path(target) / "").lexically_normal().parent_path();
+    if (target.starts_with('/')) target = model::clean_path(target);
   }
   for (Node& secret : service.member("secrets").children)
     secret.fill("target", "/run/secrets/" + secret["source"].text);

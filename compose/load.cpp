@@ -10,6 +10,7 @@
 #include "compose/complete.hpp"
 #include "compose/schema.hpp"
 #include "compose/yaml.hpp"
+#include "core/model/mounts.hpp"
 
 namespace skep::compose {
 namespace {
@@ -20,7 +21,8 @@ using Path = std::filesystem::path;
 std::string identity_in(const Node& list, const Node& entry) {
   const std::string& target = entry[entry["target"] ? "target" : "source"].text;
   if (is_among(list.key, "volumes devices configs secrets"))
-    return (Path(list.key == "secrets" ? "/run/secrets" : "/") / target / "").lexically_normal();
+    return model::clean_path(
+        (list.key == "secrets" && !target.starts_with('/') ? "/run/secrets/" : "") + target);
   if (list.key == "ports")
     return join({entry["host_ip"].text, entry["published"].text, target, entry["protocol"].text},
                 " ");
@@ -95,7 +97,9 @@ class Loader {
     project.variables = scope.variables;
     const std::vector<std::string> profiles =
         options_.profiles.empty()
-            ? split(replace_all(scope.variables["COMPOSE_PROFILES"], " ", ""), ',')
+            ? split(replace_all(scope.variables["COMPOSE_PROFILES"].substr(0, Disk::kFileBytesMax),
+                                " ", ""),
+                    ',')
             : options_.profiles;
     SKEP_TRY(complete(project, profiles, scope, disk_));
     return project;

@@ -4,6 +4,7 @@
 //   *TYPE                a list; a single value stands for a list of one
 //   %TYPE                a map with any keys, or a list of KEY=VALUE
 //   a|b                  one of those words
+//   long                 text that may be as long as a file
 //   text, path, flag, int, real, cpus, size, duration, mode, command, test, hosts, any
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/schema.hpp"
@@ -13,6 +14,7 @@
 #include <cmath>
 #include <utility>
 
+#include "compose/load.hpp"
 #include "compose/short_forms.hpp"
 #include "compose/yaml.hpp"
 #include "core/model/duration.hpp"
@@ -21,6 +23,9 @@
 
 namespace skep::compose {
 namespace {
+
+constexpr size_t kValueBytesMax = 4096;          // as of a path
+constexpr size_t kCommandBytesMax = 128 * 1024;  // as of one argument
 
 constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
     {"project",
@@ -33,10 +38,10 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
      "cpu_percent:int cpu_period:int cpu_quota:int cpu_rt_period:any cpu_rt_runtime:any "
      "cpu_shares:int cpus:cpus cpuset credential_spec:any depends_on:%dependency deploy:deploy "
      "develop:any device_cgroup_rules:*text devices:*device dns:*text dns_opt:*text "
-     "dns_search:*text domainname entrypoint:command env_file:*env_file environment:%text "
+     "dns_search:*text domainname entrypoint:command env_file:*env_file environment:%long "
      "expose:*text extends:extends external_links:*text extra_hosts:hosts gpus:any group_add:*text "
      "healthcheck:healthcheck hostname image init:flag ipc isolation label_file:*env_file "
-     "labels:%text links:*text logging:logging mac_address mem_limit:size mem_reservation:size "
+     "labels:%long links:*text logging:logging mac_address mem_limit:size mem_reservation:size "
      "mem_swappiness:int memswap_limit:size models:any network_mode networks:%attachment "
      "oom_kill_disable:flag oom_score_adj:int pid pids_limit:int platform ports:*port "
      "post_start:any pre_start:any pre_stop:any privileged:flag profiles:*text provider:any "
@@ -48,7 +53,7 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
      "aliases:*text interface_name ipv4_address ipv6_address link_local_ips:*text "
      "mac_address driver_opts:%text priority:int gw_priority:int"},
     {"build",
-     "context:path dockerfile dockerfile_inline entitlements:*text args:%text ssh:%text "
+     "context:path dockerfile dockerfile_inline:long entitlements:*text args:%long ssh:%text "
      "labels:%text cache_from:*text cache_to:*text no_cache:flag no_cache_filter:*text "
      "additional_contexts:%text network provenance sbom pull:flag target shm_size:size "
      "extra_hosts:hosts isolation privileged:flag secrets:*file tags:*text ulimits:%ulimit "
@@ -76,7 +81,7 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
     {"ulimit", "soft:int hard:int"},
     {"deploy",
      "mode:replicated|global|replicated-job|global-job endpoint_mode:vip|dnsrr replicas:int "
-     "labels:%text update_config:update rollback_config:update resources:resources "
+     "labels:%long update_config:update rollback_config:update resources:resources "
      "restart_policy:restart placement:placement"},
     {"update",
      "parallelism:int delay:duration failure_action:pause|continue|rollback monitor:duration "
@@ -98,7 +103,8 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
     {"secret",
      "name external:flag labels:%text file:path environment template_driver driver "
      "driver_opts:%text"},
-    {"config", "name external:flag labels:%text file:path environment template_driver content"},
+    {"config",
+     "name external:flag labels:%text file:path environment template_driver content:long"},
 };
 
 // The types of a type's keys; nullptr if it isn't in the table.
@@ -143,7 +149,7 @@ Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
   if (is_among(type, "int real cpus mode")) return decode_number(node, type);
   if (std::exchange(node.kind, Node::Kind::text) == Node::Kind::literal) {
     const std::string written = std::exchange(node.text, *literal_value(node.text));
-    if (type == "text" && written != node.text && node.key != "version")
+    if (is_among(type, "text long") && written != node.text && node.key != "version")
       scope.warnings.insert(
           node.at.say(written + " is read as " + node.text + "; quote it to keep it"));
   }
@@ -168,7 +174,8 @@ Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
     node.was_relative = !node.text.starts_with('/') &&
                         !(node.text.starts_with('~') && scope.variables.contains("HOME"));
     node.text = scope.resolve(node.text);
-  } else if (type != "text" && !is_among(node.text, replace_all(type, "|", " "))) {
+    SKEP_TRY(scope.budget.spend(node.at, 0, node.text.size()));
+  } else if (!is_among(type, "text long") && !is_among(node.text, replace_all(type, "|", " "))) {
     return expected(node, replace_all(type, "|", " or "));
   }
   return {};
@@ -188,11 +195,12 @@ Status decode_list(Node& node, std::string_view type, const Scope& scope) {
 }
 
 Status decode_map(Node& node, std::string_view type, const Scope& scope) {
-  const bool may_be_list = is_among(type, "text dependency attachment");
+  const bool may_be_list = is_among(type, "text long dependency attachment");
   if (node.kind == Node::Kind::list && may_be_list) {
     node.kind = Node::Kind::map;
     for (const Node& entry : std::exchange(node.children, {})) {
-      if (!entry.is_scalar()) return expected(entry, type == "text" ? "NAME=VALUE" : "a name");
+      if (!entry.is_scalar())
+        return expected(entry, is_among(type, "text long") ? "NAME=VALUE" : "a name");
       if (entry.text.empty()) continue;  // as from ${DEBUG:+A=1}
       const size_t equals = entry.text.find('=');
       Node value{.at = entry.at, .key = entry.text.substr(0, equals)};
@@ -213,11 +221,15 @@ Status decode(Node& node, std::string_view type, const Scope& scope) {
   if (!node || type == "any") return {};
   if (type[0] == '*') return decode_list(node, type.substr(1), scope);
   if (type[0] == '%') return decode_map(node, type.substr(1), scope);
+  if (node.text.size() > (type == "long"                   ? Disk::kFileBytesMax
+                          : is_among(type, "command test") ? kCommandBytesMax
+                                                           : kValueBytesMax))
+    return node.at.refuse("this value is too long");
   SKEP_TRY(expand_short_form(node, type));
   if (node.children.size() > kChildrenMax) return node.at.refuse("this has too many entries");
   if (is_among(type, "command test hosts")) {
     SKEP_TRY(scope.budget.spend_on_copy(node.at, node));
-    return decode_list(node, "text", scope);
+    return decode_list(node, "long", scope);
   }
   const Variables* members = members_of(type);
   if (!members) return decode_scalar(node, type, scope);

@@ -152,6 +152,7 @@ Status expand_ports(Node& list, Budget& budget) {
 }
 
 std::optional<std::pair<int, int>> parse_port_range(const std::string& text) {
+  if (text.size() > sizeof "65535-65535") return std::nullopt;
   const std::vector<std::string> ends = split(text, '-');
   for (const std::string& end : ends) {
     if (end.empty() || end.size() > 5 || end.find_first_not_of("0123456789") != end.npos)

@@ -3,14 +3,16 @@
 #include "compose/variables.hpp"
 
 #include <algorithm>
-#include <filesystem>
 #include <nlohmann/json.hpp>
+
+#include "core/model/mounts.hpp"
 
 namespace skep::compose {
 namespace {
 
 constexpr std::string_view kNameCharacters =
     "0123456789_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+constexpr size_t kHomeBytesMax = 1024;  // a pasted file sets it, and may use it 100 000 times
 constexpr std::string_view kBlanks = " \t\r";
 
 // Removes up to `size` bytes from the front, and returns them.
@@ -118,11 +120,8 @@ Result<std::string> consume_value(std::string_view& text, const Position& at) {
 std::string Scope::resolve(const std::string& path) const {
   const auto home = variables.find("HOME");
   const bool at_home = (path == "~" || path.starts_with("~/")) && home != variables.end();
-  std::string whole =
-      (std::filesystem::path(folder) / (at_home ? home->second + path.substr(1) : path))
-          .lexically_normal();
-  if (whole.size() > 1 && whole.ends_with('/')) whole.pop_back();
-  return whole;
+  if (at_home) return model::clean_path(home->second.substr(0, kHomeBytesMax) + path.substr(1));
+  return model::clean_path(path.starts_with('/') ? path : folder + "/" + path);
 }
 
 Status interpolate(Node& tree, const Scope& scope) {
