@@ -129,6 +129,10 @@ Status translate_ports(ServiceDraft& service) {
   std::map<std::pair<int, std::string>, Json>
       ports;  // in Docker's order; "0.0.0.0" and "::" are one
   std::vector<std::string> addresses;
+  // An export has the label, and its ports must stay closed when another is added.
+  if (const std::string own = service.labels.value(std::string(model::kAddressLabel), "");
+      !own.empty())
+    addresses = {own};
   for (const Node& port : node["ports"]) {
     const std::string &published = port["published"].text, &address = port.take("host_ip").text;
     const auto range = parse_port_range(published.empty() ? "0" : published);
