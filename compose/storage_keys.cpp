@@ -148,6 +148,7 @@ class RelativeBind {
     if (++entries_ > kFolderFilesMax)
       return refuse("has more than 100 files", "put them into the image, ");
     SKEP_TRY_ASSIGN(const Disk::Entry entry, stack_.disk.inspect(path));
+    in_private_folder_ |= entry.kind == EntryKind::folder && (entry.mode & 01) == 0;
     for (const std::string& name : entry.names)
       SKEP_TRY(send(path + "/" + name, target + "/" + name));
     if (entry.kind == EntryKind::folder) return {};
@@ -158,10 +159,11 @@ class RelativeBind {
     if (writable_ && ((data->empty() && path == source_) || data->starts_with("SQLite format")))
       return refuse("looks like data that the program writes", "add :ro to send a copy, ");
     SKEP_TRY(stack_.budget.spend({}, 1, data->size()));
-    // The role `read` sees a config's data.
+    // The API shows a config's data.
     const bool is_private = (entry.mode & 04) == 0;
-    const bool is_secret =
-        is_private || extension_of(path) == ".env" || data->find("PRIVATE KEY-----") != data->npos;
+    const bool is_secret = is_private || in_private_folder_ || extension_of(path) == ".env" ||
+                           path.find("/.env.") != path.npos ||
+                           data->find("PRIVATE KEY-----") != data->npos;
     const std::string noun = is_secret ? "Secret" : "Config", name = name_for_path(stack_, path);
     if (stack_.sent_paths.insert(path).second) {
       Json& file = stack_.deploy[noun + "s"].emplace_back();
@@ -182,6 +184,7 @@ class RelativeBind {
   const std::string source_, target_, shown_;
   const bool writable_;
   size_t entries_ = 0;
+  bool in_private_folder_ = false;  // such a folder was met
 };
 
 Status translate_mount(ServiceDraft& service, const Node& mount) {
@@ -338,6 +341,9 @@ void place_with_volumes(Translator& stack) {
         .notes[spread ? "each replica stays with its volumes; each node has its own"
                       : "stays on the node that has its volumes, with all tasks that share them"]
         .insert(node.key);
+    if (!spread && node["deploy.replicas"].amount > 1)
+      stack.notes["all its replicas write to the same volumes, which a database doesn't survive"]
+          .insert(node.key);
   }
 }
 

@@ -21,6 +21,7 @@ struct MemoryDisk final : compose::Disk {
         names.insert(model::split(file.substr(path.size() + 1), '/')[0]);
     }
     return Entry{.kind = names.empty() ? Entry::Kind::missing : Entry::Kind::folder,
+                 .mode = 0755,
                  .names = {names.begin(), names.end()}};
   }
   Result<std::string> read(const std::string& path) const override {
