@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cctype>
+#include <cinttypes>
+#include <cstdio>
 #include <set>
 
 #include "core/model/files.hpp"
@@ -139,6 +141,17 @@ bool was_edited(const store::View& view, const Stack& stack) {
   });
 }
 
+// A rollback stands for the revision that it restored. So the next one goes further back, and never to
+// the deploy that was undone.
+uint64_t revision_before(const Stack& stack) {
+  uint64_t number = stack.newest();
+  for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
+    if ((*next)->number == number)
+      std::sscanf((*next)->reason.c_str(), "rollback to %" SCNu64, &number);
+  }
+  return number - 1;
+}
+
 }  // namespace
 
 Stack read_stack(const store::View& view, const std::string& name) {
@@ -206,7 +219,8 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
                                          uint64_t to) {
   Stack stack = read_stack(view, name);
   if (stack.services.empty()) return fail(ErrorKind::not_found, "stack " + name + " not found");
-  if (to == 0 && !stack.revisions.empty()) to = stack.newest() - (was_edited(view, stack) ? 0 : 1);
+  if (to == 0 && !stack.revisions.empty())
+    to = was_edited(view, stack) ? stack.newest() : revision_before(stack);
   if (to == 0) return fail(ErrorKind::precondition, "stack " + name + " has no earlier revision");
   const auto found = std::ranges::find(stack.revisions, to, &model::StackRevision::number);
   if (found == stack.revisions.end())

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "core/model/networks.hpp"
+#include "core/model/rollout.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
@@ -54,6 +55,13 @@ class StackSwitch {
     if (before_.fingerprint != change_.base) {
       return fail(ErrorKind::conflict,
                   "stack " + change_.stack + " was changed in the meantime; try again");
+    }
+    // A revision would have the canary's spec, and a rollback would give that to all replicas.
+    for (const auto& [name, service] : before_.services) {
+      if (model::has_canary(*service))
+        return fail(
+            ErrorKind::conflict,
+            "service " + name + " has a canary; first run `skep service promote` or `abort`");
     }
     SKEP_TRY(record("", "changed outside a deploy"));
     for (const model::NetworkSpec& spec : change_.networks) {

@@ -4,6 +4,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/planner/rollout_requests.hpp"
 #include "core/store/split.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -177,6 +178,29 @@ TEST_CASE_METHOD(StackWorld, "a network that should become internal is refused, 
   REQUIRE(deploy() == "");
   file.networks[0].internal = true;
   CHECK(planner::plan_deploy(store(), file).error().kind == ErrorKind::conflict);
+}
+
+TEST_CASE_METHOD(StackWorld,
+                 "a second rollback goes further back, not to the deploy that was undone") {
+  for (const char* image : {"web:1", "web:2", "web:broken"}) {
+    web().task.container.image = image;
+    REQUIRE(deploy() == "");
+  }
+  REQUIRE(roll_back() == "");
+  REQUIRE(roll_back() == "");
+  CHECK(stored("app_web").task.container.image == "web:1");
+}
+
+TEST_CASE_METHOD(StackWorld, "a stack isn't changed while it has a canary") {
+  db().mode = model::Replicated{3};
+  REQUIRE(deploy() == "");
+  model::ServiceSpec next = stored("app_db");
+  next.task.container.image = "db:2";
+  const model::Service row = service("app_db");
+  REQUIRE(ask([&](store::Draft& draft) {
+    return planner::begin_canary(draft, row.id, row.meta.version, next, 1);
+  }));
+  CHECK_THAT(deploy(), Catch::Contains("app_db has a canary"));
 }
 
 TEST_CASE_METHOD(StackWorld, "the history goes with the last service") {
