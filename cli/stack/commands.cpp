@@ -30,7 +30,9 @@ void run_on_stack(const Command& command, const Session& session,
     SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
-    if (services.empty()) return fail(ErrorKind::not_found, "nothing found in stack: " + name);
+    if (services.empty())
+      return fail(ErrorKind::not_found, "nothing found in stack: " + name +
+                                            "; the first argument is a stack of `skep stack ls`");
     return action({daemon, name, services, {words.begin() + (words.empty() ? 0 : 1), words.end()}});
   });
 }

@@ -64,6 +64,9 @@ void print_field(const Json& field) {
     const bool is_time = model::is_among(
         model::split(path, '.').back(),
         "Interval Timeout StartPeriod StartInterval Delay Monitor Window StopGracePeriod");
+    if (value.contains("File"))
+      return text_at(value, "/ConfigName") + text_at(value, "/SecretName") + " at " +
+             text_at(value, "/File/Name");
     if (is_time && value.is_number()) return format_duration(value.get<int64_t>());
     return value.is_null()     ? "(none)"
            : value.is_string() ? value.get<std::string>()
@@ -117,12 +120,12 @@ class StackClient {
     const model::WallTime deadline = options_.deadline();
     Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
     const auto poll = [&]() -> Result<ProgressStep> {
-      const Result<Json> services = stack_objects(daemon_, name_, "services");
-      const Result<Json> tasks =
-          services ? stack_objects(daemon_, name_, "tasks", {"_up-to-date=true"}) : services;
-      if (tasks) return rollout.step(*services, *tasks, now());
-      if (tasks.error().kind == ErrorKind::denied || now() > deadline) return fail(tasks.error());
-      return ProgressStep{{{"trying again", tasks.error().message, {}}}};  // as in an election
+      const Result<Json> tasks = stack_objects(daemon_, name_, "tasks", {"_up-to-date=true"});
+      const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
+      if (services) return rollout.step(*services, *tasks, now());
+      if (services.error().kind == ErrorKind::denied || now() > deadline)
+        return fail(services.error());
+      return ProgressStep{{{"trying again", services.error().message, {}}}};  // as in an election
     };
     const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
     if (!rollout.culprit().empty()) {
@@ -136,7 +139,13 @@ class StackClient {
           "`.");
       return kInterruptedCode;
     }
-    say("Stack " + name_ + " is up, at revision " + compact(answer_["Revision"]) + ".");
+    SKEP_TRY(check_still_newest());
+    if (kind == Rollout::Kind::deploy) SKEP_TRY(warn_of_anonymous_volumes());
+    const Words& down = rollout.passed_over();
+    say("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
+        " revision " + compact(answer_["Revision"]) +
+        (down.empty() ? "."
+                      : ", except for what wasn't up before: " + model::join(down, ", ") + "."));
     return 0;
   }
 
@@ -150,10 +159,7 @@ class StackClient {
       SKEP_TRY(watch(Rollout::Kind::rollback));
       return "the stack was rolled back to revision " + before;
     }
-    SKEP_TRY_ASSIGN(const Json history,
-                    daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
-    if (history.size() != 1)
-      return fail(ErrorKind::conflict, "it was deployed again in the meantime");
+    SKEP_TRY(check_still_newest());
     const Json& changes = answer_["Changes"];
     for (auto change = changes.rbegin(); change != changes.rend(); ++change)
       SKEP_TRY(daemon_.del("/" + text_at(*change, "/Kind") + "s/" +
@@ -181,6 +187,41 @@ class StackClient {
   }
 
  private:
+  Status check_still_newest() {
+    SKEP_TRY_ASSIGN(const Json history,
+                    daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
+    if (!history.empty() && history.back()["Revision"] == answer_["Revision"]) return {};
+    return fail(ErrorKind::cancelled, "stack " + name_ + " was deployed again in the meantime");
+  }
+
+  // Compose hands such a volume to the next container, but a cluster doesn't. Only a running container
+  // shows those of its image.
+  Status warn_of_anonymous_volumes() {
+    for (const Json& change : answer_["Changes"]) {
+      const std::string name = text_at(change, "/Name");
+      if (change["Kind"] != "service" || change["Action"] != "create") continue;
+      SKEP_TRY_ASSIGN(Json tasks, stack_objects(daemon_, name_, "tasks",
+                                                {"service=" + name, "desired-state=running"}));
+      if (text_at(tasks[0], "/Status/State") != "running") continue;
+      const Result<Json> container = daemon_.get(
+          "/containers/" + text_at(tasks[0], "/Status/ContainerStatus/ContainerID") + "/json");
+      if (!container) {
+        say("WARNING: can't look at the volumes of " + name + ": " + container.error().message,
+            stderr);
+        continue;
+      }
+      for (const Json& mount : array_at(*container, "/Mounts")) {
+        const std::string volume = text_at(mount, "/Name");
+        if (volume.size() != 64 || volume.find_first_not_of("0123456789abcdef") != volume.npos)
+          continue;
+        say("WARNING: each new task of " + name + " starts with an empty " +
+                text_at(mount, "/Destination") + "; mount a named volume there to keep its data",
+            stderr);
+      }
+    }
+    return {};
+  }
+
   // So that the next deploy doesn't start a database beside the one that is stopping.
   Status wait_until_gone() {
     const model::WallTime deadline = options_.deadline();

@@ -82,13 +82,17 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   if (update.ends_with("paused") || was_undone)
     return {ProgressEnd::failed, error.empty() ? message : error};
   if (message.starts_with(model::kWaitsForService)) return {ProgressEnd::waiting, message};
-  if (message.starts_with(model::kWaitsForPromotion)) return {ProgressEnd::succeeded, message};
 
   const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
   const int64_t desired = total.is_number()
                               ? total.get<int64_t>()
                               : integer_at(service, "/ServiceStatus/DesiredTasks") +
                                     integer_at(service, "/ServiceStatus/CompletedTasks");
+  if (const int64_t confirmed = integer_at(service, "/ServiceStatus/RunningTasks");
+      confirmed < running) {
+    running = confirmed;  // the manager doesn't count the tasks of a node that is down
+    if (doing.empty()) doing = "waiting to hear from its node";
+  }
   const std::string counts = std::to_string(running + completed) + "/" + std::to_string(desired);
   const std::string state = counts + doing + std::to_string(failures);
   if (std::exchange(watched.last, state) != state) watched.since = now;
@@ -116,7 +120,6 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
   std::map<std::string, Json> by_name;
   for (const Json& service : services) by_name[text_at(service, "/Spec/Name")] = service;
   ProgressStep step{.end = ProgressEnd::succeeded};
-  std::vector<std::string> dropped;
   int worst = 0;
   for (auto& [name, watched] : watched_) {
     const Verdict verdict = judge(by_name[name], tasks, watched, now);
@@ -125,9 +128,10 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
     watched.shown = true;
     step.lines.push_back({name, model::printable(verdict.text), {}});
     if (is_up) continue;
-    if (drops_unchanged_ && !watched.changed) {
+    if (drops_unchanged_ && !watched.changed &&
+        text_at(by_name[name], "/UpdateStatus/State") != "updating") {
       step.lines.back().text += " (as before; not waited for)";
-      dropped.push_back(name);
+      passed_over_.push_back(name);
       continue;
     }
     step.end = ProgressEnd::waiting;
@@ -142,7 +146,7 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
     step.failure =
         name + (blame == 3 ? " has failed: " : " wasn't up in time: ") + step.lines.back().text;
   }
-  for (const std::string& name : dropped) watched_.erase(name);
+  for (const std::string& name : passed_over_) watched_.erase(name);
   drops_unchanged_ = false;
   if (worst > 0) step.end = ProgressEnd::failed;
   return step;

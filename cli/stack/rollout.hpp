@@ -4,7 +4,7 @@
 // must stay so for its monitor period. It has failed when its update or its job has, or when a slot gives
 // up or fails three times: many programs crash once or twice until their database is there.
 //
-// An unchanged service counts if it was up at the start, or if nothing has changed. So an old fault
+// An unchanged service counts if it was up or updating at the start, or if nothing has changed. So an old fault
 // doesn't undo a good deploy, but a deploy that breaks a neighbour is undone.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -26,6 +26,8 @@ class Rollout {
 
   // The name of the service that has failed; empty if none has.
   const std::string& culprit() const { return culprit_; }
+  // The unchanged services that weren't up at the start.
+  const std::vector<std::string>& passed_over() const { return passed_over_; }
 
  private:
   struct Watched {
@@ -46,6 +48,7 @@ class Rollout {
   std::set<std::string> old_failures_;      // ids of tasks
   bool drops_unchanged_ = false;            // at the next poll, unless they are up
   std::string culprit_;
+  std::vector<std::string> passed_over_;
 };
 
 }  // namespace skep::cli

@@ -24,6 +24,7 @@ struct WatchedStack {
       service["ID"] = name;
       service["Spec"]["Name"] = name;
       service["ServiceStatus"]["DesiredTasks"] = 1;
+      service["ServiceStatus"]["RunningTasks"] = nodes_answer ? 1 : 0;
       for (const std::string& state : model::split(name == "app" ? app : db, ' ')) {
         Json& task = tasks.emplace_back();
         task["ServiceID"] = name;
@@ -40,6 +41,7 @@ struct WatchedStack {
                                               : step.failure;
   }
 
+  bool nodes_answer = true;
   Rollout rollout{Rollout::Kind::deploy,
                   Json::parse(R"([{"Kind":"service","Name":"app","Action":"create"},
                                   {"Kind":"service","Name":"db","Action":"keep"}])"),
@@ -76,6 +78,12 @@ TEST_CASE_METHOD(WatchedStack, "an unchanged service fails a deploy only if it w
   const bool was_up = GENERATE(true, false);
   CHECK(poll(0, "running", was_up ? "running" : "failed") == "waiting");
   CHECK(poll(5, "running", "failed") == (was_up ? "db has failed: exit 1" : "up"));
+}
+
+TEST_CASE_METHOD(WatchedStack, "a task on a node that is down isn't up") {
+  nodes_answer = false;
+  CHECK(poll(0, "running") == "waiting");
+  CHECK(poll(9, "running") == "waiting");
 }
 
 }  // namespace
