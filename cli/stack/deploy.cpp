@@ -10,6 +10,7 @@
 
 #include "cli/client/program.hpp"
 #include "cli/client/registry_login.hpp"
+#include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
 #include "cli/commands/held_images.hpp"
 #include "cli/commands/task_rows.hpp"
@@ -272,6 +273,40 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
                   "; `skep image push` takes an image that was built elsewhere");
 }
 
+// The managers know a local volume only once a task has used it. One that was restored or filled
+// beforehand is on some node, and its first task must start there.
+Status find_filled_volumes(const Daemon& daemon, const Json& services) {
+  SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
+  std::set<std::string> known = {""};
+  for (const Json& home : homes) known.insert(text_at(home, "/Volume"));
+  for (const Json& spec : services) {
+    if (text_at(spec, "/Labels/skep.volumes") != "share") continue;
+    for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+      const std::string name = text_at(mount, "/Source");
+      const bool is_remote =
+          !value_at(mount, "/VolumeOptions/DriverConfig/Options/device").is_null();
+      if (mount["Type"] != "volume" || is_remote || name.find("{{") != name.npos ||
+          !known.insert(name).second)
+        continue;
+      const Result<VolumeSite> site = find_volume(daemon, {}, name);
+      if (!site)
+        say("WARNING: " + model::replace_all(site.error().message, "with --node",
+                                             "with a placement constraint, if it has data"),
+            stderr);
+      if (!site || site->kind != VolumeSite::Kind::local) continue;
+      const std::string found = "volume " + name + " is on " + site->hostname;
+      const Result<Json> recorded = daemon.post(
+          "/skep/v1/volume-homes",
+          {{"Service", spec["Name"]}, {"Slot", 1}, {"Volume", name}, {"Hostname", site->hostname}});
+      if (!recorded)
+        return fail(
+            recorded.error().within(found + ", which an administrator's deploy must record"));
+      say("note: " + found + ", so its services run there", stderr);
+    }
+  }
+  return {};
+}
+
 Result<int> deploy_project(const DeployOptions& options, const Words& words,
                            const Session& session) {
   SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(words));
@@ -293,6 +328,7 @@ Result<int> deploy_project(const DeployOptions& options, const Words& words,
     SKEP_TRY(build_image(daemon, options, build));
   body["ResolveImage"] = options.resolve_image.value_or("always");
 
+  if (!options.wait.dry_run) SKEP_TRY(find_filled_volumes(daemon, body["Services"]));
   StackClient stack(daemon, project.name, options.wait);
   SKEP_TRY(stack.send("deploy?", body));
   const Result<int> code = stack.watch(Rollout::Kind::deploy);

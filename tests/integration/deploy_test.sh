@@ -60,9 +60,13 @@ expect_match 'second_a: network elsewhere not found' stack deploy -c - second \
 expect_match '^  last words' stack deploy -c - second <<<'services: {a: {image: "busybox:1.28.3", restart: "no", command: sh -c "echo last words; exit 3"}}'
 expect "$before" objects
 
+# Data that was brought along draws its service to the busier node.
+busy=$(stack ps -f desired-state=running --format '{{.Node}}')
+tar --zstd -c greeting | "$SKEP" volume restore --node "$busy" own_data -
 echo one >greeting
 sed -i s/8080/8081/ compose.yaml
 stack deploy -d own
+expect "$busy" stack ps --format '{{.Node}}' own
 expect_match '^own +1' docker stack ls
 sed -i 's/B: 2/B: 3/' compose.yaml
 docker stack deploy -c compose.yaml own
