@@ -26,6 +26,27 @@ struct SlotSummary {
   std::string doing;  // of the task that is on its way
 };
 
+std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
+                                            const std::set<std::string>& old_failures) {
+  const bool is_job = service.contains("JobStatus");
+  std::map<std::string, SlotSummary> slots;
+  for (const Json& task : tasks) {
+    if (task["ServiceID"] != service["ID"] || text_at(task, "/DesiredState") == "remove") continue;
+    const std::string state = text_at(task, "/Status/State"), error = text_at(task, "/Status/Err");
+    const bool per_node = compact(value_at(service, "/Spec/Mode")).starts_with("{\"Global");
+    SlotSummary& slot = slots[compact(value_at(task, per_node ? "/NodeID" : "/Slot"))];
+    const bool wanted =
+        text_at(task, "/DesiredState") != "shutdown" && !(is_job && has_failed(task));
+    slot.wanted |= wanted;
+    slot.runs |= wanted && state == "running" && !is_job;
+    slot.completed |= state == "complete";
+    slot.failures += has_failed(task) && !old_failures.contains(text_at(task, "/ID"));
+    if (has_failed(task)) slot.error = error;
+    if (wanted && (is_job || state != "running")) slot.doing = error.empty() ? state : error;
+  }
+  return slots;
+}
+
 }  // namespace
 
 Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline)
@@ -47,24 +68,9 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   if (service.is_null()) return {ProgressEnd::failed, "it was removed"};
   if (flag_at(service, "/JobStatus/Skipped")) return {ProgressEnd::succeeded, "not run again"};
   const bool is_job = service.contains("JobStatus");
-  std::map<std::string, SlotSummary> slots;
-  for (const Json& task : tasks) {
-    if (task["ServiceID"] != service["ID"] || text_at(task, "/DesiredState") == "remove") continue;
-    const std::string state = text_at(task, "/Status/State"), error = text_at(task, "/Status/Err");
-    const bool per_node = compact(value_at(service, "/Spec/Mode")).starts_with("{\"Global");
-    SlotSummary& slot = slots[compact(value_at(task, per_node ? "/NodeID" : "/Slot"))];
-    const bool wanted =
-        text_at(task, "/DesiredState") != "shutdown" && !(is_job && has_failed(task));
-    slot.wanted |= wanted;
-    slot.runs |= wanted && state == "running" && !is_job;
-    slot.completed |= state == "complete";
-    slot.failures += has_failed(task) && !old_failures_.contains(text_at(task, "/ID"));
-    if (has_failed(task)) slot.error = error;
-    if (wanted && (is_job || state != "running")) slot.doing = error.empty() ? state : error;
-  }
   int64_t running = 0, completed = 0, failures = 0;
   std::string doing, error;
-  for (const auto& [key, slot] : slots) {
+  for (const auto& [key, slot] : slots_in(service, tasks, old_failures_)) {
     const bool gave_up = !slot.wanted && !slot.completed && !slot.error.empty();
     if (gave_up || (slot.failures >= kSlotFailuresMax && !slot.runs && !slot.completed))
       return {ProgressEnd::failed, slot.error};

@@ -2,12 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cctype>
-#include <cinttypes>
-#include <cstdio>
+#include <charconv>
 #include <set>
 
 #include "core/model/files.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/stack_requests.hpp"
 #include "core/store/transaction_codec.hpp"
 
@@ -146,8 +146,9 @@ bool was_edited(const store::View& view, const Stack& stack) {
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
+    const std::string last_word = model::split((*next)->reason, ' ').back();  // of "rollback to 3"
     if ((*next)->number == number)
-      std::sscanf((*next)->reason.c_str(), "rollback to %" SCNu64, &number);
+      std::from_chars(last_word.data(), last_word.data() + last_word.size(), number);
   }
   return number - 1;
 }
