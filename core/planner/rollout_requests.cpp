@@ -64,7 +64,7 @@ Status promote_canary(store::Draft& draft, model::ServiceId id) {
   model::UpdateStatus& status = *service.update_status;
   if (status.state == model::UpdateState::paused)
     return not_now(service, "has a canary that failed; abort the update, or repeat it");
-  // The slots and failures are counted anew.
+  // The slots and failures are counted again.
   status = {.started_at = status.started_at, .message = std::string(model::kUpdateInProgress)};
   draft.put(std::move(service));
   return {};

@@ -107,7 +107,10 @@ struct RolesWorld : ApiWorld {
     const model::Service service{
         .id = {{5, 5}}, .name = "web", .spec_version = 2, .previous_spec_version = 1};
     store::Draft draft(cluster.store);
-    draft.put(model::Cluster{.id = {{1, 1}}, .worker_token = "TOKEN", .manager_token = "TOKEN"});
+    draft.put(model::Cluster{.id = {{1, 1}},
+                             .worker_token = "TOKEN",
+                             .manager_token = "TOKEN",
+                             .feature_level = model::kNewestFeatureLevel});
     draft.put_spec({service.id, 1}, previous);
     draft.put_spec({service.id, 2}, plain);
     draft.put(service);
@@ -194,6 +197,19 @@ TEST_CASE("deploy can neither create nor update a service that reaches beyond it
   CHECK(needs_admin("", R"("Networks":[{"Target":"host"}],)"));
   CHECK(needs_admin(
       "", R"("LogDriver":{"Name":"syslog","Options":{"syslog-address":"unix:///run/x"}},)"));
+}
+
+TEST_CASE("deploy can't reach beyond its containers through a stack either") {
+  RolesWorld world;
+  const auto needs_admin = [&](const std::string& labels, const std::string& container) {
+    return world.needs_admin("/skep/v1/stacks/app/deploy",
+                             R"({"ResolveImage":"never","Services":[{"Name":"app_a","Labels":{)" +
+                                 labels + R"(},"TaskTemplate":{"ContainerSpec":{)" + container +
+                                 R"("Image":"a"}}}]})");
+  };
+  CHECK_FALSE(needs_admin("", ""));
+  CHECK(needs_admin(R"("skep.privileged":"true")", ""));
+  CHECK(needs_admin("", R"("Mounts":[{"Type":"bind","Source":"/","Target":"/t"}],)"));
 }
 
 // The stored template was kept with its grants, so removing the label revoked nothing.
