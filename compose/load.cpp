@@ -111,7 +111,7 @@ class Loader {
     return path.starts_with(options_.folder + "/") ? path.substr(options_.folder.size() + 1) : path;
   }
 
-  // The first of the names that is a file in `folder`; empty if there is none.
+  // Looks for each name in `folder`. Returns the path of the first file found, or "".
   Result<std::string> first_file(const Path& folder, std::string_view names) const {
     for (const std::string& name : split(names, ' ')) {
       SKEP_TRY_ASSIGN(const Disk::Entry entry, disk_.inspect(folder / name));

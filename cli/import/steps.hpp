@@ -24,7 +24,7 @@ struct Assurances {
 // is a manager. It can be repeated. Errors: precondition, if the machine is in the swarm or isn't a node.
 Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured);
 
-// The config whose labels hold the spec of each of the swarm's nodes, by host name. Null if there is none.
+// The config that lists the swarm's nodes: one label for each host name. Null before an import.
 Result<Json> machine_record(const Daemon& skep);
 // Prints a line that may quote either cluster.
 void tell(const std::string& line);
