@@ -20,7 +20,7 @@ namespace skep::model {
 inline constexpr size_t kNameLengthMax = 63;                 // as a DNS label
 inline constexpr int64_t kNanoCpusMin = 1'000'000;           // a thousandth of a CPU
 inline constexpr int64_t kMemoryBytesMin = 4 * 1024 * 1024;  // the kernel refuses less
-inline constexpr uint64_t kReplicasMax = 1'000'000;  // bounds one decision, not a design limit
+inline constexpr uint64_t kReplicasMax = 1'000'000;          // of one service
 inline constexpr size_t kLabelsMax = 1024;
 inline constexpr Nanoseconds kHealthTimeMin = std::chrono::milliseconds(1);  // as in Docker
 // Service label: how long a rolling update's new task may take to start running.
@@ -41,7 +41,7 @@ inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
 // The labels by which a container is known as a task's.
 inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 
-// Letters and digits, with '-' and '_' inside, up to 63 characters. Errors start with `field`.
+// Letters and digits, with '-', '_' and '.' inside, up to 63 characters. Errors start with `field`.
 Status validate_name(std::string_view field, std::string_view name);
 
 // "httpd", "example.org:5000/team/httpd:2.4", "httpd@sha256:...": the syntax only.
