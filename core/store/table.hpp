@@ -1,7 +1,7 @@
 // An ordered copy-on-write table that is cheap to copy at any size.
 //
 // Rows are stored in pages, sorted by key. All copies of a table share a page until one of them
-// writes to it, which clones the page first. So a copy for a snapshot costs one pointer per page,
+// writes to it, which clones the page first. So a copy for a snapshot costs one pointer and one key per page,
 // and the remaining cost is spread over later writes to old pages.
 //
 // A page's epoch, not its reference count, determines whether it may be written in place. Copying
@@ -46,19 +46,16 @@ class Table {
   const Value* find(const Key& key) const {
     const size_t page = page_of(key);
     if (page == pages_.size()) return nullptr;
-    const std::vector<Item>& items = pages_[page]->items;
+    const std::vector<Item>& items = pages_[page].page->items;
     const auto it = place_of(items, key);
     return it != items.end() && it->first == key ? &it->second : nullptr;
   }
 
   // The value for `key`, created if absent; valid until the next change.
   Value& at(const Key& key) {
-    if (pages_.empty()) {
-      pages_.push_back(new_page());
-      ++size_;
-      return pages_.front()->items.emplace_back(key, Value()).second;
-    }
+    if (pages_.empty()) pages_.push_back({key, new_page()});
     size_t number = std::min(page_of(key), pages_.size() - 1);
+    if (pages_[number].bound < key) pages_[number].bound = key;
     Page& page = own(number);
     auto it = place_of(page.items, key);
     if (it != page.items.end() && it->first == key) return it->second;
@@ -68,8 +65,8 @@ class Table {
     // half.
     const bool appended = it == page.items.end() && number + 1 == pages_.size();
     split(number, appended ? kPageRows : kPageRows / 2);
-    if (pages_[number]->items.back().first < key) ++number;
-    std::vector<Item>& items = pages_[number]->items;
+    if (pages_[number].bound < key) ++number;
+    std::vector<Item>& items = pages_[number].page->items;
     return items.emplace(place_of(items, key), key, Value())->second;
   }
 
@@ -83,9 +80,10 @@ class Table {
     if (page.items.empty()) {
       pages_.erase(pages_.begin() + static_cast<ptrdiff_t>(number));
     } else if (number + 1 < pages_.size() &&
-               page.items.size() + pages_[number + 1]->items.size() <= kPageRows / 2) {
-      const std::vector<Item>& next = pages_[number + 1]->items;
+               page.items.size() + pages_[number + 1].page->items.size() <= kPageRows / 2) {
+      const std::vector<Item>& next = pages_[number + 1].page->items;
       page.items.insert(page.items.end(), next.begin(), next.end());
+      pages_[number].bound = pages_[number + 1].bound;
       pages_.erase(pages_.begin() + static_cast<ptrdiff_t>(number + 1));
     }
     return true;
@@ -96,7 +94,7 @@ class Table {
   template <class Visit>
   void walk(const Key& from, Visit&& visit) const {
     for (size_t number = page_of(from); number < pages_.size(); ++number) {
-      const std::vector<Item>& items = pages_[number]->items;
+      const std::vector<Item>& items = pages_[number].page->items;
       for (auto it = place_of(items, from); it != items.end(); ++it) {
         if (!visit(it->first, it->second)) return;
       }
@@ -105,8 +103,8 @@ class Table {
   // visit(key, value) for all, in order.
   template <class Visit>
   void each(Visit&& visit) const {
-    for (const auto& page : pages_) {
-      for (const Item& item : page->items) visit(item.first, item.second);
+    for (const Link& link : pages_) {
+      for (const Item& item : link.page->items) visit(item.first, item.second);
     }
   }
 
@@ -118,6 +116,12 @@ class Table {
     std::vector<Item> items;
   };
 
+  // The bound is kept outside the page, so that a search reads only the page that it ends in.
+  struct Link {
+    Key bound;  // at least the page's last key, and less than the next page's first
+    std::shared_ptr<Page> page;
+  };
+
   // Works for const and non-const items.
   template <class Items>
   static auto place_of(Items& items, const Key& key) {
@@ -125,12 +129,10 @@ class Table {
                             [](const Item& item, const Key& k) { return item.first < k; });
   }
 
-  // The first page whose last key is not less than `key`; one past the end if there is none.
+  // The first page whose bound is not less than `key`; one past the end if there is none.
   size_t page_of(const Key& key) const {
     const auto it = std::lower_bound(pages_.begin(), pages_.end(), key,
-                                     [](const std::shared_ptr<Page>& page, const Key& k) {
-                                       return page->items.back().first < k;
-                                     });
+                                     [](const Link& link, const Key& k) { return link.bound < k; });
     return static_cast<size_t>(it - pages_.begin());
   }
 
@@ -143,7 +145,7 @@ class Table {
 
   // Returns the page for writing, cloning it first if it may be shared.
   Page& own(size_t number) {
-    std::shared_ptr<Page>& page = pages_[number];
+    std::shared_ptr<Page>& page = pages_[number].page;
     if (page->epoch != epoch_) {
       std::shared_ptr<Page> copy = new_page();
       copy->items.insert(copy->items.end(), page->items.begin(), page->items.end());
@@ -156,14 +158,15 @@ class Table {
   // new page is empty until its first row is inserted.
   void split(size_t number, size_t keep) {
     std::shared_ptr<Page> behind = new_page();
-    std::vector<Item>& items = pages_[number]->items;
+    std::vector<Item>& items = pages_[number].page->items;
     const auto cut = items.begin() + static_cast<ptrdiff_t>(keep);
     behind->items.assign(std::make_move_iterator(cut), std::make_move_iterator(items.end()));
     items.erase(cut, items.end());
-    pages_.insert(pages_.begin() + static_cast<ptrdiff_t>(number + 1), std::move(behind));
+    Link link{std::exchange(pages_[number].bound, items.back().first), std::move(behind)};
+    pages_.insert(pages_.begin() + static_cast<ptrdiff_t>(number + 1), std::move(link));
   }
 
-  std::vector<std::shared_ptr<Page>> pages_;
+  std::vector<Link> pages_;
   size_t size_ = 0;
   mutable uint64_t epoch_ = 0;  // grows with each copy taken, on both sides
 };
