@@ -29,14 +29,29 @@ void Draft::put_spec(const model::SpecKey& key, model::ServiceSpec spec) {
   specs_[key] = std::make_shared<model::ServiceSpec>(std::move(spec));
 }
 
+void Draft::set_tags(Kind kind, model::IdBits id, Tags tags, bool present) {
+  for (std::string& tag : tags) tags_[{kind, std::move(tag), id}] = present;
+}
+
+void Draft::index(const Row<model::Node>& before, const Row<model::Node>& after) {
+  if (!before) ++totals_.nodes;
+  if (!after) --totals_.nodes;
+}
+
+void Draft::index(const Row<model::Service>& before, const Row<model::Service>& after) {
+  if (before) totals_.count(spec_of(*before).get(), -1);
+  if (after) totals_.count(spec_of(*after).get(), 1);
+}
+
 void Draft::index(const Row<model::Task>& before, const Row<model::Task>& after) {
   if (before) {
-    tasks_by_service_[before->service].erase({before->slot, before->id});
-    if (before->node) tasks_by_node_[before->node].erase(before->id);
+    if (!after || after->slot != before->slot)
+      tasks_by_service_[before->service].erase({before->slot, before->id});
+    if (before->node) tasks_by_node_.erase({before->node, before->id});
   }
   if (after) {
     tasks_by_service_[after->service].emplace(after->slot, after->id);
-    if (after->node) tasks_by_node_[after->node].insert(after->id);
+    if (after->node) tasks_by_node_.emplace(after->node, after->id);
   }
 }
 
@@ -50,6 +65,7 @@ void Draft::answer(model::RequestId id, Result<std::string> outcome) {
   for (; journal_answered_ < journal_.size(); ++journal_answered_) {
     answer.required_rows.push_back(std::visit(Touched(), journal_[journal_answered_]));
   }
+  answered_[id] = answer.request;
   answers_.push_back(std::move(answer));
 }
 
@@ -114,24 +130,40 @@ Row<model::ServiceSpec> Draft::spec(const model::SpecKey& key) const {
 }
 
 Row<AnsweredRequest> Draft::answered(model::RequestId id) const {
-  for (const Answer& answer : answers_) {
-    if (answer.request->id == id) return answer.request;
-  }
-  return base_.answered(id);
+  const auto it = answered_.find(id);
+  return it == answered_.end() ? base_.answered(id) : it->second;
 }
 
-std::vector<Row<model::Node>> Draft::nodes_by_name(std::string_view name) const {
-  const std::string wanted = lower_case(name);
-  std::vector<Row<model::Node>> nodes = base_.nodes_by_name(name);
-  std::erase_if(nodes, [&](const Row<model::Node>& row) { return touched(row->id); });
-  for (const auto& [id, row] : own<model::Node>()) {
-    const bool is =
-        row && !wanted.empty() &&
-        (lower_case(row->spec.name) == wanted || lower_case(row->description.hostname) == wanted);
-    if (is) nodes.push_back(row);
+std::set<model::IdBits> Draft::tagged_ids(Kind kind, std::string_view tag) const {
+  std::set<model::IdBits> ids = base_.tagged_ids(kind, tag);
+  for (auto it = tags_.lower_bound({kind, std::string(tag), {}}); it != tags_.end(); ++it) {
+    const auto& [its_kind, its_tag, id] = it->first;
+    if (its_kind != kind || its_tag != tag) break;
+    if (it->second) {
+      ids.insert(id);
+    } else {
+      ids.erase(id);
+    }
   }
-  std::sort(nodes.begin(), nodes.end(), [](const auto& a, const auto& b) { return a->id < b->id; });
-  return nodes;
+  return ids;
+}
+
+std::vector<Row<model::ServiceSpec>> Draft::specs_of(model::ServiceId id) const {
+  std::vector<Row<model::ServiceSpec>> specs = base_.specs_of(id);
+  for (auto it = specs_.lower_bound({id, 0}); it != specs_.end() && it->first.service == id; ++it)
+    specs.push_back(it->second);
+  return specs;
+}
+
+std::optional<model::Slot> Draft::next_slot(model::ServiceId id,
+                                            std::optional<model::Slot> after) const {
+  const std::optional<model::Slot> next = base_.next_slot(id, after);
+  const auto service = tasks_by_service_.find(id);
+  if (service == tasks_by_service_.end()) return next;
+  const TasksBySlot& tasks = service->second;
+  const auto task = after ? tasks.upper_bound({*after, kAfterAllTasks}) : tasks.begin();
+  if (task == tasks.end()) return next;
+  return next ? std::min(*next, task->first) : task->first;
 }
 
 void Draft::each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const {
@@ -163,10 +195,9 @@ void Draft::each_task_of_node(model::NodeId id, const Visit<model::Task>& visit)
   base_.each_task_of_node(id, [&](const Row<model::Task>& row) {
     if (!touched(row->id)) visit(row);
   });
-  const auto it = tasks_by_node_.find(id);
-  if (it == tasks_by_node_.end()) return;
-  const std::set<model::TaskId> ids = it->second;
-  for (const model::TaskId task_id : ids) visit(own<model::Task>().at(task_id));
+  const std::vector keys(tasks_by_node_.lower_bound({id, {}}),
+                         tasks_by_node_.upper_bound({id, kAfterAllTasks}));
+  for (const auto& [node, task_id] : keys) visit(own<model::Task>().at(task_id));
 }
 
 }  // namespace skep::store

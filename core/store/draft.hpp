@@ -33,12 +33,13 @@ using DraftOfNouns = OfEachNoun<Overlays, DraftRows>;
 
 class Draft final : public View, private DraftOfNouns {
  public:
-  explicit Draft(const View& base) : DraftOfNouns(base), base_(base) {}
+  explicit Draft(const View& base) : DraftOfNouns(base), base_(base), totals_(base.totals()) {}
 
   // A no-op if the row equals the existing one.
   template <class T>
   void put(T row);
   void put(model::Cluster row);  // replaces the single cluster row
+  // Must precede the service that refers to it.
   void put_spec(const model::SpecKey& key, model::ServiceSpec spec);
   // A no-op if the row doesn't exist.
   template <class Id>
@@ -51,6 +52,10 @@ class Draft final : public View, private DraftOfNouns {
   // Returns the rows put or erased since the last call.
   std::vector<RowChange> take_journal();
 
+  // The same, but they stay in the journal.
+  const std::vector<RowChange>& journal() const { return journal_; }
+  // How often a row was put or erased in all.
+  size_t writes() const { return writes_; }
   bool empty() const;
   // The difference from the base. Every prefix is a valid state, unless it separates a spec from
   // the service that follows it.
@@ -68,7 +73,11 @@ class Draft final : public View, private DraftOfNouns {
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
   Row<AnsweredRequest> answered(model::RequestId id) const override;
-  std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const override;
+  std::set<model::IdBits> tagged_ids(Kind kind, std::string_view tag) const override;
+  Totals totals() const override { return totals_; }
+  std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const override;
+  std::optional<model::Slot> next_slot(model::ServiceId id,
+                                       std::optional<model::Slot> after) const override;
   void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const override;
   void each_task_of_slot(model::ServiceId id, model::Slot slot,
                          const Visit<model::Task>& visit) const override;
@@ -90,15 +99,23 @@ class Draft final : public View, private DraftOfNouns {
   void change(IdOf<T> id, Row<T> before, Row<T> after);
   template <class T>
   void index(const Row<T>&, const Row<T>&) {}  // most types have no index
+  void index(const Row<model::Node>& before, const Row<model::Node>& after);
+  void index(const Row<model::Service>& before, const Row<model::Service>& after);
   void index(const Row<model::Task>& before, const Row<model::Task>& after);
 
+  void set_tags(Kind kind, model::IdBits id, Tags tags, bool present);
+
   const View& base_;
+  Totals totals_;
+  std::map<TagKey, bool> tags_;  // of the rows changed here; false: it has lost that tag
   std::map<model::SpecKey, Row<model::ServiceSpec>> specs_;
   // The draft's own tasks, excluding erased ones.
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
-  std::map<model::NodeId, std::set<model::TaskId>> tasks_by_node_;
+  std::set<std::pair<model::NodeId, model::TaskId>> tasks_by_node_;
   std::vector<RowChange> journal_;
+  size_t writes_ = 0;
   std::vector<Answer> answers_;
+  std::map<model::RequestId, Row<AnsweredRequest>> answered_;  // the same
   size_t journal_answered_ = 0;  // journal prefix covered by the last answer
 };
 
@@ -124,7 +141,10 @@ void Draft::erase(Id id) {
 
 template <class T>
 void Draft::change(IdOf<T> id, Row<T> before, Row<T> after) {
+  ++writes_;
   index(before, after);
+  if (before) set_tags(Noun<T>::kKind, id.bits, tags_of(*this, *before), /*present=*/false);
+  if (after) set_tags(Noun<T>::kKind, id.bits, tags_of(*this, *after), /*present=*/true);
   static_cast<store::DraftRows<T>&>(*this).own[id] = after;
   journal_.emplace_back(Replaced<T>{std::move(before), std::move(after)});
 }

@@ -39,20 +39,6 @@ class DraftRows : public virtual RowsOf<T> {
     own_before(nullptr);
   }
 
-  // The draft's row with that name, or else the base's row unless the draft has changed it.
-  Row<T> find_named(std::string_view name) const final {
-    if constexpr (Named<T>) {
-      const std::string wanted = lower_case(name);
-      for (const auto& [id, row] : own) {
-        if (row && lower_case(Noun<T>::name(*row)) == wanted) return row;
-      }
-      Row<T> base = base_.find_named(name);
-      return base && own.count(base->id) != 0 ? nullptr : base;
-    } else {
-      return nullptr;
-    }
-  }
-
   std::map<IdOf<T>, Row<T>> own;  // null: erased here
 
  private:

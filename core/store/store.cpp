@@ -29,6 +29,18 @@ std::string lower_case(std::string_view text) {
   return lower;
 }
 
+void Totals::count(const model::ServiceSpec* spec, int by) {
+  if (spec == nullptr) return;
+  const auto times = static_cast<uint64_t>(by);
+  if (const auto* service = std::get_if<model::Replicated>(&spec->mode)) {
+    replicas += times * service->replicas;
+  } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
+    replicas += times * job->total_completions;
+  } else {
+    global_services += times;
+  }
+}
+
 Applied Store::apply(uint64_t index, const Transaction& transaction) {
   SKEP_ASSERT(index > applied_index_, "entries are applied in order, once");
   applied_index_ = index;
@@ -46,7 +58,7 @@ template <class T>
 void Store::put(const Upsert<T>& change, Applied& out) {
   Row<T>& place = stored<T>().table.at(change.row->id);
   Row<T> after = stamped(change.row, place, out.version, out.time);
-  stored<T>().index_name(place, after);
+  index_tags(place, after);
   index(place, after);
   out.changes.emplace_back(Replaced<T>{place, after});
   place = std::move(after);
@@ -69,7 +81,7 @@ void Store::erase(IdOf<T> id, Applied& out) {
   Row<T> before = get(id);
   if (!before) return;
   stored<T>().table.erase(id);
-  stored<T>().index_name(before, nullptr);
+  index_tags(before, Row<T>());
   index(before, Row<T>());
   out.changes.emplace_back(Replaced<T>{std::move(before), nullptr});
 }
@@ -103,7 +115,8 @@ std::shared_ptr<const View> Store::snapshot() const {
   const auto copy = std::make_shared<Store>();
   each_noun([&]<class T>() { copy->stored<T>() = this->stored<T>(); });
   copy->specs_ = specs_;
-  copy->node_names_ = node_names_;
+  copy->tags_ = tags_;
+  copy->totals_ = totals_;
   copy->tasks_by_service_ = tasks_by_service_;
   copy->tasks_by_node_ = tasks_by_node_;
   return copy;
@@ -120,7 +133,7 @@ void Store::load(uint64_t index_loaded, State state) {
       this->index_all_tasks();
     } else {
       rows.table.each([&](const IdOf<T>&, const Row<T>& row) {
-        rows.index_name(nullptr, row);
+        this->index_tags(Row<T>(), row);
         this->index(Row<T>(), row);
       });
     }
@@ -132,29 +145,27 @@ void Store::load(uint64_t index_loaded, State state) {
   touched_specs_.clear();
 }
 
-void Store::index(const Row<model::Node>& before, const Row<model::Node>& after) {
-  if (before && before->manager) managers_.erase(before->id);
-  if (after && after->manager) managers_.insert(after->id);
-  if (before && after && before->spec.name == after->spec.name &&
-      before->description.hostname == after->description.hostname) {
-    return;
-  }
-  if (before) {
-    node_names_.erase({lower_case(before->spec.name), before->id});
-    node_names_.erase({lower_case(before->description.hostname), before->id});
-  }
-  if (after) {
-    node_names_.at({lower_case(after->spec.name), after->id});
-    node_names_.at({lower_case(after->description.hostname), after->id});
-  }
+template <class T>
+void Store::index_tags(const Row<T>& before, const Row<T>& after) {
+  const Tags had = before ? tags_of(*this, *before) : Tags();
+  const Tags has = after ? tags_of(*this, *after) : Tags();
+  if (had == has) return;
+  for (const std::string& tag : had) tags_.erase({Noun<T>::kKind, tag, before->id.bits});
+  for (const std::string& tag : has) tags_.at({Noun<T>::kKind, tag, after->id.bits});
+}
+
+void Store::index(const Row<model::Node>&, const Row<model::Node>&) {
+  totals_.nodes = node_count();
 }
 
 void Store::index(const Row<model::Service>& before, const Row<model::Service>& after) {
   if (after) {
+    totals_.count(spec_of(*after).get(), 1);
     refer({after->id, after->spec_version}, 1);
     if (after->previous_spec_version != 0) refer({after->id, after->previous_spec_version}, 1);
   }
   if (before) {
+    totals_.count(spec_of(*before).get(), -1);
     refer({before->id, before->spec_version}, -1);
     if (before->previous_spec_version != 0) refer({before->id, before->previous_spec_version}, -1);
   }
@@ -226,20 +237,39 @@ Row<AnsweredRequest> Store::answered(model::RequestId id) const {
   return it == answer_numbers_.end() ? nullptr : *answered_.find(it->second);
 }
 
-std::vector<Row<model::Node>> Store::nodes_by_name(std::string_view name) const {
-  const std::string wanted = lower_case(name);
-  std::vector<Row<model::Node>> nodes;
-  if (wanted.empty()) return nodes;
-  node_names_.walk({wanted, model::NodeId()}, [&](const auto& key, std::monostate) {
-    if (std::get<std::string>(key) != wanted) return false;
-    nodes.push_back(node(std::get<model::NodeId>(key)));
+std::set<model::IdBits> Store::tagged_ids(Kind kind, std::string_view tag) const {
+  std::set<model::IdBits> ids;
+  tags_.walk({kind, std::string(tag), {}}, [&](const TagKey& key, std::monostate) {
+    if (std::get<Kind>(key) != kind || std::get<std::string>(key) != tag) return false;
+    ids.insert(ids.end(), std::get<model::IdBits>(key));
     return true;
   });
-  return nodes;
+  return ids;
+}
+
+std::vector<Row<model::ServiceSpec>> Store::specs_of(model::ServiceId id) const {
+  std::vector<Row<model::ServiceSpec>> specs;
+  specs_.walk({id, 0}, [&](const model::SpecKey& key, const Row<model::ServiceSpec>& spec) {
+    if (key.service == id) specs.push_back(spec);
+    return key.service == id;
+  });
+  return specs;
+}
+
+std::optional<model::Slot> Store::next_slot(model::ServiceId id,
+                                            std::optional<model::Slot> after) const {
+  std::optional<model::Slot> next;
+  const std::tuple from(id, after.value_or(model::Slot()),
+                        after ? kAfterAllTasks : model::TaskId());
+  tasks_by_service_.walk(from, [&](const auto& key, std::monostate) {
+    if (std::get<model::ServiceId>(key) == id) next = std::get<model::Slot>(key);
+    return false;
+  });
+  return next;
 }
 
 void Store::each_manager(const Visit<model::Node>& visit) const {
-  for (const model::NodeId id : managers_) visit(node(id));
+  for (const Row<model::Node>& manager : tagged<model::Node>(kManagerTag)) visit(manager);
 }
 
 void Store::each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const {

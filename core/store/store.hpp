@@ -1,7 +1,7 @@
 // The replicated state machine: tables of immutable rows, changed only by apply().
 //
 // apply() makes no decisions and can't fail. It stores rows with the raft index as their version,
-// and maintains the indexes (names; managers; tasks by service, slot and node). It removes a spec row with
+// and maintains the indexes (tags; tasks by service, slot and node). It removes a spec row with
 // its last reference. It also records answered requests, which expire by the entries' timestamps.
 // The same entries produce byte-identical state everywhere; dump() and load() cover all of it
 // except the indexes.
@@ -49,7 +49,11 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
   Row<AnsweredRequest> answered(model::RequestId id) const override;
-  std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const override;
+  std::set<model::IdBits> tagged_ids(Kind kind, std::string_view tag) const override;
+  Totals totals() const override { return totals_; }
+  std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const override;
+  std::optional<model::Slot> next_slot(model::ServiceId id,
+                                       std::optional<model::Slot> after) const override;
   void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const override;
   void each_task_of_slot(model::ServiceId id, model::Slot slot,
                          const Visit<model::Task>& visit) const override;
@@ -76,6 +80,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   void index(const Row<model::Node>& before, const Row<model::Node>& after);
   void index(const Row<model::Service>& before, const Row<model::Service>& after);
   void index(const Row<model::Task>& before, const Row<model::Task>& after);
+  template <class T>
+  void index_tags(const Row<T>& before, const Row<T>& after);
   void index_all_tasks();
 
   template <class T>
@@ -92,14 +98,14 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   Table<model::SpecKey, Row<model::ServiceSpec>> specs_;
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 
-  // Derived from the rows. Names are in lower case. What a View needs is in tables, which a
+  // Derived from the rows. What a View needs is in tables, which a
   // snapshot shares.
   template <class... Parts>
   using Keys = Table<std::tuple<Parts...>, std::monostate>;
-  Keys<std::string, model::NodeId> node_names_;
+  Table<TagKey, std::monostate> tags_;
   Keys<model::ServiceId, model::Slot, model::TaskId> tasks_by_service_;
   Keys<model::NodeId, model::TaskId> tasks_by_node_;
-  std::set<model::NodeId> managers_;
+  Totals totals_;
   std::map<model::SpecKey, uint64_t> spec_references_;
   // Request ids are random, so any of their bits serve as a hash. Never iterate over the map: its
   // order differs between managers.

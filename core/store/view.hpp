@@ -12,12 +12,15 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
+#include "core/store/tags.hpp"
 #include "core/store/transaction.hpp"
 
 namespace skep::store {
@@ -31,6 +34,23 @@ using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 // ASCII lower case: names are DNS labels.
 std::string lower_case(std::string_view text);
 
+// The size of a cluster.
+struct Totals {
+  uint64_t nodes = 0;
+  uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
+  uint64_t global_services = 0;  // jobs among them
+
+  // Adds a service, or with `by` -1 takes it away. Ignores null.
+  void count(const model::ServiceSpec* spec, int by);
+  // How many slots the services can have together.
+  uint64_t slots() const { return replicas + global_services * nodes; }
+};
+
+// An entry in an index of tags.
+using TagKey = std::tuple<Kind, std::string, model::IdBits>;
+// Sorts after every id, and so after all tasks of a slot.
+inline constexpr model::TaskId kAfterAllTasks{{UINT64_MAX, UINT64_MAX}};
+
 // The per-type interface behind View::get() and its siblings. Store and Draft inherit it twice,
 // from View and from its implementation (StoredRows, DraftRows), hence the virtual inheritance.
 template <class T>
@@ -41,8 +61,6 @@ class RowsOf {
   using Walk = std::function<bool(const Row<T>&)>;
   virtual Row<T> find(IdOf<T> id) const = 0;
   virtual void walk_from(IdOf<T> from, const Walk& visit) const = 0;
-  // Always null for a type that isn't Named.
-  virtual Row<T> find_named(std::string_view name) const = 0;
 };
 
 template <class... Rows>
@@ -63,8 +81,22 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // Names are case-insensitive, as in Docker. Null if there is no match.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
-    return rows<T>().find_named(name);
+    // Between the parts of a decision, a row that is about to be erased may have a newer namesake.
+    Row<T> newest;
+    for (const Row<T>& row : tagged<T>(name_tag(name))) {
+      if (!newest || newest->meta.version <= row->meta.version) newest = row;
+    }
+    return newest;
   }
+  // The rows that have this tag (tags.hpp), in id order.
+  template <class T>
+  std::vector<Row<T>> tagged(std::string_view tag) const {
+    std::vector<Row<T>> found;
+    for (const model::IdBits id : tagged_ids(Noun<T>::kKind, tag))
+      found.push_back(get(IdOf<T>{id}));
+    return found;
+  }
+  virtual std::set<model::IdBits> tagged_ids(Kind kind, std::string_view tag) const = 0;
   // Visits rows in id order from the first id >= `from` until the visitor returns false. The cost
   // is linear in the rows visited, so a reader may scan a table over several event loop turns and
   // resume where it stopped. It may or may not see a row changed in between, but never sees a
@@ -86,12 +118,22 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   virtual Row<model::Cluster> cluster() const = 0;
   // One version of a service's spec.
   virtual Row<model::ServiceSpec> spec(const model::SpecKey& key) const = 0;
+  // All versions that the service or any of its tasks refers to. A draft may list more.
+  virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
   // The recorded answer to a client request, if there is one and it has not expired.
   virtual Row<AnsweredRequest> answered(model::RequestId id) const = 0;
   // The nodes whose spec name or hostname is `name`, in id order. Node names need not be unique.
-  virtual std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const = 0;
+  std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const {
+    return tagged<model::Node>(name_tag(name));
+  }
+  // Costs no scan.
+  virtual Totals totals() const = 0;
   // In order of slot.
   virtual void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const = 0;
+  // The service's next slot that has tasks; its first one if `after` is empty. A draft may also name
+  // a slot whose tasks it has erased.
+  virtual std::optional<model::Slot> next_slot(model::ServiceId id,
+                                               std::optional<model::Slot> after) const = 0;
   // Linear in the slot's tasks, not the service's.
   virtual void each_task_of_slot(model::ServiceId id, model::Slot slot,
                                  const Visit<model::Task>& visit) const = 0;

@@ -1,0 +1,55 @@
+// A tag with a value begins with a word, so that values of different kinds never collide.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/store/tags.hpp"
+
+#include "core/model/networks.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::store {
+
+std::string name_tag(std::string_view name) {
+  return "name " + lower_case(name);
+}
+
+std::string stack_tag(std::string_view stack) {
+  return "stack " + std::string(stack);
+}
+
+std::string port_tag(model::Port port) {
+  return "port " + model::port_text(port);
+}
+
+Tags tags_of(const View& view, const model::Service& service) {
+  Tags tags = {name_tag(service.name)};
+  for (const model::PortConfig& port : service.ports) tags.push_back(port_tag(port.on_node()));
+  const Row<model::ServiceSpec> spec = view.spec_of(service);
+  if (!spec) return tags;
+  for (const model::PortConfig& port : spec->task.host_ports)
+    tags.push_back(port.published ? port_tag(port.on_node()) : std::string(kNodeChoosesPortTag));
+  const std::string stack = model::stack_name(spec->labels);
+  if (!stack.empty()) tags.push_back(stack_tag(stack));
+  return tags;
+}
+
+Tags tags_of(const View&, const model::Node& node) {
+  Tags tags;
+  if (!node.spec.name.empty()) tags.push_back(name_tag(node.spec.name));
+  if (!node.description.hostname.empty()) tags.push_back(name_tag(node.description.hostname));
+  if (node.manager) tags.emplace_back(kManagerTag);
+  if (node.description.clear_tunnel == model::TunnelState::cut_off ||
+      node.description.encrypted_tunnel == model::TunnelState::cut_off)
+    tags.emplace_back(kCutOffTag);
+  return tags;
+}
+
+Tags tags_of(const View&, const model::Network& network) {
+  Tags tags = {name_tag(network.spec.name)};
+  if (network.ingress) tags.emplace_back(kIngressTag);
+  return tags;
+}
+
+Tags tags_of(const View&, const model::StackRevision& revision) {
+  return {stack_tag(revision.stack)};
+}
+
+}  // namespace skep::store

@@ -1,0 +1,47 @@
+// Tags: the secondary keys by which rows are found without a scan (View::tagged()).
+//
+// A row's tags follow from the row alone or, for a service, from its current spec too. The Store and
+// each Draft index them. They are never persisted, so a new tag is one line in tags.cpp and needs
+// no feature level. Tasks have no tags: they are many, and have smaller indexes of their own.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/store/nouns.hpp"
+
+namespace skep::store {
+
+class View;
+
+// Nodes that have a manager status.
+inline constexpr std::string_view kManagerTag = "manager";
+// Nodes that report that one of their tunnels reaches no other node.
+inline constexpr std::string_view kCutOffTag = "cut off";
+// The ingress network.
+inline constexpr std::string_view kIngressTag = "ingress";
+// Services with a host-mode port whose number the nodes choose.
+inline constexpr std::string_view kNodeChoosesPortTag = "node chooses port";
+// Rows of a Named type, and nodes by both name and host name. Case doesn't matter.
+std::string name_tag(std::string_view name);
+// A stack's services and revisions.
+std::string stack_tag(std::string_view stack);
+// Services that publish this number, in either mode.
+std::string port_tag(model::Port port);
+
+using Tags = std::vector<std::string>;
+
+// `view` has the service's spec.
+Tags tags_of(const View& view, const model::Service& service);
+Tags tags_of(const View& view, const model::Node& node);
+Tags tags_of(const View& view, const model::Network& network);
+Tags tags_of(const View& view, const model::StackRevision& revision);
+template <class T>
+Tags tags_of(const View&, [[maybe_unused]] const T& row) {
+  if constexpr (Named<T>) return {name_tag(Noun<T>::name(row))};
+  return {};
+}
+
+}  // namespace skep::store
