@@ -26,10 +26,11 @@ enum class FeatureLevel : uint32_t {
   networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
   volumes = 8,          // claims on local volumes, cluster volumes, holds
   deploys = 9,          // revisions of stacks, dependencies, canaries, shared local volumes
+  scale = 10,           // removed nodes have rows of their own
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::deploys;
+inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::scale;
 
 // The first version of skep that reads the level.
 constexpr std::string_view first_version(FeatureLevel level) {
@@ -48,6 +49,8 @@ constexpr std::string_view first_version(FeatureLevel level) {
       return "0.9";
     case FeatureLevel::deploys:
       return "0.10";
+    case FeatureLevel::scale:
+      return "1.0";
   }
   return "(a newer version than this one)";
 }

@@ -16,6 +16,7 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
   cluster.last_raft_id = std::max(cluster.last_raft_id, survivor.manager->raft_id);
   std::erase_if(cluster.blocked_nodes,
                 [&](const model::BlockedNode& blocked) { return blocked.node == survivor.id; });
+  draft.erase(model::RemovedNodeId{survivor.id.bits});
   std::vector<model::Node> others;
   draft.each_node([&](const store::Row<model::Node>& node) {
     if (node->manager)

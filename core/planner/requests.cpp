@@ -109,6 +109,31 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
+// Each removal also forgets the expired ones among a few others. Ids are random, so all get a turn.
+void block_certificate(store::Draft& draft, const model::Node& node, model::WallTime now) {
+  constexpr size_t kOthersChecked = 8;
+  const auto has_expired = [now](const auto& blocked) {
+    return blocked.until + identity::kBackdate < now;  // a slow clock would still accept it
+  };
+  const model::RemovedNodeId id{node.id.bits};
+  std::vector<store::Row<model::RemovedNode>> others;
+  draft.walk(id, [&](const store::Row<model::RemovedNode>& other) {
+    others.push_back(other);
+    return others.size() < kOthersChecked;
+  });
+  for (const store::Row<model::RemovedNode>& other : others) {
+    if (has_expired(*other)) draft.erase(other->id);
+  }
+  model::Cluster cluster = *draft.cluster();
+  std::erase_if(cluster.blocked_nodes, has_expired);
+  if (cluster.feature_level < model::FeatureLevel::scale) {
+    cluster.blocked_nodes.push_back({node.id, node.certificate_expires_at});
+  } else {
+    draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
+  }
+  draft.put(std::move(cluster));
+}
+
 // A task's node serves its host-mode ports from the template alone. A wrong label is refused next.
 void copy_host_ports(model::ServiceSpec& spec) {
   spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
@@ -308,14 +333,7 @@ Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::Wal
   if (node->status.state == NodeState::ready && !force) {
     return fail(ErrorKind::invalid, "node " + id.str() + " is not down and can't be removed");
   }
-  const store::Row<model::Cluster> cluster = draft.cluster();
-  SKEP_ASSERT(cluster != nullptr, "a cluster with nodes has its cluster object");
-  model::Cluster updated = *cluster;
-  std::erase_if(updated.blocked_nodes, [&](const auto& blocked) {
-    return blocked.until + identity::kBackdate < now;  // a slow clock would still accept it
-  });
-  updated.blocked_nodes.push_back({id, node->certificate_expires_at});
-  draft.put(updated);
+  block_certificate(draft, *node, now);
   draft.erase(id);
   return {};
 }

@@ -1,7 +1,7 @@
 // The single list of the cluster's "nouns": the object types that the store keeps as rows.
 //
 // State, Store, Draft and the codecs are generated from `Nouns`. They name a noun only if it has
-// its own index (tasks by service, slot and node; node names). A new noun needs a struct and an id
+// its own index (tasks by service, slot and node). A new noun needs a struct and an id
 // (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
 // `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
 // needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
@@ -20,6 +20,7 @@
 
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
+#include "core/model/removed_node.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::proto {
@@ -28,6 +29,7 @@ class ClusterVolume;
 class Config;
 class Network;
 class Node;
+class RemovedNode;
 class Secret;
 class Service;
 class StackRevision;
@@ -52,6 +54,7 @@ enum class Kind : uint8_t {
   volume = 10,
   volume_hold = 11,
   stack_revision = 12,
+  removed_node = 13,
 };
 
 // The traits of a noun T:
@@ -153,14 +156,20 @@ struct Noun<model::StackRevision> {
   using Message = proto::StackRevision;
 };
 
+template <>
+struct Noun<model::RemovedNode> {
+  static constexpr Kind kKind = Kind::removed_node;
+  using Message = proto::RemovedNode;
+};
+
 template <class... T>
 struct NounList {};
 
 // In the order in which a transaction puts rows: a type comes after those it refers to. Rows are
 // erased in reverse order.
 using Nouns = NounList<model::Cluster, model::Network, model::Config, model::Secret, model::Node,
-                       model::Service, model::StackRevision, model::VolumeClaim, model::VolumeHold,
-                       model::ClusterVolume, model::Task>;
+                       model::RemovedNode, model::Service, model::StackRevision, model::VolumeClaim,
+                       model::VolumeHold, model::ClusterVolume, model::Task>;
 
 template <class T>
 using IdOf = decltype(T::id);

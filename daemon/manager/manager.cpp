@@ -145,7 +145,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
         for (const model::BlockedNode& entry : row->blocked_nodes) blocked.insert(entry.node);
       }
     }
-    return blocked.contains(node);
+    return blocked.contains(node) || queue_->store().get(model::RemovedNodeId{node.bits});
   };
   server.log = [](std::string_view line) { base::log_info("transport", line); };
   server_ = std::make_unique<transport::RpcServer>(loop.get_executor(), std::move(server));

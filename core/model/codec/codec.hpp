@@ -18,6 +18,7 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/files.hpp"
 #include "core/model/objects.hpp"
+#include "core/model/removed_node.hpp"
 #include "core/model/result.hpp"
 #include "core/model/stack.hpp"
 
@@ -40,6 +41,7 @@
   X(OverlayGuest, "guest")          \
   X(Port, "port")                   \
   X(PortConfig, "port")             \
+  X(RemovedNode, "removed node")    \
   X(Service, "service")             \
   X(ServiceSpec, "service spec")    \
   X(StackChange, "stack change")    \

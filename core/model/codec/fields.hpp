@@ -36,6 +36,23 @@
 #define SKEP_NEW_FIELD(member, level, what) \
   visit(value.member, ::skep::codec::since(SKEP_WIRE(member), model::FeatureLevel::level, what))
 
+// The three functions of codec.hpp for one type.
+#define SKEP_DEFINE_CODEC(Type, name)                                                     \
+  void encode(const model::Type& from, proto::Type* to) {                                 \
+    to->Clear();                                                                          \
+    put(from, *to);                                                                       \
+  }                                                                                       \
+  Result<model::Type> decode(const proto::Type& from) {                                   \
+    model::Type to;                                                                       \
+    if (const Status read = get(from, to); !read) return fail(read.error().within(name)); \
+    return to;                                                                            \
+  }                                                                                       \
+  size_t heap_bytes(const model::Type& value) {                                           \
+    HeapCounter counter;                                                                  \
+    counter.add(value);                                                                   \
+    return counter.bytes;                                                                 \
+  }
+
 namespace skep::codec {
 
 // A `Model`, const or not.

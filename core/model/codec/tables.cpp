@@ -114,6 +114,12 @@ void fields(auto& visit, Is<model::BlockedNode> auto& value) {
   SKEP_FIELD_AS(until, until_unix_ns);
 }
 
+void fields(auto& visit, Is<model::RemovedNode> auto& value) {
+  SKEP_FIELD(id);
+  SKEP_FIELD(meta);
+  SKEP_FIELD_AS(until, until_unix_ns);
+}
+
 void fields(auto& visit, Is<model::User> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(role);
@@ -778,21 +784,6 @@ void fields(auto& visit, Is<model::StackChange> auto& value) {
 
 // --- the functions of codec.hpp
 
-#define SKEP_DEFINE_CODEC(Type, name)                                                     \
-  void encode(const model::Type& from, proto::Type* to) {                                 \
-    to->Clear();                                                                          \
-    put(from, *to);                                                                       \
-  }                                                                                       \
-  Result<model::Type> decode(const proto::Type& from) {                                   \
-    model::Type to;                                                                       \
-    if (const Status read = get(from, to); !read) return fail(read.error().within(name)); \
-    return to;                                                                            \
-  }                                                                                       \
-  size_t heap_bytes(const model::Type& value) {                                           \
-    HeapCounter counter;                                                                  \
-    counter.add(value);                                                                   \
-    return counter.bytes;                                                                 \
-  }
 SKEP_ENCODED_TYPES(SKEP_DEFINE_CODEC)
 
 }  // namespace skep::codec

@@ -123,7 +123,7 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 0.10 or newer first");
+        "write; upgrade it to 1.0 or newer first");
 }
 
 TEST_CASE("a global service waits for the managers' upgrade, and each task for its node's") {

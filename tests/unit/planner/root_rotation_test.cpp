@@ -131,9 +131,9 @@ TEST_CASE("a node stays blocked until its last certificate expires") {
   const Status removed = world.ask(
       [&](store::Draft& draft) { return planner::remove_node(draft, world.node(1), true, {1}); });
   REQUIRE(removed);
-  const auto& blocked = world.store().cluster()->blocked_nodes;
-  REQUIRE(blocked.size() == 1);
-  CHECK(blocked[0].until == late);
+  const auto blocked = world.store().get(model::RemovedNodeId{world.node(1).bits});
+  REQUIRE(blocked);
+  CHECK(blocked->until == late);
 }
 
 TEST_CASE("an oversized trust report is refused") {
