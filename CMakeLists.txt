@@ -7,7 +7,8 @@ cmake_minimum_required(VERSION 3.25)
 # The clang versions in Debian 12 and 13.
 find_program(CMAKE_C_COMPILER NAMES clang-16 clang-19 REQUIRED)
 find_program(CMAKE_CXX_COMPILER NAMES clang++-16 clang++-19 REQUIRED)
-project(skep VERSION 0.10.0 LANGUAGES C CXX)
+project(skep VERSION 1.0.0 LANGUAGES C CXX)
+set(SKEP_VERSION ${PROJECT_VERSION}-rc1)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -67,7 +67,7 @@ skep_library(skep_cli_commands
     client/volume_data.cpp commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/terminal.cpp
   LINK skep_model skep_engine_client skep_cli_text skep_cli_grammar skep_cli_plugin
   PRIVATE_LINK nlohmann_json::nlohmann_json LibArchive::LibArchive OpenSSL::Crypto)
-target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(skep_cli_commands PUBLIC SKEP_VERSION="${SKEP_VERSION}")
 
 skep_library(skep_cli_stack
   SOURCES stack/commands.cpp stack/deploy.cpp stack/project_files.cpp stack/rollout.cpp

@@ -6,7 +6,7 @@ endforeach()
 
 find_library(SKEP_SYSTEMD systemd REQUIRED)
 add_executable(skepd main.cpp)
-target_compile_definitions(skepd PRIVATE SKEP_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD})
 skep_warnings(skepd)
 # skepd starts these from its own folder.

@@ -19,7 +19,7 @@ create_machine() {
   mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Origin: Debian' | sed -n 1p)
   unshare --mount debootstrap --variant=minbase --include=systemd-sysv \
     "$(source /etc/os-release && echo "$VERSION_CODENAME")" "$root" "$mirror" >/dev/null
-  cp "$tree/out/package/skep_$("$SKEP" --version | awk '{ print $3 }')"_*.deb "$root/srv"
+  cp "$tree/out/package/skep_$("$SKEP" --version | awk '{ print $3 }' | tr - '~')"_*.deb "$root/srv"
   chroot "$root" sh -ec 'apt-get -qq update; apt-get -qq install --download-only /srv/skep_*.deb man-db zsh'
   mv "$root"/var/cache/apt/archives/*.deb "$root/mnt"
   (cd "$root/mnt" && dpkg-scanpackages . >Packages)
