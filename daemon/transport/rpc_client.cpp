@@ -5,7 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/rpc_client.hpp"
 
-#include <boost/asio/connect.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/this_coro.hpp>
@@ -37,7 +36,7 @@ Error dial_error(const HostPort& where, std::string what, ErrorKind kind) {
   return Error{kind, "can't reach the manager at " + where.str() + ": " + std::move(what)};
 }
 
-asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where) {
+asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where, model::Ipv4 source) {
   boost::system::error_code code;
   std::vector<tcp::endpoint> endpoints;
   const asio::ip::address ip = asio::ip::make_address(where.host, code);
@@ -49,13 +48,19 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where) {
         where.host, std::to_string(where.port), asio::redirect_error(asio::use_awaitable, code));
     for (const auto& entry : found) endpoints.push_back(entry.endpoint());
   }
-  if (!code && !dial->late) {
-    co_await asio::async_connect(dial->stream->next_layer(), endpoints,
-                                 asio::redirect_error(asio::use_awaitable, code));
+  tcp::socket& socket = dial->stream->next_layer();
+  for (const tcp::endpoint& endpoint : endpoints) {
+    if (dial->late) break;
+    socket.close(code);
+    socket.open(endpoint.protocol(), code);
+    if (!code && source) socket.bind({asio::ip::address_v4(source.bits), 0}, code);
+    if (code) continue;
+    co_await socket.async_connect(endpoint, asio::redirect_error(asio::use_awaitable, code));
+    if (!code) break;
   }
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
   if (code) co_return fail(dial_error(where, code.message(), ErrorKind::unavailable));
-  SKEP_CO_TRY(watch_for_loss(dial->stream->next_layer()));
+  SKEP_CO_TRY(watch_for_loss(socket));
   co_await dial->stream->async_handshake(asio::ssl::stream_base::client,
                                          asio::redirect_error(asio::use_awaitable, code));
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
@@ -305,7 +310,11 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
                                                                        ClientOptions options) {
   SKEP_CO_TRY_ASSIGN(const HostPort where, parse_host_port(address));
   const NodeCredentials* credentials = options.credentials ? &*options.credentials : nullptr;
-  SKEP_CO_TRY_ASSIGN(const TlsContext context, client_context(options.root_pem, credentials));
+  if (!options.tls) options.tls = std::make_shared<TlsCache>();
+  TlsContext& context = options.tls->context;
+  if (!context) {
+    SKEP_CO_TRY_ASSIGN(context, client_context(options.root_pem, credentials));
+  }
   const auto dial = std::make_shared<Dial>(loop, *context);
   dial->timer.expires_after(options.connect_timeout);
   dial->timer.async_wait([dial](const boost::system::error_code& code) {
@@ -315,7 +324,7 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
     boost::system::error_code ignored;  // it is closed either way
     dial->stream->next_layer().close(ignored);
   });
-  const Status reached = co_await reach(dial, where);
+  const Status reached = co_await reach(dial, where, options.source);
   dial->timer.cancel();
   std::unique_ptr<TlsStream> stream = std::move(dial->stream);
   if (!reached) co_return fail(reached.error());

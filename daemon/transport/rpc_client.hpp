@@ -20,13 +20,24 @@
 
 #include "daemon/transport/call.hpp"
 
+namespace boost::asio::ssl {
+class context;
+}
+
 namespace skep::transport {
+
+// Keeps the parsed certificates from one dial to the next. Parsing costs as much as a handshake.
+struct TlsCache {
+  std::shared_ptr<asio::ssl::context> context;
+};
 
 struct ClientOptions {
   std::string root_pem;                              // empty: only GetRoot may be called
   std::optional<NodeCredentials> credentials;        // absent: anonymous
   model::ClusterId cluster;                          // none: the root's cluster
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
+  model::Ipv4 source{};                              // the address to dial from; none: the route's
+  std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
 };
 
 class RpcClient {

@@ -177,6 +177,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   milliseconds pause;
   async::Signal pause_wake;
   std::shared_ptr<TunnelDialer> tunnels;
+  std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   StatusQueue queue;
   LinkPtr current;                          // the link whose session stands
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
@@ -230,6 +231,8 @@ transport::ClientOptions AgentSession::State::client_options() const {
   dial.root_pem = options.credentials.root_pem;
   dial.credentials = options.credentials;
   dial.cluster = options.credentials.identity.cluster;
+  dial.source = options.source;
+  dial.tls = tls;
   return dial;
 }
 
@@ -427,6 +430,7 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
   // The callback may end this session, so it holds on to everything it needs.
   if (events.certificate_changed) SKEP_TRY(events.certificate_changed(fresh));
   const transport::NodeCredentials before = std::exchange(options.credentials, std::move(fresh));
+  tls = std::make_shared<transport::TlsCache>();
   if (stopped) return {};
   const transport::NodeCredentials& mine = options.credentials;
   if (mine.certificate_pem != before.certificate_pem) {
@@ -506,7 +510,12 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
     RpcClient::OnItem on_item = [this, state, again](const std::string& payload) -> Status {
       rpc::AssignmentsItem item;
       Status applied = fail(ErrorKind::invalid, "a bad assignments message");
-      if (item.ParseFromString(payload)) applied = state->apply(item);
+      const bool parsed = item.ParseFromString(payload);
+      if (parsed && events.on_item) {
+        if (!stopped) events.on_item(item);
+        return {};
+      }
+      if (parsed) applied = state->apply(item);
       *again = !applied;
       if (!applied || !state->complete()) return applied;
       const auto news = state->take_network_changes(options.credentials.identity.node);
@@ -685,6 +694,10 @@ void AgentSession::reconnect(const std::string& why) {
 
 bool AgentSession::connected() const {
   return state_->connected();
+}
+
+bool AgentSession::reporting() const {
+  return !state_->queue.empty();
 }
 
 asio::awaitable<Result<std::string>> AgentSession::call(Method method, std::string payload,

@@ -42,6 +42,10 @@
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/tunnel.hpp"
 
+namespace skep::rpc {
+class AssignmentsItem;
+}
+
 namespace skep::agent {
 
 namespace asio = boost::asio;
@@ -58,6 +62,7 @@ struct SessionOptions {
   // Where this node reaches its own manager, whatever a list says: the address in its row may be an
   // old one, or one behind NAT. Empty: as listed.
   std::string own_address;
+  model::Ipv4 source{};  // the address to dial from; none: the route's
   // The last known generation of the manager group. The node rejects an abandoned generation, whose
   // managers may have returned unaware that they were replaced.
   raft::Generation generation;
@@ -72,6 +77,9 @@ struct SessionOptions {
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkChanges&)> on_networks;
+  // If set, it replaces those two: it receives the stream's items as they are, and the session
+  // keeps nothing of them. For the light agents of tests/bench/scale.
+  std::function<void(const rpc::AssignmentsItem&)> on_item;
   // Receives each tunnel that a manager has asked for. If empty, none is opened.
   transport::TunnelHandler on_tunnel;
   // Receives the node's row at the start of each session and when its role or availability changes.
@@ -112,6 +120,8 @@ class AgentSession {
   void reconnect(const std::string& why);
 
   bool connected() const;
+  // Whether a report is not yet known to be committed.
+  bool reporting() const;
 
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,

@@ -19,6 +19,7 @@ class StatusQueue {
   void add(std::vector<TaskReport> reports);
   // Whether reports are waiting and no batch is in flight.
   bool ready() const { return !waiting_.empty() && out_.empty(); }
+  bool empty() const { return waiting_.empty() && out_.empty(); }
   // Takes up to count_max waiting reports. Requires: ready().
   std::vector<TaskReport> take(size_t count_max);
   void committed() { out_.clear(); }
