@@ -1,0 +1,64 @@
+// How heartbeats, leases and the search for a leader grow with the number of nodes.
+//
+// Everything follows from the *spread*: the time in which all nodes can call the leader once, at
+// 1 000 calls a second. The heartbeat period is at least that long. A node adds it to its timeouts,
+// and a random part of it to its pauses between dials. A small cluster has no spread.
+//
+//   nodes          spread   heartbeat   lease   first lease at a new leader
+//   up to 200       0        1 s         3 s     4 s
+//   up to 1 200     1 s      1 s         3 s     8 s
+//   10 000         10 s     10 s        30 s    62 s
+//
+// The leader computes the timing and sends it with each answer to a heartbeat.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+
+#include "core/model/objects.hpp"
+
+namespace skep::dispatcher {
+
+// A cluster of this size refuses joins. The leader holds a connection to each node.
+inline constexpr uint64_t kNodesMax = 15'000;
+// This many nodes can all dial a new leader at once.
+inline constexpr uint64_t kNodesWithoutSpread = 200;
+inline constexpr std::chrono::milliseconds kSpreadPerNode{1};
+
+// Lease length in heartbeats, so two may be lost.
+inline constexpr int kBeatsPerLease = 3;
+// A node gives up on a leader that doesn't answer a heartbeat within one period, or within this.
+inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
+// It then takes at most this long to dial a manager that knows the next leader.
+inline constexpr std::chrono::milliseconds kSearchMax{1'500};
+// In a large cluster, the search takes this many spreads more: one for each dial that fails.
+inline constexpr int kSpreadsPerSearch = 4;
+// The allowance for the handshakes with that manager and with the leader.
+inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
+
+struct Timing {
+  std::chrono::nanoseconds beat = std::chrono::seconds(1);  // the heartbeat period
+  std::chrono::milliseconds spread{};
+
+  std::chrono::nanoseconds lease() const { return beat * kBeatsPerLease; }
+  // The least that a new leader grants each node. A node may have had an answer from the old leader
+  // just now: it waits for its next heartbeat, then for the answer, and then searches.
+  std::chrono::nanoseconds first_lease() const {
+    return beat + std::max<std::chrono::nanoseconds>(beat, kBeatDeadlineMin) + kSearchMax +
+           spread * kSpreadsPerSearch + kHandshakeAllowance;
+  }
+};
+
+// `nodes` includes those that are down, since they may all return at once. There is no spread while
+// a manager is older than 1.0: as the next leader, it wouldn't wait for slower heartbeats.
+inline Timing timing_of(const model::Cluster& cluster, uint64_t nodes) {
+  std::chrono::seconds spread{};
+  if (nodes > kNodesWithoutSpread && cluster.feature_level >= model::FeatureLevel::scale) {
+    spread = std::chrono::ceil<std::chrono::seconds>(
+        kSpreadPerNode * static_cast<int64_t>(nodes - kNodesWithoutSpread));
+  }
+  return {std::max<std::chrono::nanoseconds>(cluster.spec.heartbeat_period, spread), spread};
+}
+
+}  // namespace skep::dispatcher
