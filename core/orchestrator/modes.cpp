@@ -1,12 +1,14 @@
-// The state of a slot, and then one plan for each mode.
+// The state of a slot, and then what the numbered modes make of all slots.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/modes.hpp"
 
 #include <algorithm>
+#include <unordered_map>
 
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {
 namespace {
@@ -31,149 +33,93 @@ SlotState state_of(const store::View& view, const model::Service& service,
   return may_restart(view, last, now) ? SlotState::vacant : SlotState::given_up;
 }
 
-bool is_vacant(const Slots& slots, Slot slot) {
-  const auto found = slots.find(slot);
-  return found == slots.end() || found->second.state == SlotState::vacant;
-}
-
-size_t count_in(const Slots& slots, SlotState state) {
-  return static_cast<size_t>(
-      std::ranges::count(slots, state, [](const auto& entry) { return entry.second.state; }));
-}
-
-// Decides which slots to keep when there are too many. Prefers running slots, then the first
-// replicas on each node, then low numbers.
-struct Rank {
-  Slot slot;
-  bool running = false;
-  model::NodeId node;  // none: several tasks or not placed
-  size_t nth_on_node = 0;
-};
-
 bool has_claim(const store::View& view, const Task& task) {
   return std::ranges::any_of(
       model::slot_volumes(task, *view.spec_of(task)),
       [&](const auto& volume) { return view.get(model::claim_id(task, volume)) != nullptr; });
 }
 
-std::vector<Slot> slots_to_drop(const store::View& view, const Slots& slots, size_t keep) {
-  std::vector<Rank> ranks;
-  bool has_data = false;
-  for (const auto& [slot, rows] : slots) {
-    if (rows.state == SlotState::vacant) continue;
-    Rank rank{slot};
-    size_t live = 0;
-    for (const store::Row<Task>& task : rows.tasks) {
-      has_data = has_data || has_claim(view, *task);
-      if (!task->wanted()) continue;
-      ++live;
-      rank.node = task->node;
-      const store::Row<model::Node> node = view.node(task->node);
-      rank.running = rank.running || (task->status.state == TaskState::running && node &&
-                                      node->status.state != model::NodeState::down);
-    }
-    if (live > 1) rank.node = {};
-    ranks.push_back(rank);
-  }
-  std::stable_sort(ranks.begin(), ranks.end(),
-                   [](const Rank& a, const Rank& b) { return a.running > b.running; });
-  std::map<model::NodeId, size_t> copies;
-  for (Rank& rank : ranks) {
-    rank.nth_on_node = rank.node ? copies[rank.node]++ : ranks.size();
-  }
-  std::stable_sort(ranks.begin(), ranks.end(), [](const Rank& a, const Rank& b) {
-    return std::pair(!a.running, a.nth_on_node) < std::pair(!b.running, b.nth_on_node);
-  });
-  // Slots with local volumes aren't alike: scaling up and down again must keep the first ones.
-  if (has_data) std::ranges::sort(ranks, {}, &Rank::slot);
-  std::vector<Slot> drop;
-  for (size_t i = keep; i < ranks.size(); ++i) drop.push_back(ranks[i].slot);
-  return drop;
-}
-
-struct ModePlanner {
-  const store::View& view;
-  const model::ServiceSpec& spec;
-  const Slots& slots;
-  model::NodeId only;
-
-  SlotPlan operator()(const model::Replicated& mode) const {
-    SlotPlan plan;
-    const size_t present = slots.size() - count_in(slots, SlotState::vacant);
-    if (present > mode.replicas) plan.remove = slots_to_drop(view, slots, mode.replicas);
-    for (uint64_t number = 1; present + plan.fill.size() < mode.replicas; ++number) {
-      if (is_vacant(slots, number)) plan.fill.emplace_back(number);
-    }
-    return plan;
-  }
-
-  SlotPlan operator()(const model::ReplicatedJob& mode) const {
-    SlotPlan plan;
-    const uint64_t at_once =
-        mode.max_concurrent == 0 ? mode.total_completions : mode.max_concurrent;
-    const size_t active = count_in(slots, SlotState::active);
-    for (uint64_t number = 0;
-         number < mode.total_completions && active + plan.fill.size() < at_once; ++number) {
-      if (is_vacant(slots, number)) plan.fill.emplace_back(number);
-    }
-    return plan;
-  }
-
-  SlotPlan operator()(const model::Global&) const { return for_each_node(); }
-  SlotPlan operator()(const model::GlobalJob&) const { return for_each_node(); }
-
-  SlotPlan for_each_node() const {
-    SlotPlan plan;
-    const auto consider = [&](const store::Row<model::Node>& node) {
-      switch (model::node_fit(spec, *node)) {
-        case model::NodeFit::run:
-          if (is_vacant(slots, node->id)) plan.fill.emplace_back(node->id);
-          break;
-        case model::NodeFit::hold:
-          plan.hold.emplace_back(node->id);
-          break;
-        case model::NodeFit::stop:
-          plan.stop.emplace_back(node->id);
-          break;
-      }
-    };
-    if (!only) {
-      view.each_node(consider);
-    } else if (const store::Row<model::Node> node = view.node(only)) {
-      consider(node);
-    }
-    for (const auto& [slot, rows] : slots) {
-      if (!view.node(slot.node)) plan.remove.push_back(slot);
-    }
-    return plan;
-  }
-};
-
 }  // namespace
 
-Slots slots_of(const store::View& view, const model::Service& service, model::NodeId only,
-               model::WallTime now) {
+SlotRows read_slot(const store::View& view, const model::Service& service, Slot slot,
+                   model::WallTime now) {
+  SlotRows rows;
+  view.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& task) {
+    if (task->desired != TaskState::remove && model::of_current_run(service, *task))
+      rows.tasks.push_back(task);
+  });
+  if (!rows.tasks.empty()) rows.state = state_of(view, service, rows.tasks, now);
+  return rows;
+}
+
+Slots slots_of(const store::View& view, const model::Service& service, model::WallTime now) {
   Slots slots;
-  const auto add = [&](const store::Row<Task>& task) {
-    if (task->desired != TaskState::remove) slots[task->slot].tasks.push_back(task);
-  };
-  if (only) {
-    view.each_task_of_slot(service.id, only, add);
-  } else {
-    view.each_task_of_service(service.id, add);
+  for (std::optional<Slot> slot; (slot = view.next_slot(service.id, slot));) {
+    SlotRows rows = read_slot(view, service, *slot, now);
+    if (!rows.tasks.empty()) slots.emplace_hint(slots.end(), *slot, std::move(rows));
   }
-  for (auto& [slot, rows] : slots) rows.state = state_of(view, service, rows.tasks, now);
   return slots;
 }
 
-SlotPlan plan_slots(const store::View& view, const model::ServiceSpec& spec, const Slots& slots,
-                    model::NodeId only) {
-  SlotPlan plan = std::visit(ModePlanner{view, spec, slots, only}, spec.mode);
-  // A task that was replaced with its silent node may turn out to have done the work.
-  for (const auto& [slot, rows] : slots) {
-    if (rows.state == SlotState::completed && rows.tasks.size() > 1) plan.stop.push_back(slot);
+void Census::record(const store::View& view, Slot slot, const SlotRows& rows) {
+  Entry& entry = slots_.try_emplace(slots_.end(), slot)->second;
+  active_ -= entry.active;
+  given_up_.erase(slot);
+  if (rows.state == SlotState::vacant) {
+    slots_.erase(slot);
+    first_vacant_ = std::min(first_vacant_, slot.number);
+    return;
   }
-  return plan;
+  entry = {.active = rows.state == SlotState::active};
+  active_ += entry.active;
+  if (rows.state == SlotState::given_up) given_up_.insert(slot);
+  size_t wanted = 0;
+  for (const store::Row<Task>& task : rows.tasks) {
+    has_data_ = has_data_ || has_claim(view, *task);
+    if (!task->wanted()) continue;
+    entry.node = ++wanted == 1 ? task->node : model::NodeId();
+    entry.running |=
+        task->status.state == TaskState::running && !store::is_silent(view, task->node);
+  }
+}
+
+std::optional<Slot> Census::next_to_fill(const model::Mode& mode) {
+  const auto* job = std::get_if<model::ReplicatedJob>(&mode);
+  const auto* service = std::get_if<model::Replicated>(&mode);
+  const bool wants_more = job ? size() < job->total_completions &&
+                                    (job->max_concurrent == 0 || active_ < job->max_concurrent)
+                              : service && size() < service->replicas;
+  if (!wants_more) return std::nullopt;
+  if (service && first_vacant_ == 0) first_vacant_ = 1;
+  for (auto it = slots_.lower_bound(first_vacant_);
+       it != slots_.end() && it->first.number == first_vacant_; ++it)
+    ++first_vacant_;
+  return first_vacant_;
+}
+
+std::optional<Slot> Census::next_to_remove(const model::Mode& mode) {
+  const auto* service = std::get_if<model::Replicated>(&mode);
+  if (!service || size() <= service->replicas) return std::nullopt;
+  // Slots with local volumes aren't alike: scaling up and down again must keep the first ones.
+  if (has_data_ || service->replicas == 0) return slots_.rbegin()->first;
+  if (excess_.empty()) choose_excess(service->replicas);
+  const Slot slot = excess_.back();
+  excess_.pop_back();
+  return slot;
+}
+
+// Keeps running slots, then the first replicas on each node, then low numbers.
+void Census::choose_excess(size_t keep) {
+  std::vector<std::tuple<bool, size_t, uint64_t>> ranks;
+  std::unordered_map<model::NodeId, size_t> copies;
+  for (const bool running : {true, false}) {
+    for (const auto& [slot, entry] : slots_) {
+      if (entry.running == running)
+        ranks.emplace_back(!running, entry.node ? copies[entry.node]++ : size(), slot.number);
+    }
+  }
+  std::ranges::sort(ranks);
+  for (size_t i = keep; i < ranks.size(); ++i) excess_.emplace_back(std::get<2>(ranks[i]));
 }
 
 }  // namespace skep::orchestrator

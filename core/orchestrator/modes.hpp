@@ -15,6 +15,8 @@
 #pragma once
 
 #include <map>
+#include <optional>
+#include <set>
 #include <vector>
 
 #include "core/store/view.hpp"
@@ -29,25 +31,47 @@ enum class SlotState : uint8_t {
 };
 
 struct SlotRows {
-  std::vector<store::Row<model::Task>> tasks;  // not those that are being removed; never empty
+  std::vector<store::Row<model::Task>>
+      tasks;  // not those that are being removed, or of a job's earlier run
   SlotState state = SlotState::vacant;
 };
 
-// The slots that have tasks: all of the service's, or only that of the node `only`.
+SlotRows read_slot(const store::View& view, const model::Service& service, model::Slot slot,
+                   model::WallTime now);
+
+// The slots that have tasks. Linear in the service's tasks.
 using Slots = std::map<model::Slot, SlotRows>;
-Slots slots_of(const store::View& view, const model::Service& service, model::NodeId only,
-               model::WallTime now);
+Slots slots_of(const store::View& view, const model::Service& service, model::WallTime now);
 
-struct SlotPlan {
-  std::vector<model::Slot> fill;    // each gets a new task
-  std::vector<model::Slot> hold;    // their tasks that have no node yet are deleted
-  std::vector<model::Slot> stop;    // their tasks stop, and are kept as history
-  std::vector<model::Slot> remove;  // their tasks stop, and are deleted
+// A summary of a service's slots, from which the numbered modes decide without reading a task.
+class Census {
+ public:
+  // Call for each slot, and again whenever it has changed.
+  void record(const store::View& view, model::Slot slot, const SlotRows& rows);
+
+  // The slot that should get a task next, or be removed next; nullopt if the mode asks for none.
+  // The first removal ranks all slots.
+  std::optional<model::Slot> next_to_fill(const model::Mode& mode);
+  std::optional<model::Slot> next_to_remove(const model::Mode& mode);
+
+  size_t size() const { return slots_.size(); }  // those that aren't vacant
+  size_t active() const { return active_; }
+  const std::set<model::Slot>& given_up() const { return given_up_; }
+
+ private:
+  struct Entry {
+    bool active = false;
+    bool running = false;
+    model::NodeId node{};  // none: several tasks or not placed
+  };
+  void choose_excess(size_t keep);
+
+  std::map<model::Slot, Entry> slots_;
+  std::set<model::Slot> given_up_;
+  size_t active_ = 0;
+  bool has_data_ = false;      // a slot has a local volume
+  uint64_t first_vacant_ = 0;  // or a lower number
+  std::vector<model::Slot> excess_;
 };
-
-// What has to change so that `slots` are those that `spec` asks for. `only` is as for slots_of();
-// it requires a global mode.
-SlotPlan plan_slots(const store::View& view, const model::ServiceSpec& spec, const Slots& slots,
-                    model::NodeId only);
 
 }  // namespace skep::orchestrator

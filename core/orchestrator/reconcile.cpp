@@ -1,4 +1,4 @@
-// Carries out the plan for a service's slots.
+// First the rules for one slot, and then those that count all slots.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/reconcile.hpp"
 
@@ -15,10 +15,11 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// Removes the tasks of a job's earlier runs, or all tasks if `service` is null.
-void remove_stale_tasks(store::Draft& draft, model::ServiceId id, const model::Service* service) {
+// Removes a slot's tasks of a job's earlier runs, or all of them if `service` is null.
+void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot slot,
+                        const model::Service* service) {
   std::vector<store::Row<Task>> stale;
-  draft.each_task_of_service(id, [&](const store::Row<Task>& task) {
+  draft.each_task_of_slot(id, slot, [&](const store::Row<Task>& task) {
     if (service == nullptr || !model::of_current_run(*service, *task)) stale.push_back(task);
   });
   for (const store::Row<Task>& task : stale) remove_task(draft, *task);
@@ -31,53 +32,54 @@ bool gets_previous_spec(const model::Service& service, model::Slot slot) {
          (model::is_waiting(service) && slot.node && service.previous_spec_version != 0);
 }
 
-// Returns the number of new tasks.
-size_t reconcile_slots(store::Draft& draft, const model::Service& service, const Slots& slots,
-                       model::NodeId only, model::WallTime now, model::IdSource& ids) {
-  if (service.job && service.job->skipped) return 0;
-  const store::Row<model::ServiceSpec> spec = draft.spec_of(service);
-  SKEP_ASSERT(spec != nullptr, "a service's present spec is in the store as long as the service");
-  const SlotPlan plan = plan_slots(draft, *spec, slots, only);
-  const auto each_task = [&](const std::vector<model::Slot>& chosen, const auto& change) {
-    for (const model::Slot slot : chosen) {
-      const auto found = slots.find(slot);
-      if (found == slots.end()) continue;
-      // A change of one task may change another of its slot.
-      for (const store::Row<Task>& seen : found->second.tasks) {
-        if (const store::Row<Task> task = draft.task(seen->id)) change(*task);
-      }
-    }
-  };
-  each_task(plan.hold, [&](const Task& task) {
-    if (!task.node) remove_task(draft, task);
-  });
-  each_task(plan.stop, [&](const Task& task) {
-    if (task.wanted()) stop(draft, task, now);
-  });
-  each_task(plan.remove, [&](const Task& task) { remove_task(draft, task); });
-  for (const model::Slot slot : plan.fill) {
-    Task task = make_task(service, slot, model::TaskId{ids.next()}, now);
-    if (gets_previous_spec(service, slot)) {
-      task.spec_version = service.previous_spec_version;
-      task.is_restart = true;
-    }
-    draft.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& before) {
-      if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);
-    });
-    draft.put(std::move(task));
+SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
+                   model::WallTime now, model::IdSource& ids) {
+  const model::TaskId id{ids.next()};
+  Task task = make_task(service, slot, id, now);
+  if (gets_previous_spec(service, slot)) {
+    task.spec_version = service.previous_spec_version;
+    task.is_restart = true;
   }
-  return plan.fill.size();
+  draft.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& before) {
+    if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);
+  });
+  draft.put(std::move(task));
+  return {{draft.task(id)}, SlotState::active};
+}
+
+// Applies the rules that depend on no other slot, and returns what the slot has afterwards.
+SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
+                        model::WallTime now, model::IdSource& ids) {
+  if (service.job) remove_stale_tasks(draft, service.id, slot, &service);
+  SlotRows rows = read_slot(draft, service, slot, now);
+  if (service.job && service.job->skipped) return rows;
+  const store::Row<model::Node> node = slot.node ? draft.node(slot.node) : nullptr;
+  const model::NodeFit fit =
+      node ? model::node_fit(*draft.spec_of(service), *node) : model::NodeFit::run;
+  if (node && fit == model::NodeFit::run && rows.state == SlotState::vacant)
+    return fill_slot(draft, service, slot, now, ids);
+  const bool node_is_gone = slot.node && !node;
+  // A task that was replaced with its silent node may turn out to have done the work.
+  const bool is_done = rows.state == SlotState::completed && rows.tasks.size() > 1;
+  if (fit == model::NodeFit::run && !node_is_gone && !is_done) return rows;
+  for (const store::Row<Task>& seen : rows.tasks) {
+    const store::Row<Task> task = draft.task(seen->id);  // stopping one may change another
+    if (node_is_gone || (fit == model::NodeFit::hold && !task->node)) {
+      remove_task(draft, *task);
+    } else if (task->wanted() && (is_done || fit == model::NodeFit::stop)) {
+      stop(draft, *task, now);
+    }
+  }
+  return read_slot(draft, service, slot, now);
 }
 
 // Why the job has failed; empty while a slot is active, or if none has given up.
-std::string job_failure(const Slots& slots) {
-  size_t failed = 0;
-  const Task* example = nullptr;
-  for (const auto& [slot, rows] : slots) {
-    if (rows.state == SlotState::active) return {};
-    if (rows.state == SlotState::given_up && failed++ == 0) example = &newest(rows.tasks);
-  }
-  if (example == nullptr) return {};
+std::string job_failure(const store::View& view, const model::Service& job, const Census& slots,
+                        model::WallTime now) {
+  const size_t failed = slots.given_up().size();
+  if (slots.active() > 0 || failed == 0) return {};
+  const SlotRows rows = read_slot(view, job, *slots.given_up().begin(), now);
+  const Task* example = &newest(rows.tasks);
   const TaskState state = example->status.state;
   std::string why = example->status.error;
   if (state != TaskState::failed && state != TaskState::rejected) why = "it had to leave its node";
@@ -113,20 +115,48 @@ void remove_task(store::Draft& draft, const Task& task) {
   draft.put(leaving);
 }
 
-void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now,
-               model::IdSource& ids) {
+bool Reconciler::advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
+                         model::IdSource& ids, store::Budget& budget) {
   const store::Row<model::Service> service = draft.service(id);
-  if (!service || service->job) remove_stale_tasks(draft, id, service.get());
-  if (!service) return;
-  const Slots slots = slots_of(draft, *service, {}, now);
-  const size_t begun = reconcile_slots(draft, *service, slots, {}, now, ids);
-  if (service->job) record_job(draft, *service, begun == 0 ? job_failure(slots) : "", now);
+  const auto clear = [&](model::Slot slot) { remove_stale_tasks(draft, id, slot, nullptr); };
+  if (!service) return scan_.catch_up(draft, id, budget, clear);
+  if (service->job && !service->job->last_execution) record_job(draft, *service, "", now);
+  const auto reconcile = [&](model::Slot slot) {
+    census_.record(draft, slot, reconcile_slot(draft, *service, slot, now, ids));
+  };
+  if (!scan_.catch_up(draft, id, budget, reconcile)) return false;
+  if (service->job && service->job->skipped) return true;
+
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
+  if (model::is_global(spec->mode) && next_node_) {
+    draft.walk_nodes(*std::exchange(next_node_, std::nullopt),
+                     [&](const store::Row<model::Node>& node) {
+                       if (budget.spent()) next_node_ = node->id;
+                       if (next_node_) return false;
+                       budget.charge(1);
+                       reconcile(node->id);
+                       return true;
+                     });
+    if (next_node_) return false;
+  }
+  for (;; budget.charge(1)) {
+    if (budget.spent()) return false;
+    if (const std::optional<model::Slot> vacant = census_.next_to_fill(spec->mode)) {
+      census_.record(draft, *vacant, fill_slot(draft, *service, *vacant, now, ids));
+    } else if (const std::optional<model::Slot> excess = census_.next_to_remove(spec->mode)) {
+      clear(*excess);
+      census_.record(draft, *excess, {});
+    } else {
+      break;
+    }
+  }
+  if (service->job) record_job(draft, *service, job_failure(draft, *service, census_, now), now);
+  return true;
 }
 
 void reconcile_node(store::Draft& draft, model::ServiceId id, model::NodeId node,
                     model::WallTime now, model::IdSource& ids) {
-  const store::Row<model::Service> service = draft.service(id);
-  reconcile_slots(draft, *service, slots_of(draft, *service, node, now), node, now, ids);
+  reconcile_slot(draft, *draft.service(id), node, now, ids);
 }
 
 }  // namespace skep::orchestrator

@@ -10,13 +10,28 @@
 
 #include "core/model/id_source.hpp"
 #include "core/model/result.hpp"
+#include "core/orchestrator/modes.hpp"
+#include "core/orchestrator/slot_scan.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::orchestrator {
 
-// Reconciles a service's tasks with its spec, and records whether a job has failed. A removed
-// service loses all its tasks. Linear in the service's tasks and, in a global mode, in the nodes.
-void reconcile(store::Draft& draft, model::ServiceId id, model::WallTime now, model::IdSource& ids);
+// Reconciles a service's tasks with one version of its spec, and records whether a job has failed. A
+// removed service loses all its tasks. It reads each slot once and, in a global mode, each node.
+// After that a change costs only its own slot.
+class Reconciler {
+ public:
+  // Call when a task of the slot is added or removed, has ended, or gets another desired state.
+  void slot_changed(model::Slot slot) { scan_.slot_changed(slot); }
+  // Returns false if the budget ran out first.
+  bool advance(store::Draft& draft, model::ServiceId id, model::WallTime now, model::IdSource& ids,
+               store::Budget& budget);
+
+ private:
+  SlotScan scan_;
+  Census census_;
+  std::optional<model::NodeId> next_node_ = model::NodeId();  // nullopt: all were read
+};
 
 // Reconciles only one node's slot. Requires: the service exists and has a global mode.
 void reconcile_node(store::Draft& draft, model::ServiceId id, model::NodeId node,

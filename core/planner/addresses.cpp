@@ -49,12 +49,15 @@ void Addresses::reset(const store::View& view) {
   view.each_network([&](const store::Row<model::Network>& row) { follow_network({nullptr, row}); });
   view.each_service([&](const store::Row<model::Service>& row) { follow_service({nullptr, row}); });
   view.each_node([&](const store::Row<model::Node>& row) { follow_node({nullptr, row}); });
-  view.each_task([&](const store::Row<Task>& row) { follow_task(view, {nullptr, row}); });
+}
+
+void Addresses::load_task(const store::View& view, const store::Row<Task>& task) {
+  if (follow_task(view, {nullptr, task})) due_.defer(Claim(*task));
 }
 
 void Addresses::follow(const store::View& view, const store::RowChange& change) {
   if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
-    follow_task(view, *task);
+    if (follow_task(view, *task)) due_.insert(Claim(task->after ? *task->after : *task->before));
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     follow_service(*service);
   } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
@@ -75,7 +78,7 @@ void Addresses::follow_network(const store::Replaced<model::Network>& change) {
   } else if (!change.after) {
     Pool& pool = pools_[change.before->id];
     for (const auto& [service, count] : pool.tasks) due_.insert(Claim(service));
-    due_.merge(pool.waiting);
+    for (const Claim claim : pool.waiting) due_.insert(claim);
     pools_.erase(change.before->id);
   }
 }
@@ -94,17 +97,14 @@ void Addresses::follow_node(const store::Replaced<model::Node>& change) {
     due_nodes_.insert(change.after->id);
 }
 
-void Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
+bool Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
   const Task& task = change.after ? *change.after : *change.before;
-  const Claim claim(task);
-  if (waits_for_.contains(claim) ||
-      (change.after && (needs_addresses(view, task) || returns_addresses(view, task)))) {
-    due_.insert(claim);
-  }
+  const bool due = waits_for_.contains(Claim(task)) ||
+                   (change.after && (needs_addresses(view, task) || returns_addresses(view, task)));
   const List none;
   const List& before = change.before ? change.before->addresses : none;
   const List& after = change.after ? change.after->addresses : none;
-  if (before == after) return;
+  if (before == after) return due;
   follow_holder(before, after);
   for (const NetworkAddress& address : after) {
     if (Pool* pool = pool_of(address.network)) ++pool->tasks[task.service];
@@ -115,6 +115,7 @@ void Addresses::follow_task(const store::View& view, const store::Replaced<Task>
     pool->tasks.erase(task.service);
     due_.insert(Claim(task.service));
   }
+  return due;
 }
 
 void Addresses::follow_holder(const List& before, const List& after) {
@@ -126,10 +127,13 @@ void Addresses::follow_holder(const List& before, const List& after) {
   }
 }
 
-void Addresses::decide(store::Draft& draft, model::WallTime now) {
+void Addresses::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
   reuse_freed(draft, now);
-  for (const Claim claim : std::exchange(due_, {})) serve(draft, claim);
+  due_.work_off(draft, turn, [&](Claim claim, store::Budget&) {
+    serve(draft, claim);
+    return true;
+  });
   for (const model::NodeId id : std::exchange(due_nodes_, {})) {
     if (const store::Row<model::Node> node = draft.node(id)) serve_guests(draft, *node);
   }

@@ -30,8 +30,9 @@ class Addresses final : public Module {
  public:
   std::string_view name() const override { return "addresses"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
   std::optional<model::WallTime> next_deadline() const override;
 
  private:
@@ -55,7 +56,8 @@ class Addresses final : public Module {
   void follow_network(const store::Replaced<model::Network>& change);
   void follow_service(const store::Replaced<model::Service>& change);
   void follow_node(const store::Replaced<model::Node>& change);
-  void follow_task(const store::View& view, const store::Replaced<model::Task>& change);
+  // Returns whether the task must be served.
+  bool follow_task(const store::View& view, const store::Replaced<model::Task>& change);
   void follow_holder(const List& before, const List& after);
 
   void reuse_freed(store::Draft& draft, model::WallTime now);
@@ -71,7 +73,7 @@ class Addresses final : public Module {
   Pool* pool_of(model::NetworkId network);
 
   std::map<model::NetworkId, Pool> pools_;
-  std::set<Claim> due_;
+  DueSet<Claim> due_;
   std::set<model::NodeId> due_nodes_;  // with a guest that has no address
   std::map<Claim, model::NetworkId> waits_for_;
   std::set<model::NetworkId> moved_;                      // whose cursor is still to be written

@@ -241,12 +241,15 @@ class VolumePass {
   model::WallTime now_;
 };
 
+bool names_a_driver(const model::Mount& mount) {
+  return mount.type == model::MountType::volume && mount.volume && mount.volume->driver;
+}
+
 // The cluster volume that the task has in this mount without being its user, if there is one.
 store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const model::Task& task,
                                                 const model::ServiceSpec& spec,
                                                 const model::Mount& mount) {
-  if (mount.type != model::MountType::volume || !mount.volume || !mount.volume->driver)
-    return nullptr;
+  if (!names_a_driver(mount)) return nullptr;
   store::Row<ClusterVolume> volume = store::volume_named(
       view, model::mount_text(mount.source, task, spec, view.node(task.node).get()));
   if (!volume || std::ranges::count(task.volumes, volume->spec.name, &model::TaskVolume::name) > 0)
@@ -258,13 +261,15 @@ store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const m
 // A plugin's volume may be in use when it becomes a cluster volume. Each such node must release it
 // first, and can't be fenced, since its driver knows of no attachment. Returns the tasks to replace.
 std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
+                                              const std::set<model::TaskId>& driver_users,
                                               const std::set<model::VolumeId>& created,
                                               model::WallTime now) {
   std::set<model::TaskId> tasks;
   std::set<std::pair<model::VolumeId, model::NodeId>> places;
   if (created.empty()) return tasks;
-  draft.each_task([&](const store::Row<model::Task>& task) {
-    if (task->ended() || !draft.node(task->node)) return;
+  for (const model::TaskId id : driver_users) {
+    const store::Row<model::Task> task = draft.task(id);
+    if (!draft.node(task->node)) continue;
     const store::Row<model::ServiceSpec> spec = draft.spec_of(*task);
     for (const model::Mount& mount : spec->task.container.mounts) {
       const store::Row<ClusterVolume> volume = mounted_without_grant(draft, *task, *spec, mount);
@@ -274,7 +279,7 @@ std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
       tasks.insert(task->id);
       places.emplace(volume->id, task->node);
     }
-  });
+  }
   for (const auto& [id, node] : places) {
     ClusterVolume volume = *draft.get(id);
     if (!attachment_of(volume, node))
@@ -294,7 +299,11 @@ void Attachments::reset(const store::View& view) {
   returned_.clear();
   created_.clear();
   view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
-  view.each_task([&](const store::Row<model::Task>& task) { follow_task(view, {nullptr, task}); });
+  driver_users_.clear();
+}
+
+void Attachments::load_task(const store::View& view, const store::Row<model::Task>& task) {
+  follow_task(view, {nullptr, task});
 }
 
 void Attachments::follow(const store::View& view, const store::RowChange& change) {
@@ -318,6 +327,12 @@ void Attachments::wake(model::NodeId node) {
 
 void Attachments::follow_task(const store::View& view, const store::Replaced<model::Task>& change) {
   const model::Task& task = change.after ? *change.after : *change.before;
+  if (!change.after || task.ended()) {
+    driver_users_.erase(task.id);
+  } else if (task.node &&
+             std::ranges::any_of(view.spec_of(task)->task.container.mounts, &names_a_driver)) {
+    driver_users_.insert(task.id);
+  }
   if (task.volumes.empty()) return;
   for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
   if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
@@ -342,12 +357,13 @@ void Attachments::follow_volume(const store::Replaced<ClusterVolume>& change) {
   }
 }
 
-void Attachments::decide(store::Draft& draft, model::WallTime now) {
+void Attachments::decide(store::Draft& draft, model::WallTime now, Turn&) {
   const auto displace = [&](model::TaskId id) {
     if (const store::Row<model::Task> task = store::live_task(draft, {id}))
       orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
   };
-  for (const model::TaskId id : recall_earlier_mounts(draft, std::exchange(created_, {}), now))
+  for (const model::TaskId id :
+       recall_earlier_mounts(draft, driver_users_, std::exchange(created_, {}), now))
     displace(id);
   for (const model::TaskId id : std::exchange(returned_, {})) {
     const store::Row<model::Task> task = store::live_task(draft, {id});

@@ -30,8 +30,9 @@ class Attachments final : public Module {
 
   std::string_view name() const override { return "attachments"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
   void follow_volume(const store::Replaced<model::ClusterVolume>& change);
@@ -42,6 +43,7 @@ class Attachments final : public Module {
   ByNode by_node_;
   std::set<model::VolumeId> due_;
   std::set<model::VolumeId> created_;
+  std::set<model::TaskId> driver_users_;  // placed, not ended, and with a mount that names a driver
   std::set<model::VolumeId> controlled_;  // those that have work for a controller
   std::set<model::TaskId> returned_;      // wanted again, so they may be users no more
 };

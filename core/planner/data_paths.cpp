@@ -54,7 +54,7 @@ void DataPaths::follow(const store::View&, const store::RowChange& change) {
   }
 }
 
-void DataPaths::decide(store::Draft& draft, model::WallTime) {
+void DataPaths::decide(store::Draft& draft, model::WallTime, Turn&) {
   if (!std::exchange(due_, false)) return;
   const store::Row<model::Cluster> cluster = draft.cluster();
   if (!cluster || cluster->feature_level < model::FeatureLevel::networks) return;

@@ -18,7 +18,7 @@ class DataPaths final : public Module {
   void reset(const store::View&) override { due_ = true; }
   void follow(const store::View& view, const store::RowChange& change) override;
   // Sets Node::data_path. Reads all nodes, but only after an address has changed.
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
   bool due_ = true;

@@ -39,9 +39,10 @@ void Deadlines::over(model::TaskId other) {
   }
 }
 
-std::set<model::TaskId> Deadlines::due(model::WallTime now) {
+std::set<model::TaskId> Deadlines::due(model::WallTime now, size_t& allowed) {
   std::set<model::TaskId> tasks = std::exchange(due_now_, {});
-  for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now; ++it) {
+  for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now && allowed > 0; ++it) {
+    --allowed;
     tasks.insert(it->second);
   }
   return tasks;

@@ -13,7 +13,7 @@ namespace skep::planner {
 
 void Dependencies::reset(const store::View& view) {
   waiting_.clear();
-  due_.clear();
+  due_ = {};
   view.each_service([&](const auto& service) { follow_service(view, {nullptr, service}); });
 }
 
@@ -41,16 +41,17 @@ void Dependencies::follow_service(const store::View& view,
 
 void Dependencies::wake(std::string_view dependency) {
   if (waiting_.empty()) return;
-  if (const auto entry = waiting_.extract(store::lower_case(dependency)))
-    due_.merge(entry.mapped());
+  if (const auto entry = waiting_.extract(store::lower_case(dependency))) {
+    for (const model::ServiceId id : entry.mapped()) due_.insert(id);
+  }
 }
 
-void Dependencies::decide(store::Draft& draft, model::WallTime now) {
-  for (const model::ServiceId id : std::exchange(due_, {})) {
+void Dependencies::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
     const store::Row<model::Service> row = draft.service(id);
-    if (!row || !model::is_waiting(*row)) continue;
+    if (!row || !model::is_waiting(*row)) return true;
     model::Service service = *row;
-    service.waits_for = update::unmet_dependency(draft, service, now);
+    service.waits_for = update::unmet_dependency(draft, service, now, budget);
     std::optional<model::UpdateStatus>& status = service.update_status;
     if (model::is_waiting(service)) {
       if (status) status->message = service.waits_for;
@@ -61,7 +62,8 @@ void Dependencies::decide(store::Draft& draft, model::WallTime now) {
       status->started_at = now;  // progress deadlines count from here
     }
     draft.put(std::move(service));
-  }
+    return true;
+  });
 }
 
 }  // namespace skep::planner

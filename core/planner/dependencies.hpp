@@ -21,7 +21,7 @@ class Dependencies final : public Module {
   std::string_view name() const override { return "dependencies"; }
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
 
  private:
   void follow_service(const store::View& view, const store::Replaced<model::Service>& change);
@@ -29,7 +29,7 @@ class Dependencies final : public Module {
 
   // The waiting services, under each of their dependencies' names in lower case.
   std::map<std::string, std::set<model::ServiceId>> waiting_;
-  std::set<model::ServiceId> due_;
+  DueSet<model::ServiceId> due_;
 };
 
 }  // namespace skep::planner

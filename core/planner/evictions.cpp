@@ -13,6 +13,7 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/store/files.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::planner {
 namespace {
@@ -86,7 +87,14 @@ void Evictions::reset(const store::View& view) {
   watched_.clear();
   deadlines_.clear();
   changed_.clear();
-  view.each_node([&](const store::Row<model::Node>& node) { follow_node(view, {nullptr, node}); });
+  of_changed_services_ = {};
+  inherited_ = {};
+  view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
+}
+
+// If only the node's return was committed, its tasks must be wanted again before it hears of them.
+void Evictions::load_task(const store::View& view, const store::Row<Task>& task) {
+  if (task->lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
 }
 
 void Evictions::follow(const store::View& view, const store::RowChange& change) {
@@ -94,9 +102,10 @@ void Evictions::follow(const store::View& view, const store::RowChange& change) 
     follow_node(view, *node);
   } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
     const Task& row = task->after ? *task->after : *task->before;
-    wake(row.service, row.slot);
+    due_.merge(wake(row.service, row.slot));
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    wake((service->after ? service->after : service->before)->id, std::nullopt);
+    const model::ServiceId id = (service->after ? service->after : service->before)->id;
+    for (const model::TaskId woken : wake(id, std::nullopt)) of_changed_services_.insert(woken);
   }
 }
 
@@ -116,14 +125,16 @@ void Evictions::follow_node(const store::View& view, const store::Replaced<model
   if (changed) changed_.insert(id);
 }
 
-void Evictions::wake(model::ServiceId service, std::optional<model::Slot> only) {
+std::set<model::TaskId> Evictions::wake(model::ServiceId service, std::optional<model::Slot> only) {
+  std::set<model::TaskId> tasks;
   for (auto it = watched_.lower_bound({service, only.value_or(model::Slot()), {}});
        it != watched_.end();) {
     const auto [its_service, slot, task] = *it;
     if (its_service != service || (only && slot != *only)) break;
-    due_.insert(task);
+    tasks.insert(task);
     it = watched_.erase(it);
   }
+  return tasks;
 }
 
 void Evictions::watch(const Task& task, model::WallTime deadline) {
@@ -131,8 +142,19 @@ void Evictions::watch(const Task& task, model::WallTime deadline) {
   if (deadline) deadlines_.set(task.id, deadline);
 }
 
-void Evictions::decide(store::Draft& draft, model::WallTime now) {
-  due_.merge(deadlines_.due(now));
+void Evictions::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  of_changed_services_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+    budget.charge(store::kReadsPerWrite);
+    due_.insert(id);
+    return true;
+  });
+  inherited_.work_off(draft, turn, [&](model::NodeId id, store::Budget& budget) {
+    const size_t before = due_.size();
+    if (const store::Row<model::Node> node = draft.node(id)) follow_node(draft, {nullptr, node});
+    budget.charge(2 * (due_.size() - before));
+    return true;
+  });
+  due_.merge(deadlines_.due(now, turn.deadlines));
   for (const model::TaskId id : std::exchange(due_, {})) {
     deadlines_.erase(id);
     if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);

@@ -31,14 +31,15 @@ class Evictions final : public Module {
 
   std::string_view name() const override { return "evictions"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
   std::optional<model::WallTime> next_deadline() const override { return deadlines_.next(); }
 
  private:
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
-  // Makes the watched tasks of one slot due, or of all the service's slots.
-  void wake(model::ServiceId service, std::optional<model::Slot> only);
+  // Stops watching the tasks of one slot, or of all the service's slots, and returns them.
+  std::set<model::TaskId> wake(model::ServiceId service, std::optional<model::Slot> only);
   // Checks `task` again when its slot or service changes, and at `deadline` if there is one.
   void watch(const model::Task& task, model::WallTime deadline = {});
 
@@ -50,6 +51,8 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::set<model::TaskId> due_;
+  DueSet<model::TaskId> of_changed_services_;
+  DueSet<model::NodeId> inherited_;  // not checked since this leader began
   std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot
   Deadlines deadlines_;
   std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again

@@ -33,7 +33,7 @@ void FeatureLevels::follow(const store::View&, const store::RowChange& change) {
   }
 }
 
-void FeatureLevels::decide(store::Draft& draft, model::WallTime) {
+void FeatureLevels::decide(store::Draft& draft, model::WallTime, Turn&) {
   const store::Row<model::Cluster> cluster = draft.cluster();
   if (!cluster || managers_.empty()) return;
   FeatureLevel lowest = model::kNewestFeatureLevel;

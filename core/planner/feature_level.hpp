@@ -20,7 +20,7 @@ class FeatureLevels final : public Module {
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   // Raises the cluster's level if all managers support a higher one.
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
   std::map<model::NodeId, model::FeatureLevel> managers_;

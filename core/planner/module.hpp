@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "core/model/time.hpp"
+#include "core/planner/turn.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {
@@ -24,13 +25,16 @@ class Module {
 
   // Logged when the modules don't converge.
   virtual std::string_view name() const = 0;
-  // Discards all state and rebuilds it from `view`. The next decide() checks everything.
+  // Discards all state and rebuilds it from `view`, without reading its tasks and claims. They are
+  // many, so the planner reads them in steps and passes each one on. decide() then checks everything.
   virtual void reset(const store::View& view) = 0;
+  virtual void load_task(const store::View&, const store::Row<model::Task>&) {}
+  virtual void load_claim(const store::View&, const store::Row<model::VolumeClaim>&) {}
   // One row has changed; `view` is the state after the change.
   virtual void follow(const store::View& view, const store::RowChange& change) = 0;
-  // Changes the draft until this module has nothing left to do. `now` is the leader's time and is
-  // stored in the rows. Must be cheap when there is nothing to do.
-  virtual void decide(store::Draft& draft, model::WallTime now) = 0;
+  // Changes the draft until this module has nothing left to do, or its turn is used up. `now` is the
+  // leader's time and is stored in the rows. Must be cheap when there is nothing to do.
+  virtual void decide(store::Draft& draft, model::WallTime now, Turn& turn) = 0;
   // When decide() must run again even if no row changes; nullopt: never.
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };

@@ -47,7 +47,7 @@ void NodeKeys::follow(const store::View&, const store::RowChange& change) {
   if (node->after) add(*node->after);
 }
 
-void NodeKeys::decide(store::Draft& draft, model::WallTime) {
+void NodeKeys::decide(store::Draft& draft, model::WallTime, Turn&) {
   if (waiting_.empty() || draft.cluster()->feature_level < model::FeatureLevel::networks) return;
   model::Ipv4 unused{model::kInnerSubnet.first().bits + 1};
   for (const model::NodeId id : waiting_) {

@@ -19,7 +19,7 @@ class NodeKeys final : public Module {
   std::string_view name() const override { return "node keys"; }
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
   void add(const model::Node& node);

@@ -7,6 +7,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/local_volumes.hpp"
+#include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
 #include "core/scheduler/scheduler.hpp"
@@ -18,8 +19,17 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-bool waits_for_a_node(const Task& task) {
-  return !task.node && task.status.state <= TaskState::pending && task.wanted();
+// The tasks that each retry looks at, so that their reasons are current.
+constexpr size_t kTasksRetriedMin = 100;
+// With more freed nodes than this, a retry is no dearer than testing each.
+constexpr size_t kFreedNodesMax = 64;
+// With more groups than this, their retries would use up the allowance of new tasks.
+constexpr size_t kUrgentRetriesMax = 16;
+
+// One that lacks its addresses has its reason from addresses.cpp.
+bool waits_for_a_node(const store::View& view, const store::Row<Task>& task) {
+  return task && !task->node && task->status.state <= TaskState::pending && task->wanted() &&
+         model::has_addresses_for(*task, view.spec_of(*task)->task);
 }
 
 // Whether this change may have freed capacity on the task's node.
@@ -31,40 +41,53 @@ bool frees_room(const Task& before, const store::Row<Task>& after) {
 
 // Leaves out the tasks that a dependency holds back, and gives them that reason. Also leaves out
 // those that are about to adopt a newer spec: their own may never have been allowed to start.
-store::TasksBySlot free_to_place(store::Draft& draft, const model::Service& service,
-                                 store::TasksBySlot tasks) {
+std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Service& service,
+                                            const store::TasksBySlot& batch) {
   update::Match match(draft, service);
-  std::erase_if(tasks, [&](const auto& entry) {
-    const store::Row<Task> task = draft.task(entry.second);
-    if (!model::is_held(service, *task))
-      return model::may_adopt_spec(service, *task) && match.outdated(*task);
-    if (!model::has_addresses_for(*task, draft.spec_of(*task)->task)) return true;  // it says so
-    Task held = *task;
-    held.status.error = service.waits_for;
-    draft.put(std::move(held));
-    return true;
-  });
+  std::vector<store::Row<Task>> tasks;
+  for (const auto& [slot, id] : batch) {
+    store::Row<Task> task = draft.task(id);
+    if (task->node || !model::of_current_run(service, *task)) continue;
+    if (model::is_held(service, *task)) {
+      Task held = *task;
+      held.status.error = service.waits_for;
+      draft.put(std::move(held));
+    } else if (!model::may_adopt_spec(service, *task) || !match.outdated(*task)) {
+      tasks.push_back(std::move(task));
+    }
+  }
   return tasks;
 }
 
 }  // namespace
 
 void Placement::reset(const store::View& view) {
-  loads_.rebuild(view);
-  shared_ = scheduler::SharedVolumes(view);
-  unplaced_.clear();
-  untried_.clear();
-  counted_.clear();
-  view.each_task([&](const store::Row<Task>& task) { follow_task({nullptr, task}); });
-  retry_all_ = true;
+  *this = Placement();
+  view.each_node([&](const auto& node) {
+    follow(view, store::Replaced<model::Node>{nullptr, node});
+  });
+  view.each_service([&](const auto& service) {
+    follow(view, store::Replaced<model::Service>{nullptr, service});
+  });
+}
+
+void Placement::load_claim(const store::View& view, const store::Row<model::VolumeClaim>& claim) {
+  follow(view, store::Replaced<model::VolumeClaim>{nullptr, claim});
+}
+
+void Placement::load_task(const store::View& view, const store::Row<Task>& task) {
+  follow(view, store::Replaced<Task>{nullptr, task});
 }
 
 void Placement::follow(const store::View& view, const store::RowChange& change) {
   const auto* task = std::get_if<store::Replaced<Task>>(&change);
-  const bool counted = task != nullptr && task->after && counted_.erase(task->after) != 0;
-  if (!counted) loads_.follow(view, change);
-  if (shared_.follow(view, change)) retry_all_ = true;
-  if (task != nullptr) follow_task(*task);
+  if (task != nullptr && !counted_.empty() && counted_.front() == task->after) {
+    counted_.pop_front();
+  } else {
+    indexes_.loads.follow(view, change);
+  }
+  if (indexes_.shared.follow(view, change)) retry_all_ = true;
+  if (task != nullptr) follow_task(view, *task);
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) follow_node(*node);
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     // Without ports its tasks no longer need a node with a balancer.
@@ -73,9 +96,10 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
     // Its labels and its number of replicas say how long a task waits for its home.
     if (before && after &&
         (before->spec_version != after->spec_version || before->waits_for != after->waits_for)) {
-      for (auto group = unplaced_.lower_bound({after->id, 0});
-           group != unplaced_.end() && group->first.service == after->id; ++group) {
-        untried_.insert(group->first);
+      for (auto group = groups_.lower_bound({after->id, 0});
+           group != groups_.end() && group->first.service == after->id; ++group) {
+        group->second.full = false;
+        retry(group->first, group->second);
       }
     }
   }
@@ -104,56 +128,100 @@ void Placement::follow_node(const store::Replaced<model::Node>& change) {
   if (changed) retry_all_ = true;
 }
 
-void Placement::follow_task(const store::Replaced<Task>& change) {
-  if (change.before) {
-    if (frees_room(*change.before, change.after)) retry_all_ = true;
+void Placement::follow_task(const store::View& view, const store::Replaced<Task>& change) {
+  const auto& [before, after] = change;
+  if (before && frees_room(*before, after)) freed_.insert(before->node);
+  const bool waited = waits_for_a_node(view, before);
+  const bool waits = waits_for_a_node(view, after);
+  if (waited && waits && before->spec_version == after->spec_version) return;
+  if (waited) {
+    const auto group = groups_.find({before->service, before->spec_version});
+    group->second.tasks.erase({before->slot, before->id});
+    group->second.untried.erase({before->slot, before->id});
+    if (group->second.tasks.empty()) groups_.erase(group);
   }
-  const bool waits = change.after && waits_for_a_node(*change.after);
-  const bool waited = change.before && waits_for_a_node(*change.before);
-  if (waits && waited && change.before->spec_version == change.after->spec_version &&
-      change.before->addresses == change.after->addresses) {
-    return;
-  }
-  if (waited) forget(*change.before);
   if (!waits) return;
-  const model::SpecKey key{change.after->service, change.after->spec_version};
-  unplaced_[key].emplace(change.after->slot, change.after->id);
-  untried_.insert(key);
+  const model::SpecKey key{after->service, after->spec_version};
+  Group& group = groups_[key];
+  if (group.tasks.empty()) {
+    const std::vector<model::Mount>& mounts = view.spec(key)->task.container.mounts;
+    group.goes_anywhere = !after->slot.node && std::ranges::none_of(mounts, &model::may_be_local);
+    group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
+  }
+  group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
+  group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
+  due_.insert({group.goes_anywhere, key});
 }
 
-void Placement::forget(const Task& task) {
-  const auto group = unplaced_.find({task.service, task.spec_version});
-  if (group == unplaced_.end()) return;
-  group->second.erase({task.slot, task.id});
-  if (group->second.empty()) unplaced_.erase(group);
+void Placement::retry(const model::SpecKey& key, Group& group) {
+  group.retry = true;
+  if (group.goes_anywhere && groups_.size() > kUrgentRetriesMax) due_.defer({true, key});
+  due_.insert({group.goes_anywhere, key});
 }
 
-void Placement::decide(store::Draft& draft, model::WallTime now) {
-  counted_.clear();
-  std::set<model::SpecKey> due = std::exchange(untried_, {});
+void Placement::offer_freed_nodes(const model::SpecKey& key, Group& group) {
+  if (!group.wants_room) return;
+  if (group.tasks.begin()->first.node && !group.has_volumes) {  // each is pinned to its slot's node
+    for (const model::NodeId node : freed_)
+      group.untried.insert(group.tasks.lower_bound({node, {}}),
+                           group.tasks.upper_bound({node, store::kAfterAllTasks}));
+    return due_.insert({group.goes_anywhere, key});
+  }
+  if (!group.full || group.freed.size() + freed_.size() > kFreedNodesMax) return retry(key, group);
+  group.freed.insert(freed_.begin(), freed_.end());
+  due_.insert({group.goes_anywhere, key});
+}
+
+void Placement::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
   if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
     retry_at_.reset();
-    for (const auto& [key, group] : unplaced_) due.insert(key);
+    for (auto& [key, group] : groups_) retry(key, group);
+  } else if (!freed_.empty()) {
+    for (auto& [key, group] : groups_) offer_freed_nodes(key, group);
   }
-  // Pinned tasks and those with local volumes go first, or others might take their room.
-  std::vector<model::SpecKey> order(due.begin(), due.end());
-  std::ranges::stable_partition(order, [&](const model::SpecKey& key) {
-    const auto group = unplaced_.find(key);
-    return group != unplaced_.end() &&
-           (!group->second.begin()->first.node.none() ||
-            std::ranges::any_of(draft.spec(key)->task.container.mounts, &model::may_be_local));
+  freed_.clear();
+  due_.work_off(draft, turn, [&](const auto& key, store::Budget& budget) {
+    return place(draft, key.second, now, budget);
   });
-  for (const model::SpecKey& key : order) place(draft, key, now);
 }
 
-void Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now) {
-  const auto group = unplaced_.find(key);
+store::TasksBySlot Placement::Group::take_batch(size_t count) {
+  if (!retry_from && std::exchange(retry, false)) retry_from.emplace();
+  store::TasksBySlot batch;
+  while (!untried.empty() && batch.size() < count)
+    batch.insert(batch.end(), untried.extract(untried.begin()));
+  if (!retry_from) return batch;
+  auto next = tasks.lower_bound(*retry_from);
+  if (full) count = std::min(count, kTasksRetriedMin);
+  for (; next != tasks.end() && count > 0; --count) batch.insert(*next++);
+  retry_from = next == tasks.end() ? std::nullopt : std::optional(*next);
+  return batch;
+}
+
+bool Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now,
+                      store::Budget& budget) {
+  const auto found = groups_.find(key);
   const store::Row<model::Service> service = draft.service(key.service);
-  if (group == unplaced_.end() || !service) return;
-  scheduler::Placed placed = scheduler::place_group(
-      draft, loads_, shared_, free_to_place(draft, *service, group->second), now);
-  for (auto& task : placed.changed) counted_.insert(std::move(task));
-  if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_)) retry_at_ = placed.retry_at;
+  if (found == groups_.end() || !service) return true;
+  Group& group = found->second;
+  const std::set<model::NodeId> freed = std::exchange(group.freed, {});
+  if (!freed.empty() && scheduler::may_fit(draft, indexes_.loads, key, freed)) group.retry = true;
+
+  const store::TasksBySlot batch = group.take_batch(budget.writes_left());
+  if (!batch.empty()) {
+    scheduler::Placed placed =
+        scheduler::place_group(draft, indexes_, free_to_place(draft, *service, batch), now, budget);
+    budget.charge(batch.size() - placed.changed.size());
+    std::ranges::move(placed.changed, std::back_inserter(counted_));
+    if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_))
+      retry_at_ = placed.retry_at;
+    group.untried.merge(placed.skipped);
+    group.wants_room |= placed.wants_room;
+    group.full = placed.full;
+    if (group.full) group.retry_from.reset();
+  }
+  return group.untried.empty() && !group.retry && !group.retry_from;
 }
 
 }  // namespace skep::planner

@@ -46,18 +46,46 @@ Modules standard_modules(model::IdSource& ids) {
 }
 
 void Planner::reset(const store::View& view) {
-  for (const auto& module : modules_) module->reset(view);
+  invalidate();
+  while (!load(view)) continue;
+}
+
+bool Planner::load(const store::View& view) {
+  if (!loading_) return true;
+  if (!std::exchange(loading_->begun, true)) {
+    for (const auto& module : modules_) module->reset(view);
+  }
+  size_t reads = 0;
+  const auto read_on = [&](auto& cursor, auto load_row) {
+    if (!cursor) return;
+    view.walk(*std::exchange(cursor, std::nullopt), [&](const auto& row) {
+      if (++reads > turn_reads_) {
+        cursor = row->id;
+        return false;
+      }
+      for (const auto& module : modules_) ((*module).*load_row)(view, row);
+      return true;
+    });
+  };
+  read_on(loading_->claim, &Module::load_claim);
+  read_on(loading_->task, &Module::load_task);
+  if (!loading_->claim && !loading_->task) loading_.reset();
+  return !loading_;
 }
 
 Status Planner::run(store::Draft& draft, model::WallTime now) {
+  SKEP_ASSERT(!loading_, "the planner has read all rows before it decides");
   notify_modules(draft);
+  std::vector<Turn> turns(modules_.size(), Turn(turn_reads_));
   std::set<std::string_view> unsettled;
   for (int round = 0; round < kRoundsMax; ++round) {
     unsettled.clear();
-    for (const auto& module : modules_) {
-      module->decide(draft, now);
-      if (notify_modules(draft)) unsettled.insert(module->name());
+    for (size_t i = 0; i < modules_.size(); ++i) {
+      modules_[i]->decide(draft, now, turns[i]);
+      if (notify_modules(draft)) unsettled.insert(modules_[i]->name());
     }
+    unfinished_ = std::ranges::any_of(
+        turns, [](const Turn& turn) { return turn.unfinished || turn.deadlines == 0; });
     if (unsettled.empty()) return {};
   }
   std::string names;

@@ -4,7 +4,7 @@
 // works out the consequences. Each module (core/planner/module.hpp) sees the changes and may make
 // more, which the others see in turn, until a whole round changes nothing. The result is one
 // transaction: a service with its tasks and their placements, or a node failure with all its
-// consequences.
+// consequences. A large decision takes several such turns (core/planner/turn.hpp).
 //
 // standard_modules() lists the modules. A new module needs one file and one line there.
 // SPDX-License-Identifier: Apache-2.0
@@ -31,16 +31,25 @@ Modules standard_modules(model::IdSource& ids);
 class Planner {
  public:
   explicit Planner(model::IdSource& ids) : Planner(standard_modules(ids)) {}
-  explicit Planner(Modules modules) : modules_(std::move(modules)) {}
+  // Tests lower `turn_reads`, to make small decisions in steps.
+  explicit Planner(Modules modules, size_t turn_reads = kTurnReads)
+      : modules_(std::move(modules)), turn_reads_(turn_reads) {}
 
   // Discards all state and rebuilds it from `view`; the next run() checks everything. Also required
   // after a draft is dropped.
   void reset(const store::View& view);
+  // The same in steps: after invalidate(), call load() until it returns true. `view` must not change
+  // between those calls.
+  void invalidate() { loading_ = Loading(); }
+  bool load(const store::View& view);
 
-  // Runs until nothing changes. `now` is the leader's wall time and is stored in the rows. If the
+  // Runs one turn. `now` is the leader's wall time and is stored in the rows. If the
   // modules don't converge, returns `internal` naming those that still make changes; the caller
   // must then drop the draft and call reset().
   Status run(store::Draft& draft, model::WallTime now);
+
+  // Whether the last turn has left work for the next.
+  bool unfinished() const { return unfinished_; }
 
   // When run() must be called again even if nothing changes; nullopt: never.
   std::optional<model::WallTime> next_deadline() const;
@@ -49,7 +58,17 @@ class Planner {
   // Passes the draft's journal to every module. Returns false if it was empty.
   bool notify_modules(store::Draft& draft);
 
+  struct Loading {
+    bool begun = false;
+    // Where the next step begins; nullopt: all were read.
+    std::optional<model::VolumeClaimId> claim = model::VolumeClaimId();
+    std::optional<model::TaskId> task = model::TaskId();
+  };
+
   Modules modules_;
+  size_t turn_reads_;
+  std::optional<Loading> loading_;
+  bool unfinished_ = false;
 };
 
 }  // namespace skep::planner

@@ -12,10 +12,17 @@ namespace skep::planner {
 using model::Task;
 using model::TaskState;
 
-void Restarts::reset(const store::View& view) {
+void Restarts::reset(const store::View&) {
   stopped_.clear();
   waiting_.clear();
-  view.each_task([&](const store::Row<Task>& task) { follow_task({nullptr, task}); });
+  inherited_ = {};
+}
+
+// History is left alone, since it may be millions of rows. The slot's next task trims it.
+void Restarts::load_task(const store::View&, const store::Row<Task>& task) {
+  follow_task({nullptr, task});
+  const bool is_history = task->desired == TaskState::shutdown && task->node;
+  if (stopped_.erase(task->id) != 0 && !is_history) inherited_.defer(task->id);
 }
 
 void Restarts::follow(const store::View& view, const store::RowChange& change) {
@@ -65,15 +72,20 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
   if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
 }
 
-void Restarts::decide(store::Draft& draft, model::WallTime now) {
-  release_due(draft, now);
+void Restarts::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  release_due(draft, now, turn);
+  inherited_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+    budget.charge(store::kReadsPerWrite);
+    stopped_.insert(id);
+    return true;
+  });
   for (const model::TaskId id : std::exchange(stopped_, {})) {
     if (const store::Row<Task> task = draft.task(id)) settle(draft, *task, now);
   }
 }
 
-void Restarts::release_due(store::Draft& draft, model::WallTime now) {
-  for (const model::TaskId id : waiting_.due(now)) {
+void Restarts::release_due(store::Draft& draft, model::WallTime now, Turn& turn) {
+  for (const model::TaskId id : waiting_.due(now, turn.deadlines)) {
     const store::Row<Task> task = draft.task(id);
     if (task && task->ended() && task->start_at > now) continue;
     waiting_.erase(id);

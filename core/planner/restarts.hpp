@@ -22,18 +22,20 @@ class Restarts final : public Module {
 
   std::string_view name() const override { return "restarts"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
   std::optional<model::WallTime> next_deadline() const override { return waiting_.next(); }
 
  private:
   void follow_task(const store::Replaced<model::Task>& change);
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
-  void release_due(store::Draft& draft, model::WallTime now);
+  void release_due(store::Draft& draft, model::WallTime now, Turn& turn);
   void settle(store::Draft& draft, const model::Task& task, model::WallTime now);
 
   model::IdSource& ids_;
   std::set<model::TaskId> stopped_;  // ended, or not wanted any more
+  DueSet<model::TaskId> inherited_;  // the same, from before this leader
   Deadlines waiting_;                // held back in READY
 };
 

@@ -38,7 +38,7 @@ void RootRotation::follow(const store::View& view, const store::RowChange& chang
   }
 }
 
-void RootRotation::decide(store::Draft& draft, model::WallTime) {
+void RootRotation::decide(store::Draft& draft, model::WallTime, Turn&) {
   if (!remaining_nodes_.empty()) return;
   const store::Row<model::Cluster> cluster = draft.cluster();
   if (!cluster || !cluster->root_rotation) return;

@@ -17,7 +17,7 @@ class RootRotation final : public Module {
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   // Replaces the old root once every node has a certificate from the new one.
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
   std::set<model::NodeId> remaining_nodes_;  // empty without a rotation

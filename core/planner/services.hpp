@@ -8,9 +8,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <map>
 #include <set>
 
 #include "core/model/id_source.hpp"
+#include "core/orchestrator/reconcile.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -21,16 +23,18 @@ class Services final : public Module {
 
   std::string_view name() const override { return "services"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
 
  private:
   void follow_service(const store::View& view, const store::Replaced<model::Service>& change);
 
   model::IdSource& ids_;
   std::set<model::ServiceId> global_;  // services and jobs
-  std::set<model::ServiceId> jobs_;
-  std::set<model::ServiceId> changed_;
+  // Of the services that are due, and of all jobs.
+  std::map<model::ServiceId, orchestrator::Reconciler> reconcilers_;
+  DueSet<model::ServiceId> due_;
   std::set<model::NodeId> changed_nodes_;
 };
 

@@ -10,21 +10,27 @@ using model::Task;
 using model::TaskState;
 
 void Updates::reset(const store::View& view) {
-  due_.clear();
-  failures_.clear();
-  watched_.clear();
+  due_ = {};
+  updaters_.clear();
   by_time_.clear();
-  view.each_service([&](const store::Row<model::Service>& service) { due_.insert(service->id); });
+  view.each_service([&](const store::Row<model::Service>& service) {
+    due_.defer(service->id);
+    wake(service->id);
+  });
+}
+
+update::Updater& Updates::wake(model::ServiceId service) {
+  due_.insert(service);
+  return updaters_[service];
 }
 
 void Updates::follow(const store::View& view, const store::RowChange& change) {
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    if (service->after) {
-      if (service->before) due_.insert(service->after->id);  // a new one has nothing to update
-    } else {
-      due_.erase(service->before->id);
-      forget(service->before->id);
-    }
+    const auto& [before, after] = *service;
+    if (!before) return;  // a new one has nothing to update
+    if (!after || before->spec_version != after->spec_version ||
+        before->update_status != after->update_status || before->waits_for != after->waits_for)
+      wake(before->id);
   } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
     follow_task(*task);
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
@@ -36,15 +42,17 @@ void Updates::follow(const store::View& view, const store::RowChange& change) {
 // An update also passes over the slot of a node that is paused or doesn't meet the constraints.
 void Updates::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   const auto& [before, after] = change;
-  if (!before || !after) return;
-  constexpr auto kDown = model::NodeState::down;
-  constexpr auto kDrain = model::NodeAvailability::drain;
-  const bool returned = before->status.state == kDown && after->status.state != kDown;
-  const bool undrained = before->spec.availability == kDrain && after->spec.availability != kDrain;
-  const bool may_open = after->status.state != kDown && model::fit_may_differ(*before, *after);
-  if (!undrained && !may_open) return;
-  view.each_task_of_node(after->id, [&](const store::Row<Task>& task) {
-    if (task->slot.node || ((returned || undrained) && !task->ended())) due_.insert(task->service);
+  if (!before || (after && !model::fit_may_differ(*before, *after))) return;
+  const bool is_up = after && after->status.state != model::NodeState::down;
+  const bool was_out = before->status.state == model::NodeState::down ||
+                       before->spec.availability == model::NodeAvailability::drain;
+  view.each_task_of_node(before->id, [&](const store::Row<Task>& task) {
+    if (!updaters_.contains(task->service)) {
+      if (!change.after || !((is_up && task->slot.node) || (was_out && !task->ended()))) return;
+      const store::Row<model::Service> service = view.service(task->service);
+      if (!service || !update::needs_updater(view, *service, task->slot)) return;
+    }
+    wake(task->service).slot_changed(task->slot);
   });
 }
 
@@ -52,8 +60,9 @@ void Updates::follow_task(const store::Replaced<Task>& change) {
   const store::Row<Task>& before = change.before;
   const store::Row<Task>& after = change.after;
   const model::ServiceId service = (after ? after : before)->service;
-  if (watched_.count(service) == 0 && due_.count(service) == 0) return;
-  due_.insert(service);
+  if (!updaters_.contains(service)) return;
+  update::Updater& updater = wake(service);
+  updater.slot_changed((after ? after : before)->slot);
   const bool ended_by_itself = before && after && !before->ended() && after->ended() &&
                                after->by_update && after->wanted() &&
                                after->status.state != TaskState::orphaned;
@@ -62,32 +71,32 @@ void Updates::follow_task(const store::Replaced<Task>& change) {
   if (before->status.state == TaskState::running) {
     failure.ran_for = after->status.applied_at - before->status.applied_at;
   }
-  failures_[service].push_back(failure);
+  updater.task_failed(failure);
 }
 
-void Updates::forget(model::ServiceId service) {
-  failures_.erase(service);
-  const auto known = watched_.find(service);
-  if (known == watched_.end()) return;
-  if (known->second.time) by_time_.erase({*known->second.time, service});
-  watched_.erase(known);
+bool Updates::advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
+                      store::Budget& budget) {
+  using Outcome = update::Updater::Outcome;
+  update::Updater& updater = updaters_[id];
+  if (const auto time = updater.next_deadline()) by_time_.erase({*time, id});
+  const store::Row<model::Service> service = draft.service(id);
+  // A changed job runs again instead.
+  const Outcome outcome =
+      service && !service->job ? updater.advance(draft, id, now, ids_, budget) : Outcome::over;
+  if (outcome == Outcome::over) {
+    updaters_.erase(id);
+  } else if (const auto time = updater.next_deadline()) {
+    by_time_.emplace(*time, id);
+  }
+  return outcome != Outcome::unfinished;
 }
 
-void Updates::decide(store::Draft& draft, model::WallTime now) {
-  for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now; ++it) {
-    due_.insert(it->second);
-  }
-  for (const model::ServiceId service : std::exchange(due_, {})) {
-    const auto failed = failures_.extract(service);
-    forget(service);
-    const store::Row<model::Service> row = draft.service(service);
-    if (!row || row->job) continue;  // a changed job runs again instead
-    const update::Watch watch = update::advance(
-        draft, service, failed ? failed.mapped() : std::vector<update::Failure>{}, now, ids_);
-    if (!watch.tasks) continue;
-    watched_[service] = watch;
-    if (watch.time) by_time_.emplace(*watch.time, service);
-  }
+void Updates::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
+    due_.insert(by_time_.begin()->second);
+  due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
+    return advance(draft, id, now, budget);
+  });
 }
 
 std::optional<model::WallTime> Updates::next_deadline() const {

@@ -26,18 +26,20 @@ class Updates final : public Module {
   std::string_view name() const override { return "updates"; }
   void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
   std::optional<model::WallTime> next_deadline() const override;
 
  private:
   void follow_task(const store::Replaced<model::Task>& change);
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
-  void forget(model::ServiceId service);
+  // Makes the service due. Its updater is created if it has none.
+  update::Updater& wake(model::ServiceId service);
+  bool advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
+               store::Budget& budget);
 
   model::IdSource& ids_;
-  std::set<model::ServiceId> due_;
-  std::map<model::ServiceId, std::vector<update::Failure>> failures_;
-  std::map<model::ServiceId, update::Watch> watched_;  // whose tasks matter
+  DueSet<model::ServiceId> due_;
+  std::map<model::ServiceId, update::Updater> updaters_;  // of the services that are due or watched
   std::set<std::pair<model::WallTime, model::ServiceId>> by_time_;
 };
 

@@ -49,7 +49,9 @@ void update_claim(store::Draft& draft, const std::string& volume,
 bool is_used(const store::View& view, const VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   if (!service) return false;
-  bool used = false;
+  // A large service gets its tasks in steps.
+  const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
+  bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
     used = used ||
            std::ranges::count(model::slot_volumes(*task, *view.spec_of(*task)), claim.volume) > 0;
@@ -59,10 +61,18 @@ bool is_used(const store::View& view, const VolumeClaim& claim) {
 
 }  // namespace
 
-void VolumeClaims::reset(const store::View& view) {
-  due_.clear();
+void VolumeClaims::reset(const store::View&) {
+  *this = VolumeClaims(unused_kept_);
   added_ = unused_kept_;  // the last leader's count is lost
-  view.each_task([&](const store::Row<Task>& task) { follow_task(view, *task); });
+}
+
+void VolumeClaims::load_task(const store::View& view, const store::Row<Task>& task) {
+  if (!has_started(*task) || (task->ended() && !task->wanted())) return;
+  for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
+    const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
+    if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty())
+      inherited_.defer({task->service, task->slot});
+  }
 }
 
 void VolumeClaims::follow(const store::View& view, const store::RowChange& change) {
@@ -76,7 +86,9 @@ void VolumeClaims::follow(const store::View& view, const store::RowChange& chang
       view.each_task_of_node(after->id, [&](const auto& its) { follow_task(view, *its); });
   } else if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
     const auto& [before, after] = *cluster;
-    if (before && after && before->feature_level != after->feature_level) reset(view);
+    if (before && after && before->feature_level < model::FeatureLevel::volumes &&
+        before->feature_level != after->feature_level)
+      view.each_task([&](const store::Row<Task>& one) { load_task(view, one); });
   }
 }
 
@@ -87,7 +99,12 @@ void VolumeClaims::follow_task(const store::View& view, const Task& task) {
     due_.emplace(task.service, task.slot);
 }
 
-void VolumeClaims::decide(store::Draft& draft, model::WallTime) {
+void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
+  inherited_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
+    budget.charge(store::kReadsPerWrite);
+    due_.insert(slot);
+    return true;
+  });
   for (const auto& [service, slot] : std::exchange(due_, {})) {
     if (draft.cluster()->feature_level < model::FeatureLevel::volumes) break;
     std::map<std::string, std::vector<store::Row<Task>>> users;
@@ -104,18 +121,34 @@ void VolumeClaims::decide(store::Draft& draft, model::WallTime) {
     });
     for (const auto& [volume, tasks] : users) update_claim(draft, volume, tasks);
   }
-  if (added_ < unused_kept_) return;
-  added_ = 0;
-  drop_unused(draft);
+  if (added_ >= unused_kept_ && !next_claim_) {
+    added_ = 0;
+    next_claim_.emplace();
+  }
+  if (!next_claim_) return;
+  store::Budget budget(draft, turn.backlog);
+  turn.unfinished |= !drop_unused(draft, budget);
+  turn.backlog = budget.left();
 }
 
-void VolumeClaims::drop_unused(store::Draft& draft) const {
-  std::vector<std::pair<uint64_t, model::VolumeClaimId>> unused;  // by version
-  draft.each<VolumeClaim>([&](const store::Row<VolumeClaim>& claim) {
-    if (!is_used(draft, *claim)) unused.emplace_back(claim->meta.version, claim->id);
+bool VolumeClaims::drop_unused(store::Draft& draft, store::Budget& budget) {
+  draft.walk(*std::exchange(next_claim_, std::nullopt), [&](const store::Row<VolumeClaim>& claim) {
+    if (budget.spent()) {
+      next_claim_ = claim->id;
+      return false;
+    }
+    budget.charge(store::kReadsPerWrite);
+    if (!is_used(draft, *claim)) unused_.emplace(claim->meta.version, claim->id);
+    return true;
   });
-  std::ranges::sort(unused);
-  for (size_t i = 0; i + unused_kept_ < unused.size(); ++i) draft.erase(unused[i].second);
+  while (unused_.size() > unused_kept_) {
+    // It may have been read in an earlier turn.
+    const store::Row<VolumeClaim> oldest =
+        draft.get(unused_.extract(unused_.begin()).value().second);
+    if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);
+  }
+  if (!next_claim_) unused_.clear();
+  return !next_claim_;
 }
 
 }  // namespace skep::planner

@@ -28,16 +28,22 @@ class VolumeClaims final : public Module {
 
   std::string_view name() const override { return "volume claims"; }
   void reset(const store::View& view) override;
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
 
  private:
   void follow_task(const store::View& view, const model::Task& task);
-  void drop_unused(store::Draft& draft) const;
+  // Returns whether it is done.
+  bool drop_unused(store::Draft& draft, store::Budget& budget);
 
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
+  DueSet<std::pair<model::ServiceId, model::Slot>> inherited_;  // from before this leader
+  // The progress of drop_unused(): the next claim to read, and the unused ones so far, by version.
+  std::optional<model::VolumeClaimId> next_claim_;
+  std::set<std::pair<uint64_t, model::VolumeClaimId>> unused_;
 };
 
 }  // namespace skep::planner

@@ -170,7 +170,7 @@ void VolumeHolds::follow(const store::View&, const store::RowChange& change) {
           std::holds_alternative<store::Replaced<model::Node>>(change);
 }
 
-void VolumeHolds::decide(store::Draft& draft, model::WallTime now) {
+void VolumeHolds::decide(store::Draft& draft, model::WallTime now, Turn&) {
   if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
   first_end_.reset();
   std::vector<store::Row<VolumeHold>> holds;

@@ -22,7 +22,7 @@ class VolumeHolds final : public Module {
   std::string_view name() const override { return "volume holds"; }
   void reset(const store::View&) override { due_ = true; }
   void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now) override;
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
  private:

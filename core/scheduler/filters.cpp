@@ -23,9 +23,11 @@ const model::NodeDescription& description_of(const Offer& offer) {
 }
 
 bool is_available(const Demand&, const Offer& offer) {
-  const model::Node& node = *offer.load.node;
-  return node.status.state == model::NodeState::ready && !node.description.takes_no_tasks &&
-         node.spec.availability == model::NodeAvailability::active;
+  return takes_tasks(*offer.load.node);
+}
+
+bool has_few_enough_tasks(const Demand&, const Offer& offer) {
+  return offer.load.active_tasks < kTasksPerNodeMax;
 }
 
 bool has_resources(const Demand& demand, const Offer& offer) {
@@ -166,9 +168,15 @@ constexpr Filter kFilters[] = {
     {&has_tunnels, "no working tunnel to other nodes on {}"},
     {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
     {&can_have_volumes, "a volume can't be used on {}"},
+    {&has_few_enough_tasks, "the limit of 10000 tasks is reached on {}"},
 };
 
 }  // namespace
+
+bool takes_tasks(const model::Node& node) {
+  return node.status.state == model::NodeState::ready && !node.description.takes_no_tasks &&
+         node.spec.availability == model::NodeAvailability::active;
+}
 
 Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
                  const model::SpecKey& key) {

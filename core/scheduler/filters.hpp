@@ -19,6 +19,12 @@
 
 namespace skep::scheduler {
 
+// Far more than a machine can run. A node's tasks are evicted in one turn, which this bounds.
+inline constexpr size_t kTasksPerNodeMax = 10'000;
+
+// Whether the node is ready and active.
+bool takes_tasks(const model::Node& node);
+
 // What the tasks of one spec ask of a node. It is worked out once for all nodes.
 struct Demand {
   const model::ServiceSpec* spec = nullptr;

@@ -25,16 +25,7 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
   };
   if (spec) count_ports(spec->task.host_ports);
   count_ports(task.status.host_ports);  // for the numbers that the node chose
-  if (!task.wanted() || task.outgoing || task.must_move) return;
-  active_tasks += static_cast<size_t>(by);
-  size_t& of_service = active_of_service[task.service];
-  of_service += static_cast<size_t>(by);
-  if (of_service == 0) active_of_service.erase(task.service);
-}
-
-size_t NodeLoad::active(model::ServiceId service) const {
-  const auto it = active_of_service.find(service);
-  return it == active_of_service.end() ? 0 : it->second;
+  if (is_active(task)) active_tasks += static_cast<size_t>(by);
 }
 
 size_t NodeLoad::recent_failures(const model::SpecKey& spec, model::WallTime now) const {
@@ -44,12 +35,17 @@ size_t NodeLoad::recent_failures(const model::SpecKey& spec, model::WallTime now
                                            [&](auto when) { return now - when < kFailureWindow; }));
 }
 
-void NodeLoads::rebuild(const store::View& view) {
-  loads_.clear();
-  view.each_node([&](const store::Row<model::Node>& node) { loads_[node->id].node = node; });
-  view.each_task([&](const store::Row<Task>& task) {
-    if (NodeLoad* load = load_of(*task)) load->add(view, *task);
-  });
+const std::unordered_map<model::NodeId, Presence>& NodeLoads::nodes_of(
+    model::ServiceId service) const {
+  static const std::unordered_map<model::NodeId, Presence> none;
+  const auto found = presences_.find(service);
+  return found == presences_.end() ? none : found->second;
+}
+
+Presence NodeLoads::presence(model::ServiceId service, model::NodeId node) const {
+  const auto& nodes = nodes_of(service);
+  const auto found = nodes.find(node);
+  return found == nodes.end() ? Presence() : found->second;
 }
 
 void NodeLoads::follow(const store::View& view, const store::RowChange& change) {
@@ -59,20 +55,38 @@ void NodeLoads::follow(const store::View& view, const store::RowChange& change) 
     } else if (node->before) {
       loads_.erase(node->before->id);
     }
-    return;
+    return note_change((node->after ? node->after : node->before)->id);
   }
   const auto* task = std::get_if<store::Replaced<Task>>(&change);
   if (!task) return;
-  NodeLoad* const load_before = task->before ? load_of(*task->before) : nullptr;
-  NodeLoad* const load_after = task->after ? load_of(*task->after) : nullptr;
-  if (load_before) load_before->remove(view, *task->before);
-  if (load_after) load_after->add(view, *task->after);
-  if (task->before && task->after) note_failure(*task->before, *task->after);
+  const auto& [before, after] = *task;
+  const auto counted = [](const Task& one) {
+    return std::tuple(one.node, one.spec_version, one.ended(), is_active(one), one.outgoing);
+  };
+  if (before && after && counted(*before) == counted(*after) &&
+      before->status.host_ports == after->status.host_ports)
+    return;
+  if (before) count(view, *before, -1);
+  if (after) count(view, *after, 1);
+  if (before && after) note_failure(*before, *after);
 }
 
-NodeLoad* NodeLoads::load_of(const Task& task) {
-  const auto it = loads_.find(task.node);
-  return it == loads_.end() ? nullptr : &it->second;
+void NodeLoads::count(const store::View& view, const Task& task, int32_t by) {
+  if (!task.node || task.ended()) return;
+  if (const auto load = loads_.find(task.node); load != loads_.end())
+    by > 0 ? load->second.add(view, task) : load->second.remove(view, task);
+  if (is_active(task)) note_change(task.node);
+  auto& nodes = presences_[task.service];
+  Presence& presence = nodes[task.node];
+  presence.active += is_active(task) ? by : 0;
+  presence.outgoing += task.outgoing ? by : 0;
+  if ((presence.tasks += by) == 0) nodes.erase(task.node);
+  if (nodes.empty()) presences_.erase(task.service);
+}
+
+void NodeLoads::note_change(model::NodeId node) {
+  if (changes_.size() < kChangesMax && (changes_.empty() || changes_.back() != node))
+    changes_.push_back(node);
 }
 
 void NodeLoads::note_failure(const Task& before, const Task& after) {

@@ -2,7 +2,7 @@
 //
 // The scheduler needs task counts and reservations for thousands of nodes. Recounting for each
 // decision would cost O(all tasks), so the planner feeds every row change in here. The table is
-// derived state: rebuild() from a View gives the same result, which is how it recovers from a
+// derived state: following all rows of a View gives the same result, which is how it recovers from a
 // dropped draft.
 //
 // A task counts as active while it is wanted and no rolling update is about to stop it.
@@ -13,6 +13,7 @@
 #pragma once
 
 #include <map>
+#include <unordered_map>
 #include <vector>
 
 #include "core/model/generic_resources.hpp"
@@ -31,7 +32,6 @@ struct NodeLoad {
   int64_t reserved_nano_cpus = 0;
   int64_t reserved_memory_bytes = 0;
   model::GenericClaims reserved_generic;
-  std::map<model::ServiceId, size_t> active_of_service;
   std::map<model::Port, int64_t> host_ports;  // those that are taken, with a count above 0
   std::map<model::SpecKey, std::vector<model::WallTime>> failures;
 
@@ -43,7 +43,6 @@ struct NodeLoad {
   std::optional<model::GenericResources> generic_share(const model::Resources& reserved) const {
     return reserved_generic.choose(node->description.resources.generic, reserved.generic);
   }
-  size_t active(model::ServiceId service) const;
   // Failures of this spec within the window before `now`.
   size_t recent_failures(const model::SpecKey& spec, model::WallTime now) const;
 
@@ -51,20 +50,43 @@ struct NodeLoad {
   void count(const store::View& view, const model::Task& task, int64_t by);
 };
 
+// Whether the task counts towards its node's load.
+inline bool is_active(const model::Task& task) {
+  return !task.ended() && task.wanted() && !task.outgoing && !task.must_move;
+}
+
+// One service's tasks on one node, until they have ended.
+struct Presence {
+  int32_t tasks = 0;
+  int32_t active = 0;
+  int32_t outgoing = 0;
+};
+
+// The order of its maps must never reach a decision.
 class NodeLoads {
  public:
-  void rebuild(const store::View& view);
-  // Task specs are read from `view`.
+  // Task specs are read from `view`. A node must be followed before its tasks.
   void follow(const store::View& view, const store::RowChange& change);
 
-  const std::map<model::NodeId, NodeLoad>& all() const { return loads_; }
+  const std::unordered_map<model::NodeId, NodeLoad>& all() const { return loads_; }
+  // The nodes that have tasks of the service, removed ones too. Valid until the next change.
+  const std::unordered_map<model::NodeId, Presence>& nodes_of(model::ServiceId service) const;
+  Presence presence(model::ServiceId service, model::NodeId node) const;
+
+  // The nodes whose row or number of active tasks has changed since forget_changes(), oldest first.
+  // It stops growing at kChangesMax.
+  static constexpr size_t kChangesMax = 1 << 17;
+  const std::vector<model::NodeId>& changes() const { return changes_; }
+  void forget_changes() { changes_.clear(); }
 
  private:
-  // Null if the task is unplaced or its node was removed.
-  NodeLoad* load_of(const model::Task& task);
+  void count(const store::View& view, const model::Task& task, int32_t by);
+  void note_change(model::NodeId node);
   void note_failure(const model::Task& before, const model::Task& after);
 
-  std::map<model::NodeId, NodeLoad> loads_;
+  std::unordered_map<model::NodeId, NodeLoad> loads_;
+  std::unordered_map<model::ServiceId, std::unordered_map<model::NodeId, Presence>> presences_;
+  std::vector<model::NodeId> changes_;
 };
 
 }  // namespace skep::scheduler

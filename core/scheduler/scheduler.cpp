@@ -1,4 +1,4 @@
-// Ranks the nodes that pass the filters, and assigns tasks to them.
+// Assigns a group's tasks: to their homes, to their volumes, and then to the best candidates.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
@@ -13,7 +13,6 @@
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"
-#include "core/scheduler/spread.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/store/volumes.hpp"
 
@@ -23,154 +22,12 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// Counts one service's replicas on each node, for the per-node limit. Tasks count until they
-// terminate. A task that a rolling update will stop and the successor waiting for it count as one.
-class Copies {
- public:
-  // Stays empty if there is no limit, since the counts are then unused.
-  Copies(const store::View& view, const Demand& demand, model::TaskId without = {}) {
-    if (demand.copies_max == 0) return;
-    view.each_task_of_service(demand.key.service, [&](const store::Row<Task>& task) {
-      if (task->id != without) add(*task);
-    });
-  }
-  void add(const Task& task) {
-    if (!task.node || task.ended()) return;
-    Count& count = nodes_[task.node][task.slot];
-    ++(task.outgoing ? count.leaving : count.staying);
-  }
-  size_t on(model::NodeId node) const {
-    const auto held = nodes_.find(node);
-    if (held == nodes_.end()) return 0;
-    size_t sum = 0;
-    for (const auto& [slot, count] : held->second) {
-      sum += std::max(count.staying, count.leaving);
-    }
-    return sum;
-  }
-
- private:
-  struct Count {
-    size_t staying = 0;
-    size_t leaving = 0;
-  };
-  std::map<model::NodeId, std::map<model::Slot, Count>> nodes_;
-};
-
-// Ranks a node for a group's next task; lower is better.
-struct Rank {
-  size_t failures = 0;    // recent ones, once they are many
-  size_t of_service = 0;  // tasks of the service there
-  size_t tasks = 0;
-  model::NodeId node;
-  auto operator<=>(const Rank&) const = default;
-};
-
-// The nodes that can take a task of one group, with quick access to the best.
-//
-// While a group is being placed, only the node chosen last changes, so only it is re-evaluated. T
-// tasks on N nodes therefore cost (T + N) log N instead of T times N. Each branch of the spread
-// tree has one heap of nodes. Branches are compared by failures, then by their number of the
-// service's tasks (outermost level first), then by the rest of the rank. Without preferences there
-// is one branch.
-class Candidates {
- public:
-  // Considers all nodes, unless `only` names one. The references must outlive this object.
-  Candidates(const NodeLoads& loads, model::NodeId only, const Demand& demand, Copies& copies,
-             model::WallTime now)
-      : loads_(loads), demand_(demand), copies_(copies), now_(now) {
-    const auto& all = loads.all();
-    const auto [first, end] = only ? all.equal_range(only) : std::pair(all.begin(), all.end());
-    for (auto entry = first; entry != end; ++entry) {
-      const NodeLoad& load = entry->second;
-      const std::vector<std::string> labels = branch_of(demand, *load.node);
-      Branch& branch = branches_[labels];
-      if (branch.totals.empty()) branch.totals = totals_of(labels);
-      add_to_totals(branch, load.active(demand.key.service));
-      consider(branch, load);
-    }
-    for (auto& [labels, branch] : branches_) {
-      std::make_heap(branch.nodes.begin(), branch.nodes.end(), std::greater<>());
-    }
-  }
-
-  // Whether any node can take one more.
-  bool any() {
-    best_ = nullptr;
-    for (auto& [labels, branch] : branches_) {
-      if (!branch.nodes.empty() && (best_ == nullptr || better(branch, *best_))) best_ = &branch;
-    }
-    return best_ != nullptr;
-  }
-  // Requires: any().
-  model::NodeId best() const { return best_->nodes.front().node; }
-  // Call after placing the task on best() and updating the loads.
-  void placed(const Task& task) {
-    if (demand_.copies_max > 0) copies_.add(task);
-    std::vector<Rank>& nodes = best_->nodes;
-    const model::NodeId node = nodes.front().node;
-    std::pop_heap(nodes.begin(), nodes.end(), std::greater<>());
-    nodes.pop_back();
-    add_to_totals(*best_, 1);
-    if (consider(*best_, loads_.all().at(node))) {
-      std::push_heap(nodes.begin(), nodes.end(), std::greater<>());
-    }
-  }
-  const Refusals& refused() const { return refused_; }
-
- private:
-  struct Branch {
-    // The service's task count in each enclosing subtree, outermost first; shared with siblings.
-    std::vector<size_t*> totals;
-    std::vector<Rank> nodes;  // a heap, the best in front
-  };
-
-  // Appends the node to the branch if it passes the filters, and returns whether it did.
-  bool consider(Branch& branch, const NodeLoad& load) {
-    if (!refused_.passes(demand_, {load, copies_.on(load.node->id)})) return false;
-    const size_t failures = load.recent_failures(demand_.key, now_);
-    branch.nodes.push_back({failures >= kFailuresThatCount ? failures : 0,
-                            load.active(demand_.key.service), load.active_tasks, load.node->id});
-    return true;
-  }
-
-  std::vector<size_t*> totals_of(std::vector<std::string> labels) {
-    std::vector<size_t*> totals(labels.size());
-    for (; !labels.empty(); labels.pop_back()) totals[labels.size() - 1] = &totals_[labels];
-    return totals;
-  }
-  static void add_to_totals(Branch& branch, size_t tasks) {
-    for (size_t* total : branch.totals) *total += tasks;
-  }
-
-  static bool better(const Branch& a, const Branch& b) {
-    const Rank& x = a.nodes.front();
-    const Rank& y = b.nodes.front();
-    if (x.failures != y.failures) return x.failures < y.failures;
-    for (size_t i = 0; i < a.totals.size(); ++i) {
-      if (*a.totals[i] != *b.totals[i]) return *a.totals[i] < *b.totals[i];
-    }
-    return x < y;
-  }
-
-  const NodeLoads& loads_;
-  const Demand& demand_;
-  Copies& copies_;  // empty without a limit on them
-  model::WallTime now_;
-  std::map<std::vector<std::string>, Branch> branches_;  // keyed by label values
-  std::map<std::vector<std::string>, size_t> totals_;    // keyed by prefixes of those
-  Refusals refused_;
-  Branch* best_ = nullptr;
-};
-
 // A task that waits for one which is still wanted goes last. It would take the room of a slot that
 // has nothing else, and can have its predecessor's instead.
-std::vector<std::pair<model::Slot, model::TaskId>> by_urgency(const store::View& view,
-                                                              const store::TasksBySlot& tasks) {
-  std::vector<std::pair<model::Slot, model::TaskId>> order(tasks.begin(), tasks.end());
-  std::ranges::stable_partition(order, [&](const auto& entry) {
-    const store::Row<Task> task = view.task(entry.second);
-    const store::Row<Task> old = task && task->start_after ? view.task(task->start_after) : nullptr;
+std::vector<store::Row<Task>> by_urgency(const store::View& view,
+                                         std::vector<store::Row<Task>> order) {
+  std::ranges::stable_partition(order, [&](const store::Row<Task>& task) {
+    const store::Row<Task> old = task->start_after ? view.task(task->start_after) : nullptr;
     return !old || !old->wanted();
   });
   return order;
@@ -231,17 +88,26 @@ bool volumes_allow(const store::View& view, const Task& task, const store::Row<m
 // Places the tasks of one service and spec. The references must outlive this object.
 class GroupPass {
  public:
-  GroupPass(store::Draft& draft, NodeLoads& loads, const Demand& demand, model::WallTime now)
-      : draft_(draft), loads_(loads), demand_(demand), copies_(draft, demand), now_(now) {}
+  GroupPass(store::Draft& draft, Indexes& indexes, Demand demand, model::WallTime now,
+            store::Budget& budget)
+      : draft_(draft),
+        loads_(indexes.loads),
+        pools_(indexes.pools),
+        demand_(std::move(demand)),
+        now_(now),
+        budget_(budget) {}
 
   // Tasks with a home go first, so that no other takes their room.
-  Placed run(const store::TasksBySlot& tasks, const SharedVolumes& shared) {
+  Placed run(const std::vector<store::Row<Task>>& tasks, const SharedVolumes& shared) {
     std::optional<VolumeGroup> sharers;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
-    for (const auto& [slot, id] : by_urgency(draft_, tasks)) {
-      store::Row<Task> task = draft_.task(id);
-      if (!task || task->node || !model::has_addresses_for(*task, demand_.spec->task)) continue;
+    size_t tried = 0;
+    for (store::Row<Task>& task : by_urgency(draft_, tasks)) {
+      if (tried++ > 0 && budget_.spent()) {
+        placed_.skipped.emplace(task->slot, task->id);
+        continue;
+      }
       Result<VolumeFit> fit = chooser.fit(*task);
       if (!fit) {
         settle(task, {}, fit.error().message);
@@ -263,7 +129,9 @@ class GroupPass {
       }
     }
     demand_.volumes = {};
-    spread(free);
+    // Tasks with volumes each wait for a reason of their own.
+    placed_.full = !spread(free) && std::ranges::none_of(demand_.spec->task.container.mounts,
+                                                         &model::Mount::is_volume);
     return std::move(placed_);
   }
 
@@ -271,10 +139,10 @@ class GroupPass {
   // Places the task on `node` if that passes the filters.
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused) {
     const auto load = loads_.all().find(node);
-    if (load == loads_.all().end() || !refused.passes(demand_, {load->second, copies_.on(node)}))
+    if (load == loads_.all().end() ||
+        !refused.passes(demand_, offer_of(draft_, loads_, demand_, load->second)))
       return false;
     settle(task, node, "");
-    copies_.add(*placed_.changed.back());
     return true;
   }
 
@@ -299,7 +167,11 @@ class GroupPass {
       if (end <= now_) return false;
       if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
     }
+    // A slot's own home that is away comes back only with a change of that node.
+    const bool is_away = !home.claim->service.empty() && !(home.node && takes_tasks(*home.node));
+    const bool wanted_room = placed_.wants_room;
     settle(task, {}, wait_reason(home, refused.reasons()));
+    placed_.wants_room = wanted_room || !is_away;
     return true;
   }
 
@@ -318,27 +190,40 @@ class GroupPass {
     return !draft_.task(task->id)->node.none();
   }
 
-  void spread(const std::vector<store::Row<Task>>& tasks) {
-    std::optional<Candidates> candidates;  // all nodes, or the one that the task is pinned to
-    std::optional<std::string> reason;     // shared by the tasks that have the same candidates
+  // Returns false if it ran out of nodes.
+  bool spread(const std::vector<store::Row<Task>>& tasks) {
+    const std::string& tied = demand_.volumes.why_only;
+    const std::string prefix = tied.empty() ? "" : tied + ": ";
+    std::optional<Candidates> candidates;
+    std::string reason;
     for (const store::Row<Task>& task : tasks) {
-      if (!candidates || task->slot.node) {
-        candidates.emplace(loads_, task->slot.node, demand_, copies_, now_);
-        reason.reset();
-      }
-      if (!reason && !candidates->any()) reason = candidates->refused().explain();
-      if (reason) {
-        const std::string& tied = demand_.volumes.why_only;
-        settle(task, {}, tied.empty() ? *reason : tied + ": " + *reason);
+      if (Refusals refused; task->slot.node) {
+        if (!try_node(task, task->slot.node, refused)) settle(task, {}, prefix + refused.explain());
         continue;
       }
-      settle(task, candidates->best(), "");
-      candidates->placed(*placed_.changed.back());
+      if (!candidates)
+        candidates.emplace(draft_, loads_, pools_.pool_for(demand_, loads_, budget_), demand_,
+                           now_);
+      const model::NodeId node = reason.empty() ? candidates->best() : model::NodeId();
+      if (!node && reason.empty()) reason = prefix + explain_all_nodes();
+      settle(task, node, reason);
+      if (node) candidates->placed();
     }
+    if (candidates) budget_.charge(candidates->looked_at() / kNodesPerRead);
+    return reason.empty();
+  }
+
+  std::string explain_all_nodes() {
+    Refusals refused;
+    for (const auto& [id, load] : loads_.all())
+      refused.passes(demand_, offer_of(draft_, loads_, demand_, load));
+    budget_.charge(loads_.all().size() / kNodesPerRead);
+    return refused.explain();
   }
 
   // Gives the task a node, or else the reason why it has none.
   void settle(const store::Row<Task>& before, model::NodeId node, const std::string& error) {
+    placed_.wants_room |= !node;
     if (!node && before->status.error == error) return;
     Task task = at_node(*before, node, now_);
     task.status.error = error;
@@ -348,31 +233,43 @@ class GroupPass {
       hold_back_for_volumes(draft_, task, now_);
       enroll(draft_, task);
     }
-    draft_.put(task);
-    placed_.changed.push_back(draft_.task(task.id));
+    draft_.put(std::move(task));
+    placed_.changed.push_back(draft_.task(before->id));
     loads_.follow(draft_, store::Replaced<Task>{before, placed_.changed.back()});
   }
 
   store::Draft& draft_;
   NodeLoads& loads_;
+  NodePools& pools_;
   Demand demand_;
-  Copies copies_;
   model::WallTime now_;
+  store::Budget& budget_;
   Placed placed_;
   std::optional<Result<std::set<model::NodeId>>> to_avoid_;  // for the first sharer
 };
 
 }  // namespace
 
-Placed place_group(store::Draft& draft, NodeLoads& loads, const SharedVolumes& shared,
-                   const store::TasksBySlot& tasks, model::WallTime now) {
-  const store::Row<Task> first = tasks.empty() ? nullptr : draft.task(tasks.begin()->second);
-  if (!first) return {};
+bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecKey& key,
+             const std::set<model::NodeId>& nodes) {
+  const Demand demand = demand_of(view, *view.spec(key), key);
+  return std::ranges::any_of(nodes, [&](model::NodeId node) {
+    const auto load = loads.all().find(node);
+    return load != loads.all().end() &&
+           Refusals().passes(demand, offer_of(view, loads, demand, load->second));
+  });
+}
+
+Placed place_group(store::Draft& draft, Indexes& indexes,
+                   const std::vector<store::Row<Task>>& tasks, model::WallTime now,
+                   store::Budget& budget) {
+  if (tasks.empty()) return {};
+  const store::Row<Task>& first = tasks.front();
   const store::Row<model::ServiceSpec> spec = draft.spec_of(*first);
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  return GroupPass(draft, loads, demand, now).run(tasks, shared);
+  return GroupPass(draft, indexes, std::move(demand), now, budget).run(tasks, indexes.shared);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {
@@ -389,7 +286,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   Result<VolumeFit> fit = VolumeChooser(draft, now).fit(next);
   if (!fit) return false;
   demand.volumes = std::move(*fit);
-  if (!Refusals().passes(demand, {load, Copies(draft, demand, old.id).on(old.node)})) return false;
+  if (!Refusals().passes(demand, {load, copies_on(draft, demand, old.node, old.id)})) return false;
   if (!volumes_allow(draft, next, node)) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
@@ -424,7 +321,10 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
   model::GenericClaims kept;
   for (const store::Row<Task>& row : tasks) {
     const store::Row<model::ServiceSpec> spec = draft.spec_of(*row);
-    if (!spec) continue;
+    const bool has_constraints =
+        spec && spec->task.placement && !spec->task.placement->constraints.empty();
+    if (!spec || (!has_constraints && !spec->task.reservations && spec->task.host_ports.empty()))
+      continue;
     Demand demand = demand_of(draft, *spec, {row->service, row->spec_version});
     model::GenericResources generic = row->generic_resources;
     if (shares_place(draft, *row)) {

@@ -16,22 +16,37 @@
 #include <string>
 #include <vector>
 
-#include "core/scheduler/node_load.hpp"
+#include "core/scheduler/candidates.hpp"
 #include "core/scheduler/sharing.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::scheduler {
 
-struct Placed {
-  std::vector<store::Row<model::Task>> changed;
-  model::WallTime retry_at;  // when the first task stops waiting for its home; zero: none does
+// What the scheduler derives from the rows and keeps between decisions.
+struct Indexes {
+  NodeLoads loads;
+  NodePools pools;
+  SharedVolumes shared;
 };
 
-// Places as many of `tasks` as fit, low slots first, and sets status.error on the rest. All must be
-// unplaced and share one service and spec. `loads` is updated after each placement, since the next
-// depends on it. Skips tasks that lack their addresses; core/planner/addresses.cpp gives those their reason.
-Placed place_group(store::Draft& draft, NodeLoads& loads, const SharedVolumes& shared,
-                   const store::TasksBySlot& tasks, model::WallTime now);
+struct Placed {
+  std::vector<store::Row<model::Task>> changed;
+  model::WallTime retry_at;    // when the first task stops waiting for its home; zero: none does
+  store::TasksBySlot skipped;  // the budget ran out before they were tried
+  bool full = false;           // no node takes any further task of this spec
+  bool wants_room = false;     // a task waits, and the end of another task may help it
+};
+
+// Places as many of `tasks` as fit, in their order, and sets status.error on the rest. All must be
+// unplaced and share one service and spec. The loads are updated after each placement, since the next
+// depends on it. Requires: they have their addresses.
+Placed place_group(store::Draft& draft, Indexes& indexes,
+                   const std::vector<store::Row<model::Task>>& tasks, model::WallTime now,
+                   store::Budget& budget);
+
+// False if none of these nodes can take a task of that spec.
+bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecKey& key,
+             const std::set<model::NodeId>& nodes);
 
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
@@ -41,8 +56,8 @@ void enforce(store::Draft& draft, model::NodeId node, model::WallTime now);
 
 // Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.
 // It can be prepared there, but starts only after `old` has terminated. No other task gets that
-// capacity meanwhile. Returns false if it would not fit. Scans the node's tasks, and the service's
-// too if it has a per-node limit. For a task that fits and shares volumes, also all services and claims.
+// capacity meanwhile. Returns false if it would not fit. Scans the node's tasks.
+// For a task that fits and shares volumes, also all services and claims.
 bool share_place(store::Draft& draft, const model::Task& old, const model::Task& next,
                  model::WallTime now);
 

@@ -24,14 +24,19 @@ struct Site {
   std::vector<std::string> branch;
   std::vector<int64_t*> fullness{};  // the counts of groups are shared with other sites
   std::vector<store::Row<model::Task>> movable{};
-  bool accepts = false;  // one more task
+  bool loaded = false;  // `load` has the node's tasks
 
   void count(int64_t by) {
     for (int64_t* tasks : fullness) *tasks += by;
   }
-  void ask_filters(const Demand& demand) {
-    accepts = Refusals().passes(demand, {load, load.active(demand.key.service)});
+  // Whether it takes one more task. Its own are read only if they can be in the way.
+  bool accepts(const store::View& view, const Demand& demand) {
+    const bool competes = demand.spec->task.reservations || !demand.spec->task.host_ports.empty();
+    if (competes && !std::exchange(loaded, true))
+      view.each_task_of_node(load.node->id, [&](const auto& task) { load.add(view, *task); });
+    return Refusals().passes(demand, {load, static_cast<size_t>(*fullness.back())});
   }
+
   bool is_emptier_than(const Site& other) const {
     return std::ranges::lexicographical_compare(fullness, other.fullness,
                                                 [](int64_t* a, int64_t* b) { return *a < *b; });
@@ -41,7 +46,7 @@ struct Site {
 std::vector<model::TaskId> play_moves(const store::View& view, const Demand& demand,
                                       std::vector<Site>& sites) {
   std::vector<model::TaskId> moves;
-  while (moves.size() < kMovesMax) {
+  while (moves.size() < kMovesMax && moves.size() * sites.size() < kMovesTimesNodesMax) {
     Site* from = nullptr;
     for (Site& site : sites) {
       if (!site.movable.empty() && (!from || from->is_emptier_than(site))) from = &site;
@@ -50,7 +55,7 @@ std::vector<model::TaskId> play_moves(const store::View& view, const Demand& dem
     from->count(-1);
     Site* to = from;
     for (Site& site : sites) {
-      if (site.accepts && site.is_emptier_than(*to)) to = &site;
+      if (site.is_emptier_than(*to) && site.accepts(view, demand)) to = &site;
     }
     to->count(1);
     if (to == from) {  // so the emptier nodes of its branch have nothing to gain either
@@ -64,7 +69,6 @@ std::vector<model::TaskId> play_moves(const store::View& view, const Demand& dem
     moves.push_back(task.id);
     task.generic_resources = *to->load.generic_share(demand.reserved);
     to->load.add(view, task);
-    to->ask_filters(demand);
   }
   return moves;
 }
@@ -96,25 +100,25 @@ Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
   Demand demand = demand_of(view, *spec, {service.id, service.spec_version});
   demand.cut_off = cut_off_nodes(view, service.id, spec->task);
   std::map<model::NodeId, std::vector<store::Row<model::Task>>> running;
+  std::map<model::NodeId, int64_t> active;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    active[task->node] += is_active(*task);
     if (task->wanted() && task->status.state == model::TaskState::running)
       running[task->node].push_back(task);
   });
-  NodeLoads loads;
-  loads.rebuild(view);
   std::map<std::vector<std::string>, int64_t> counts;  // by path in the spread tree
   std::vector<Site> sites;
-  for (const auto& [id, load] : loads.all()) {
-    Site& site = sites.emplace_back(Site{load, branch_of(demand, *load.node)});
+  view.each_node([&](const store::Row<model::Node>& node) {
+    const model::NodeId id = node->id;
+    Site& site = sites.emplace_back(Site{{.node = node}, branch_of(demand, *node)});
     std::vector<std::string> path = site.branch;
     for (path.push_back(id.str()); !path.empty(); path.pop_back())
       site.fullness.insert(site.fullness.begin(), &counts[path]);
-    site.count(static_cast<int64_t>(load.active(service.id)));
-    site.ask_filters(demand);
-    if (load.node->status.state == model::NodeState::ready &&
-        load.node->spec.availability == model::NodeAvailability::active)
+    site.count(active[id]);
+    if (node->status.state == model::NodeState::ready &&
+        node->spec.availability == model::NodeAvailability::active)
       site.movable = std::move(running[id]);
-  }
+  });
   std::vector<model::TaskId> moves = play_moves(view, demand, sites);
   for (const model::TaskId id : moves) {
     const store::Row<model::Task> task = view.task(id);

@@ -22,11 +22,12 @@ namespace skep::scheduler {
 
 // For one request. Each move costs a pass over the nodes.
 inline constexpr size_t kMovesMax = 1000;
+inline constexpr size_t kMovesTimesNodesMax = 1'000'000;
 
 // The branch of the spread tree that a node is in: one label value per preference, outermost first.
 std::vector<std::string> branch_of(const Demand& demand, const model::Node& node);
 
-// Empty if the service is as even as it can be. Reads all tasks once, for the nodes' free resources.
+// Empty if the service is as even as it can be. Reads its tasks and all nodes.
 // Errors: precondition (it is uneven, but its tasks may have data on their nodes).
 Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
                                                  const model::Service& service);

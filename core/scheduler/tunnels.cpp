@@ -13,17 +13,22 @@ namespace {
 
 // A node that is down or rebooting has no say, so those that remain aren't blamed for its silence.
 void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>& blamed) {
+  const auto vote_of = [encrypted](const model::Node& node) {
+    if (node.status.state != model::NodeState::ready || node.status.away_until ||
+        (encrypted && node.public_key.empty()))
+      return model::TunnelState::unprobed;
+    return encrypted ? node.description.encrypted_tunnel : node.description.clear_tunnel;
+  };
+  std::vector<store::Row<model::Node>> cut_off = view.tagged<model::Node>(store::kCutOffTag);
+  std::erase_if(cut_off,
+                [&](const auto& node) { return vote_of(*node) != model::TunnelState::cut_off; });
+  if (cut_off.empty()) return;
   size_t voters = 0;
   size_t managers = 0;
-  std::vector<store::Row<model::Node>> cut_off;
-  view.each_node([&](const store::Row<model::Node>& node) {
-    const model::TunnelState state =
-        encrypted ? node->description.encrypted_tunnel : node->description.clear_tunnel;
-    if (state == model::TunnelState::unprobed || (encrypted && node->public_key.empty())) return;
-    if (node->status.state != model::NodeState::ready || node->status.away_until) return;
-    ++voters;
+  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    if (vote_of(*node) == model::TunnelState::unprobed) return true;
     if (node->manager) ++managers;
-    if (state == model::TunnelState::cut_off) cut_off.push_back(node);
+    return ++voters <= 2 * cut_off.size();  // more change nothing
   });
   for (const store::Row<model::Node>& node : cut_off) {
     const bool only_worker = voters == 2 && managers == 1 && !node->manager;

@@ -229,7 +229,7 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   std::optional<Reason> missing;  // of a slot that runs nothing
   std::optional<Reason> stuck;    // of one whose next task doesn't start
   std::optional<Reason> failure;  // of one that keeps failing
-  for (const auto& [slot, rows] : orchestrator::slots_of(view, service, {}, now)) {
+  for (const auto& [slot, rows] : orchestrator::slots_of(view, service, now)) {
     if (rows.state == orchestrator::SlotState::vacant ||
         rows.state == orchestrator::SlotState::completed)
       continue;

@@ -35,17 +35,34 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
          (status.state == TaskState::starting && status.health_checked);
 }
 
+// How many slots the service has once they are all created, not counting those of closed nodes.
+uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec) {
+  store::Totals asked;
+  asked.count(&spec, 1);
+  if (model::is_global(spec.mode)) {
+    view.each_node([&](const store::Row<model::Node>& node) {
+      asked.nodes += model::node_fit(spec, *node) == model::NodeFit::run;
+    });
+  }
+  return asked.slots();
+}
+
 bool service_meets(const store::View& view, const model::Service& service, Condition condition,
-                   model::WallTime now) {
+                   model::WallTime now, store::Budget& budget) {
   if (model::is_waiting(service)) return false;
   if (service.job && service.job->skipped) return true;
-  const orchestrator::Slots slots = orchestrator::slots_of(view, service, {}, now);
-  if (slots.empty()) return !model::is_global(view.spec_of(service)->mode);  // it is scaled to 0
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  if (!model::is_global(spec->mode) && slots_asked_for(view, *spec) == 0) return true;
   Match match(view, service);
   bool any = false;
-  for (const auto& [slot, rows] : slots) {
+  uint64_t open_slots = 0;
+  for (std::optional<model::Slot> slot; (slot = view.next_slot(service.id, slot));) {
+    budget.charge(1);
+    const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, *slot, now);
+    if (rows.tasks.empty()) continue;
     // A node that gets no new tasks keeps its old one, or stays without.
-    const bool open = orchestrator::is_open(view, service, slot);
+    const bool open = orchestrator::is_open(view, service, *slot);
+    open_slots += open;
     bool meets = false;
     for (const store::Row<model::Task>& task : rows.tasks) {
       if (!match.outdated(*task)) {
@@ -58,7 +75,7 @@ bool service_meets(const store::View& view, const model::Service& service, Condi
     if (condition == Condition::completed && owed && !meets) return false;
     any = any || meets;
   }
-  return any;
+  return any && (condition != Condition::completed || open_slots >= slots_asked_for(view, *spec));
 }
 
 // Whether an update of `other` failed and was taken back while `service` waited. The current version
@@ -98,13 +115,13 @@ Status check_dependencies(const store::View& view, const model::ServiceSpec& spe
 }
 
 std::string unmet_dependency(const store::View& view, const model::Service& service,
-                             model::WallTime now) {
+                             model::WallTime now, store::Budget& budget) {
   for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(service))) {
     const std::string text = model::waiting_text(dependency);
     const store::Row<model::Service> other = view.service_by_name(dependency.service);
     if (!other) return text + " (there is no such service)";
     if (fell_back_meanwhile(*other, service)) return text + " (its update was rolled back)";
-    if (service_meets(view, *other, dependency.condition, now)) continue;
+    if (service_meets(view, *other, dependency.condition, now, budget)) continue;
     const bool failed =
         other->update_status && other->update_status->state == model::UpdateState::paused;
     return text + (failed ? " (it has failed)" : "");

@@ -11,7 +11,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "core/store/view.hpp"
+#include "core/store/budget.hpp"
 
 namespace skep::update {
 
@@ -19,8 +19,8 @@ namespace skep::update {
 Status check_dependencies(const store::View& view, const model::ServiceSpec& spec);
 
 // The first unmet dependency, in words; empty if all are met. Linear in the dependencies' tasks.
-// Requires: their slots are reconciled.
+// It charges them to `budget`, but doesn't stop for it.
 std::string unmet_dependency(const store::View& view, const model::Service& service,
-                             model::WallTime now);
+                             model::WallTime now, store::Budget& budget);
 
 }  // namespace skep::update

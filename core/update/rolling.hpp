@@ -20,11 +20,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
+#include <map>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "core/model/id_source.hpp"
+#include "core/orchestrator/slot_scan.hpp"
 #include "core/store/draft.hpp"
+#include "core/update/slot_update.hpp"
 
 namespace skep::update {
 
@@ -34,15 +39,59 @@ struct Failure {
   std::optional<model::Nanoseconds> ran_for;  // nullopt: it never ran
 };
 
-// The events that trigger the next check of the service.
-struct Watch {
-  bool tasks = false;                   // check again when its tasks change
-  std::optional<model::WallTime> time;  // check again by this time
-};
+// Whether the slot has an outdated task, or two wanted ones. If no slot has, and the service's row
+// hasn't changed, an Updater would do nothing.
+bool needs_updater(const store::View& view, const model::Service& service, model::Slot slot);
 
-// Advances a service's update as far as currently possible. `failures` are those since the last
-// call. The service must exist.
-Watch advance(store::Draft& draft, model::ServiceId service, const std::vector<Failure>& failures,
-              model::WallTime now, model::IdSource& ids);
+// Drives one service's update. It reads all slots when the update begins, pauses or ends. In between,
+// a step costs only the slots that have changed.
+class Updater {
+ public:
+  // Call when a task of the slot, or the node of one, has changed.
+  void slot_changed(model::Slot slot) { slots_.scan.slot_changed(slot); }
+  void task_failed(const Failure& failure) { failures_.push_back(failure); }
+
+  enum class Outcome : uint8_t {
+    unfinished,  // the budget ran out
+    watching,    // call again when a slot has changed, and at next_deadline()
+    over,        // this object is no longer needed
+  };
+  // Advances the update as far as currently possible. The service must exist.
+  Outcome advance(store::Draft& draft, model::ServiceId service, model::WallTime now,
+                  model::IdSource& ids, store::Budget& budget);
+  std::optional<model::WallTime> next_deadline() const;
+
+ private:
+  class Pass;
+  using SlotSet = std::set<model::Slot>;
+
+  // All that the marks depend on, beside the slots themselves.
+  struct Phase {
+    uint64_t spec_version = 0;
+    bool waiting = false;
+    bool keeps_history = false;
+    std::optional<model::UpdateStatus> status{};  // without its message and failures
+    bool operator==(const Phase&) const = default;
+  };
+
+  // What is known of the slots in one phase.
+  struct Summary {
+    orchestrator::SlotScan scan;
+    std::map<model::Slot, SlotFacts> facts;
+    std::array<SlotSet, kMarks> marked;
+    std::set<std::pair<model::WallTime, model::Slot>> by_expiry;
+    size_t count = 0;  // of those that take part
+    model::WallTime last_settled;
+    SlotSet to_swap;   // changed since their last try
+    SlotSet queued;    // their swap waits for another slot to serve again
+    SlotSet roomless;  // their swap has found no room
+    std::optional<model::Slot> last_adopted;
+  };
+
+  Phase phase_;
+  Summary slots_;
+  std::vector<Failure> failures_;           // not counted yet
+  std::optional<model::WallTime> ends_at_;  // of the monitoring after the last slot
+};
 
 }  // namespace skep::update

@@ -38,10 +38,17 @@ uint64_t replicas_of(const model::ServiceSpec& spec) {
   return std::get<model::Replicated>(spec.mode).replicas;
 }
 
+// In half of the runs a turn is so short that these few slots take several, with events in between.
+test::World draw_world(Random& random) {
+  const size_t nodes = random.between(1, 5);
+  if (random.per_mille(500)) return test::World(nodes);
+  return test::World(nodes, random.between(2, 24));
+}
+
 class Run {
  public:
   Run(uint64_t seed, bool trace)
-      : random_(seed), trace_(trace), calm_(random_.per_mille(300)), world_(random_.between(1, 5)) {
+      : random_(seed), trace_(trace), calm_(random_.per_mille(300)), world_(draw_world(random_)) {
     model::ServiceSpec spec = test::World::spec("web", random_.between(1, 8));
     spec.update.emplace();
     spec.rollback.emplace();
@@ -281,6 +288,7 @@ class Run {
   // Only a task with data is wanted on a node that is down, and only during its grace. A task on a
   // drained node is wanted only beside its replacement.
   void check_lost_nodes() {
+    if (world_.unfinished()) return;
     const std::vector<store::Row<Task>> tasks = world_.tasks(service_);
     for (const auto& task : tasks) {
       const auto node = world_.store().node(task->node);
@@ -344,6 +352,7 @@ class Run {
     uint64_t entries = 0;
     do {
       entries = world_.entries();
+      world_.finish();
       world_.agents_obey();
     } while (world_.entries() != entries);
   }

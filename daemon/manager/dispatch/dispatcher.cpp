@@ -268,7 +268,9 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
     if (volume) planner::report_volume(draft, node, *volume, queue_.now());
     return description ? planner::node_describes(draft, node, *description) : Status();
   };
-  SKEP_CO_TRY(co_await queue_.submit(std::move(report)));
+  // A description must keep its order with that of the node's next session.
+  const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
+  SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane));
   rpc::StatusReply reply;
   reply.set_described(description.has_value());
   co_return reply.SerializeAsString();

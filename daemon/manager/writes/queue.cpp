@@ -3,6 +3,7 @@
 #include "daemon/manager/writes/queue.hpp"
 
 #include <algorithm>
+#include <array>
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -38,6 +39,21 @@ Status acceptable(const std::vector<store::Part>& parts) {
   return fail(ErrorKind::exhausted, "the resulting changes take " + std::to_string(total) +
                                         " bytes: the limit of one change is " +
                                         std::to_string(raft::kUncommittedBytesMax));
+}
+
+// A request that changed nothing may have compared many rows.
+constexpr size_t kUnchangedWeight = 8;
+
+// About how many tasks' changes cost as much as this one with its consequences.
+size_t weight_of(const store::RowChange& change, const store::Store& store) {
+  constexpr size_t kOtherRow = 4;
+  if (std::holds_alternative<store::Replaced<model::Task>>(change)) return 1;
+  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
+  if (node == nullptr || !node->before) return kOtherRow;
+  size_t weight = kOtherRow;  // each of its tasks may be stopped and replaced
+  store.each_task_of_node(node->before->id,
+                          [&](const auto& task) { weight += task->ended() ? 0 : 2; });
+  return weight;
 }
 
 }  // namespace
@@ -122,22 +138,23 @@ model::WallTime Queue::now() {
   return last_time_;
 }
 
-asio::awaitable<Status> Queue::submit(Request request) {
+asio::awaitable<Status> Queue::submit(Request request, Lane lane) {
   Asked asked = [request = std::move(request)](store::Draft& draft) -> Result<std::string> {
     SKEP_TRY(request(draft));
     return std::string();
   };
-  SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId()));
+  SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId(), lane));
   co_return Status{};
 }
 
 asio::awaitable<Result<std::string>> Queue::submit_once(model::RequestId id, Asked request) {
   SKEP_ASSERT(!id.none(), "a request that is done once has an id");
-  co_return co_await wait_for(std::move(request), id);
+  co_return co_await wait_for(std::move(request), id, Lane::clients);
 }
 
-asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id) {
-  const auto start = [this](auto handler, Asked asked, model::RequestId request_id) {
+asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id,
+                                                     Lane lane) {
+  const auto start = [this, lane](auto handler, Asked asked, model::RequestId request_id) {
     // Answer must be copyable, but a coroutine's handler isn't.
     auto shared = std::make_shared<decltype(handler)>(std::move(handler));
     Answer answer = [this, shared](Result<std::string> result) {
@@ -145,7 +162,7 @@ asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::Reque
         std::move (*shared)(std::move(result));
       });
     };
-    Waiting waiting{std::move(asked), std::move(answer), request_id};
+    Waiting waiting{std::move(asked), std::move(answer), request_id, lane};
     if (request_id) {
       enqueue_once(std::move(waiting));
     } else {
@@ -218,58 +235,65 @@ void Queue::pump() {
   // Raft accepts no proposals during a leadership transfer, so retrying is pointless.
   held_back_ = raft().transferring();
   if (held_back_) return;
-  planner_due_ = false;
+  if (!planner_.load(store_)) return schedule_pump();
   const model::WallTime now = this->now();
   const std::chrono::nanoseconds began = base::mono_now();
   store::Draft draft(store_);
-  std::vector<Waiting> batch = take_batch();
-  std::vector<Result<std::string>> verdicts;
-  for (const Waiting& waiting : batch) {
-    verdicts.push_back(waiting.request(draft));
-    if (verdicts.back() && waiting.id) draft.answer(waiting.id, *verdicts.back());
-  }
+  std::vector<Waiting> batch = run_batch(draft);
   const Status planned = planner_.run(draft, now);
   planning_times_.add(base::mono_now() - began);
+  planner_due_ = false;
   if (!planned) return drop(std::move(batch), planned.error());
   std::vector<store::Part> parts;
   if (!draft.empty()) parts = store::split(draft, now, raft::kEntryBytesMax);
   if (const Status accepted = acceptable(parts); !accepted) {
     return drop(std::move(batch), accepted.error());
   }
+  planner_due_ = planner_.unfinished();
   arm_deadline();
   std::vector<Settled> settled;
-  for (size_t i = 0; i < batch.size(); ++i) {
-    if (!batch[i].answer) continue;
-    if (verdicts[i] && !draft.empty()) {
-      settled.push_back({std::move(batch[i].answer), std::move(*verdicts[i])});
+  for (Waiting& done : batch) {
+    if (!done.answer) continue;
+    if (done.verdict && !draft.empty()) {
+      settled.push_back({std::move(done.answer), std::move(*done.verdict)});
     } else {
-      batch[i].answer(verdicts[i]);
+      done.answer(done.verdict);
     }
   }
   if (!parts.empty()) propose(std::move(parts), std::move(settled));
+  if (planner_due_ || !waiting_.empty()) schedule_pump();
 }
 
-// Takes all waiting requests, or one at a time after a batch failed planning.
-std::vector<Queue::Waiting> Queue::take_batch() {
-  std::erase_if(waiting_, [&](const Waiting& waiting) {
-    const auto before = waiting.id ? store_.answered(waiting.id) : nullptr;
-    if (before) waiting.answer(before->outcome);  // committed while this one waited
-    return before != nullptr;
-  });
-  if (alone_ == 0) return std::exchange(waiting_, {});
-  --alone_;
+// Runs waiting requests until their lanes are full, or one at a time after a batch failed planning.
+std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
   std::vector<Waiting> batch;
-  if (waiting_.empty()) return batch;
-  batch.push_back(std::move(waiting_.front()));
-  waiting_.erase(waiting_.begin());
-  if (!waiting_.empty()) schedule_pump();
+  std::array<size_t, 3> weights{};
+  for (auto next = waiting_.begin(); next != waiting_.end() && (alone_ == 0 || batch.empty());) {
+    const auto place = next++;
+    size_t& weight = weights[static_cast<size_t>(place->lane)];
+    if (weight >= kLaneWeightMax) continue;
+    Waiting waiting = std::move(*place);
+    waiting_.erase(place);
+    if (const auto before = waiting.id ? store_.answered(waiting.id) : nullptr) {
+      waiting.answer(before->outcome);  // committed while this one waited
+      continue;
+    }
+    size_t seen = draft.journal().size();
+    waiting.verdict = waiting.request(draft);
+    if (waiting.verdict && waiting.id) draft.answer(waiting.id, *waiting.verdict);
+    if (seen == draft.journal().size()) weight += kUnchangedWeight;
+    for (; seen < draft.journal().size(); ++seen)
+      weight += weight_of(draft.journal()[seen], store_);
+    batch.push_back(std::move(waiting));
+  }
+  if (alone_ > 0) --alone_;
   return batch;
 }
 
 // Handles a batch whose planning doesn't converge or whose result is too large to store. Each
 // request is retried alone to find and reject the one responsible.
 void Queue::drop(std::vector<Waiting> batch, const Error& why) {
-  planner_.reset(store_);
+  planner_.invalidate();
   if (batch.size() == 1) {
     base::log_error("manager", "a request is refused: " + why.message);
     if (batch.front().answer) batch.front().answer(fail(why));
@@ -320,6 +344,7 @@ Status Queue::apply(const raft::Committed& committed) {
       return fail(*unreadable_);
     }
     transaction = std::move(*decoded);
+    planner_.invalidate();
   }
   if (transaction.time > last_time_) {
     last_time_ = transaction.time;
@@ -372,7 +397,7 @@ void Queue::note_broken() {
 void Queue::maybe_lead() {
   if (leading_ || member_->loading_snapshot() || !raft().leader_is_ready()) return;
   leading_ = true;
-  planner_.reset(store_);
+  planner_.invalidate();
   planner_due_ = true;
   schedule_pump();
   events_.leading();
@@ -410,7 +435,7 @@ void Queue::abandon_in_flight(const Error& why) {
   in_flight_.reset();
   for (const Settled& one : lost.settled) one.answer(fail(why));
   // The planner's state was based on the dropped draft.
-  planner_.reset(store_);
+  planner_.invalidate();
   planner_due_ = true;
   schedule_pump();
 }

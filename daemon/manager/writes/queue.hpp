@@ -3,7 +3,8 @@
 // A request is a function that modifies a Draft. Requests accumulate while a transaction is being
 // persisted. Once it is applied, they all run on one new Draft, the planner adds their
 // consequences, and the combined change is proposed. Batches thus grow with load. A caller gets its
-// response when its change and the consequences are durable.
+// response when its change and the planner's turn are durable. A large decision goes on in further
+// turns, and other requests are served in each of them.
 //
 // A RaftMember provides consensus. The queue proposes entries, and applies committed ones on both
 // leader and followers. A follower rejects every request; the caller must send writes to the
@@ -28,6 +29,7 @@
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -45,7 +47,9 @@ namespace skep::manager {
 namespace asio = boost::asio;
 
 // Callers beyond this limit are rejected, since something downstream is stuck.
-inline constexpr size_t kWaitingMax = 10'000;
+inline constexpr size_t kWaitingMax = 50'000;
+// What one turn takes from each lane, in changed tasks. Other rows count as several.
+inline constexpr size_t kLaneWeightMax = 1000;
 
 // The log is held in memory, so a snapshot is taken after this many bytes of entries, even if the
 // cluster's snapshot interval (a number of entries) has not been reached.
@@ -56,6 +60,10 @@ class Queue {
   // Validates and modifies the draft, or returns an error and leaves it unchanged. May be called
   // again with a new draft if the first is dropped.
   using Request = std::function<Status(store::Draft&)>;
+
+  // Requests keep their order within a lane. A full lane doesn't hold up the others, so a client
+  // doesn't wait behind the reports of a million tasks.
+  enum class Lane : uint8_t { clients, nodes, reports };
 
   struct Events {
     // Called after each entry is applied, before its callers get their responses.
@@ -86,9 +94,9 @@ class Queue {
   Queue(const Queue&) = delete;
   Queue& operator=(const Queue&) = delete;
 
-  // Resolves when the request and its consequences are committed, or with the request's own error.
+  // Resolves when the request is committed, or with the request's own error.
   // unknown_outcome: it may or may not have been committed. unavailable: there is no leader.
-  asio::awaitable<Status> submit(Request request);
+  asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes);
   // The same for a request with a non-empty id. Returns the request's result, at most
   // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
   // A duplicate of a request in progress waits for the original.
@@ -120,6 +128,8 @@ class Queue {
     Asked request;
     Answer answer;        // null: no waiter
     model::RequestId id;  // or none
+    Lane lane = Lane::nodes;
+    Result<std::string> verdict{};  // once it has run
   };
   // A caller that receives `result` once it is committed.
   struct Settled {
@@ -136,12 +146,12 @@ class Queue {
 
   const raft::Raft& raft() const { return member_->raft(); }
   RaftMember::Events member_events();
-  asio::awaitable<Result<std::string>> wait_for(Asked request, model::RequestId id);
+  asio::awaitable<Result<std::string>> wait_for(Asked request, model::RequestId id, Lane lane);
   void enqueue_once(Waiting waiting);
   void enqueue(Waiting waiting);
   void schedule_pump();
   void pump();
-  std::vector<Waiting> take_batch();
+  std::vector<Waiting> run_batch(store::Draft& draft);
   void drop(std::vector<Waiting> batch, const Error& why);
   void propose(std::vector<store::Part> parts, std::vector<Settled> settled);
   Status apply(const raft::Committed& committed);
@@ -159,7 +169,7 @@ class Queue {
   std::unique_ptr<RaftMember> member_;
   store::Store store_;
   planner::Planner planner_;
-  std::vector<Waiting> waiting_;
+  std::list<Waiting> waiting_;
   size_t alone_ = 0;  // requests left to plan one by one
   std::optional<InFlight> in_flight_;
   // Waiting or in-flight requests that have an id, and the callers that retried them.

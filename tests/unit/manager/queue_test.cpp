@@ -166,7 +166,7 @@ class Restless final : public planner::Module {
   std::string_view name() const override { return "restless"; }
   void reset(const store::View&) override {}
   void follow(const store::View&, const store::RowChange&) override {}
-  void decide(store::Draft& draft, model::WallTime) override {
+  void decide(store::Draft& draft, model::WallTime, planner::Turn&) override {
     const store::Row<model::Service> service = draft.service_by_name("restless");
     if (!service) return;
     model::Service changed = *service;
@@ -232,18 +232,36 @@ TEST_CASE("a request that changes nothing costs no entry") {
   CHECK(disk.normal_entries() == entries);
 }
 
-TEST_CASE(
-    "a decision over a mebibyte is committed as several entries, each with its spec in place") {
+TEST_CASE("a large service is created in steps, and a small one doesn't wait for it") {
+  Disk disk;
+  {
+    Bench bench(disk);
+    bench.found();
+    const store::Store& store = bench.queue->store();
+    CHECK(bench.ask({bench.create("big", 12'000)})[0]);
+    CHECK(bench.ask({bench.create("small", 3)})[0]);
+    size_t placed = 0;
+    store.each_task_of_service(store.service_by_name("small")->id,
+                               [&](const auto& task) { placed += !task->node.none(); });
+    CHECK(placed == 3);
+    CHECK(store.task_count() < 12'000);
+  }
+  INFO("the next leader creates the rest");
+  Bench again(disk);
+  again.run_until([&] { return again.queue->store().task_count() >= 12'003; });
+  CHECK(again.ask({again.create("last", 1)})[0]);
+  CHECK(again.queue->store().task_count() == 12'004);
+}
+
+TEST_CASE("a client's request overtakes a full lane of the nodes' requests") {
   Disk disk;
   Bench bench(disk);
   bench.found();
-  const size_t entries = disk.normal_entries();
-  CHECK(bench.ask({bench.create("big", 20'000)})[0]);
-  CHECK(disk.normal_entries() > entries + 1);
-  CHECK(bench.queue->store().task_count() == 20'000);
-  bench.queue->store().each_task([&](const auto& task) {
-    if (!bench.queue->store().spec_of(*task)) FAIL("a task without its spec");
-  });
+  const size_t posted = 10 * manager::kLaneWeightMax;
+  for (size_t i = 0; i < posted; ++i) bench.queue->post([](store::Draft&) { return Status(); });
+  CHECK(bench.ask_once({bench.create_once(1, "web")})[0]);
+  CHECK(bench.queue->writes_waiting() > posted / 2);
+  bench.run_until([&] { return bench.queue->writes_waiting() == 0; });
 }
 
 TEST_CASE("a restart finds everything that was acknowledged") {

@@ -16,14 +16,19 @@ model::TaskId id(uint64_t number) {
 
 }  // namespace
 
+static std::set<model::TaskId> all_due(planner::Deadlines& deadlines, model::WallTime now) {
+  size_t allowed = SIZE_MAX;
+  return deadlines.due(now, allowed);
+}
+
 TEST_CASE("a wait becomes due at its time and stays until erased") {
   Deadlines waiting;
   waiting.set(id(1), {100});
   waiting.set(id(2), {50});
   CHECK(waiting.next() == model::WallTime{50});
-  CHECK(waiting.due({49}).empty());
-  CHECK(waiting.due({50}) == Tasks{id(2)});
-  CHECK(waiting.due({100}) == Tasks{id(1), id(2)});
+  CHECK(all_due(waiting, {49}).empty());
+  CHECK(all_due(waiting, {50}) == Tasks{id(2)});
+  CHECK(all_due(waiting, {100}) == Tasks{id(1), id(2)});
   waiting.erase(id(2));
   CHECK(waiting.next() == model::WallTime{100});
 }
@@ -35,9 +40,9 @@ TEST_CASE("a wait for another task is due once, when that task ends") {
   waiting.set(id(3), {100}, id(8));
   waiting.over(id(7));
   waiting.over(id(9));
-  CHECK(waiting.due({0}) == Tasks{id(1), id(2)});
-  CHECK(waiting.due({0}).empty());
-  CHECK(waiting.due({100}).size() == 3);
+  CHECK(all_due(waiting, {0}) == Tasks{id(1), id(2)});
+  CHECK(all_due(waiting, {0}).empty());
+  CHECK(all_due(waiting, {100}).size() == 3);
 }
 
 TEST_CASE("a reset or erased wait is not due for its old reason") {
@@ -45,9 +50,9 @@ TEST_CASE("a reset or erased wait is not due for its old reason") {
   waiting.set(id(1), {100}, id(7));
   waiting.set(id(1), {200}, id(8));
   waiting.over(id(7));
-  CHECK(waiting.due({100}).empty());
+  CHECK(all_due(waiting, {100}).empty());
   waiting.over(id(8));
   waiting.erase(id(1));
-  CHECK(waiting.due({500}).empty());
+  CHECK(all_due(waiting, {500}).empty());
   CHECK(waiting.next() == std::nullopt);
 }

@@ -100,7 +100,8 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   store::Draft draft(store());
   planner::VolumeClaims module(2);
   module.reset(draft);
-  module.decide(draft, now());
+  planner::Turn turn;
+  module.decide(draft, now(), turn);
   CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
 }
 

@@ -6,7 +6,9 @@ namespace skep::test {
 
 using model::TaskState;
 
-World::World(size_t nodes) {
+World::World(size_t nodes, std::optional<size_t> turn_reads)
+    : planner_(planner::standard_modules(ids_), turn_reads.value_or(planner::kTurnReads)),
+      stepwise_(turn_reads) {
   planner_.reset(store_);
   ask([&](store::Draft& draft) {
     model::Cluster cluster;
@@ -36,7 +38,16 @@ void World::join() {
   regain(nodes_.size() - 1);
 }
 
-void World::commit(const store::Draft& draft) {
+void World::finish() {
+  while (unfinished()) {
+    store::Draft draft(store_);
+    commit(draft);
+  }
+}
+
+void World::commit(store::Draft& draft) {
+  const Status planned = planner_.run(draft, now_);
+  SKEP_ASSERT(planned.has_value(), "the modules come to rest");
   if (draft.empty()) return;
   store_.apply(++index_, draft.transaction(now_));
 }

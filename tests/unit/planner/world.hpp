@@ -23,18 +23,21 @@ class CountingIds final : public model::IdSource {
 
 class World {
  public:
-  explicit World(size_t nodes);
+  // With a `turn_reads` of its own, each call runs a single turn and may leave work for the next.
+  explicit World(size_t nodes, std::optional<size_t> turn_reads = std::nullopt);
 
   // Runs `request` on a draft, plans, applies. Returns what the request returned; counts entries.
   template <class Request>
   auto ask(Request&& request) {
     store::Draft draft(store_);
     auto answer = request(draft);
-    const Status planned = planner_.run(draft, now_);
-    SKEP_ASSERT(planned.has_value(), "the modules come to rest");
     commit(draft);
+    if (!stepwise_) finish();
     return answer;
   }
+  // Runs turns until the planner has no work left.
+  void finish();
+  bool unfinished() const { return planner_.unfinished(); }
   // Advances time by `by` and lets the planner check its deadlines.
   void pass(model::Nanoseconds by);
 
@@ -69,11 +72,12 @@ class World {
 
  private:
   void admit();
-  void commit(const store::Draft& draft);
+  void commit(store::Draft& draft);
 
   CountingIds ids_;
   store::Store store_;
-  planner::Planner planner_{ids_};
+  planner::Planner planner_;
+  bool stepwise_;
   std::vector<model::NodeId> nodes_;
   model::WallTime now_{1'000'000'000'000};
   uint64_t index_ = 0;

@@ -1,0 +1,45 @@
+// Keeps a summary of a service's slots current: each slot is read once, and again when it changes.
+//
+// The first reading goes on in steps, and the service may change between them. The owner keeps the
+// summary; this class only knows which slots it has yet to see.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <set>
+
+#include "core/store/budget.hpp"
+
+namespace skep::orchestrator {
+
+class SlotScan {
+ public:
+  void slot_changed(model::Slot slot) {
+    if (reached_end_ || (last_ && slot <= *last_)) changed_.insert(slot);
+  }
+
+  // Calls `read(slot)` for those that are due; such a slot may have no task. Returns whether the
+  // summary is now complete.
+  template <class Read>
+  bool catch_up(const store::View& view, model::ServiceId service, store::Budget& budget,
+                const Read& read) {
+    for (; !changed_.empty() || !reached_end_; budget.charge(1)) {
+      if (budget.spent()) return false;
+      if (!changed_.empty()) {
+        read(model::Slot(changed_.extract(changed_.begin()).value()));
+      } else if ((last_ = view.next_slot(service, last_))) {
+        read(*last_);
+      } else {
+        reached_end_ = true;
+      }
+    }
+    return true;
+  }
+
+ private:
+  std::optional<model::Slot> last_;  // of the first reading
+  bool reached_end_ = false;
+  std::set<model::Slot> changed_;
+};
+
+}  // namespace skep::orchestrator

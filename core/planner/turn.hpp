@@ -1,0 +1,74 @@
+// A *turn* is one run of the planner, and becomes one transaction. Each module has an allowance for it.
+//
+// Only work that fans out is limited: all slots of a service, all pending tasks, all deadlines, all
+// rows after an election. What follows from one changed task or node is still decided in the same
+// turn, so the modules can rely on each other there. The queue bounds how many of those a turn gets.
+//
+// New work and the backlog have an allowance each. So a small service is created at once while a
+// thousand large ones wait, and those advance however much new work arrives (docs/decisions/0077).
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <deque>
+#include <set>
+#include <utility>
+
+#include "core/store/budget.hpp"
+
+namespace skep::planner {
+
+// In reads (core/store/budget.hpp): about a thousand new tasks, or ten milliseconds.
+inline constexpr size_t kTurnReads = 6000;
+
+// What one module may still do in this turn.
+struct Turn {
+  explicit Turn(size_t reads = kTurnReads)
+      : fresh(reads), backlog(reads), deadlines(reads / store::kReadsPerWrite + 1) {}
+
+  size_t fresh;      // reads for work that came up in this turn
+  size_t backlog;    // reads for older work
+  size_t deadlines;  // how many that have passed it may handle
+  bool unfinished = false;
+};
+
+// The things that a module has yet to check.
+template <class Key>
+class DueSet {
+ public:
+  // Has no effect on a key that waits in the backlog.
+  void insert(const Key& key) {
+    if (!deferred_.contains(key)) fresh_.insert(key);
+  }
+  // For work that isn't urgent.
+  void defer(const Key& key) {
+    if (deferred_.insert(key).second) backlog_.push_back(key);
+  }
+
+  // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation. It
+  // returns whether it is done with the key, and must advance if the budget isn't spent.
+  template <class Check>
+  void work_off(const store::Draft& draft, Turn& turn, const Check& check) {
+    const auto attempt = [&](Key key, size_t share, size_t& allowance) {
+      store::Budget budget(draft, std::min(share, allowance));
+      if (allowance == 0 || !check(key, budget)) defer(key);
+      allowance -= std::min(allowance, budget.used() + 1);
+    };
+    size_t waiting = fresh_.size();
+    for (const Key& key : std::exchange(fresh_, {}))
+      attempt(key, std::max(turn.fresh / waiting--, kShareMin), turn.fresh);
+    for (; !backlog_.empty() && turn.backlog > 0; backlog_.pop_front()) {
+      deferred_.erase(backlog_.front());
+      attempt(backlog_.front(), turn.backlog, turn.backlog);
+    }
+    turn.unfinished |= !backlog_.empty();
+  }
+
+ private:
+  static constexpr size_t kShareMin = 400;  // enough for a usual service
+
+  std::set<Key> fresh_;
+  std::deque<Key> backlog_;
+  std::set<Key> deferred_;  // the same keys
+};
+
+}  // namespace skep::planner

@@ -1,0 +1,112 @@
+// Finds the best node for a task without looking at all nodes.
+//
+// A *pool* is the available nodes that meet one set of constraints, by branch of the spread tree,
+// each branch in order of load. All services with the same constraints and preferences share one,
+// and it is kept between decisions.
+//
+// A node ranks by its failures of the service, its tasks of the service, and then its load. So the
+// emptiest node that has neither failures nor such tasks beats all that follow it, and the search
+// stops there. It reads the whole pool only if the service is on every node, or no node takes it.
+//
+// The rules: docs/semantics.md#placement
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "core/scheduler/filters.hpp"
+#include "core/store/budget.hpp"
+
+namespace skep::scheduler {
+
+// Looking at this many nodes costs as much as reading one row.
+inline constexpr size_t kNodesPerRead = 8;
+
+// The service's replicas on the node, for its limit; 0 if it has no limit. Tasks count until they
+// terminate. A task that a rolling update will stop and the successor waiting for it count as one.
+size_t copies_on(const store::View& view, const Demand& demand, model::NodeId node,
+                 model::TaskId without = {});
+// The node as the filters see it. Reads its tasks only while an update is replacing one of the service.
+Offer offer_of(const store::View& view, const NodeLoads& loads, const Demand& demand,
+               const NodeLoad& load);
+
+struct NodePool {
+  using ByLoad = std::set<std::pair<size_t, model::NodeId>>;  // active tasks first
+  struct Member {
+    store::Row<model::Node> row;
+    ByLoad* branch = nullptr;
+    std::optional<ByLoad::iterator>
+        place;  // nullopt: it is unavailable or doesn't meet the constraints
+  };
+  std::map<std::vector<std::string>, ByLoad> branches;  // by label values
+  std::unordered_map<model::NodeId, Member> members;
+  size_t changes_seen = 0;  // of NodeLoads::changes()
+};
+
+// A cache: it changes no decision.
+class NodePools {
+ public:
+  // The demand's pool, brought up to date. It stays as it is until the next call.
+  const NodePool& pool_for(const Demand& demand, NodeLoads& loads, store::Budget& budget);
+
+ private:
+  using Key =
+      std::pair<std::vector<std::string>, std::vector<std::string>>;  // constraints, preferences
+  std::map<Key, NodePool> pools_;
+};
+
+// The nodes that can take a task of one group, best first.
+//
+// Branches are compared by failures, then by their number of the service's tasks (outermost level
+// first), then by the rest of the rank. Without preferences there is one branch.
+class Candidates {
+ public:
+  // The references must outlive this object. Only the chosen nodes may change meanwhile.
+  Candidates(const store::View& view, const NodeLoads& loads, const NodePool& pool,
+             const Demand& demand, model::WallTime now);
+
+  // None if no node can take one more.
+  model::NodeId best();
+  // Call after placing a task on best() and updating the loads.
+  void placed();
+  // How many nodes were looked at.
+  size_t looked_at() const { return looked_at_; }
+
+ private:
+  // Lower is better.
+  struct Rank {
+    size_t failures = 0;    // recent ones, once they are many
+    size_t of_service = 0;  // tasks of the service there
+    size_t tasks = 0;
+    model::NodeId node;
+    auto operator<=>(const Rank&) const = default;
+  };
+
+  struct Branch {
+    NodePool::ByLoad::const_iterator next, end;  // the nodes that aren't ranked yet
+    // The service's task count in each enclosing subtree, outermost first; shared with siblings.
+    std::vector<size_t*> totals{};
+    std::vector<Rank> ranked{};  // a heap, the best in front
+    bool settled = false;        // the front is the branch's best node that passes the filters
+  };
+
+  void rank(Branch& branch, model::NodeId node);
+  void settle(Branch& branch);
+  static model::NodeId pop(Branch& branch);
+  static bool better(const Branch& a, const Branch& b);
+
+  const store::View& view_;
+  const NodeLoads& loads_;
+  const Demand& demand_;
+  model::WallTime now_;
+  std::vector<Branch> branches_;
+  std::map<std::vector<std::string>, size_t> totals_;  // by prefix of the label values
+  Branch* best_ = nullptr;
+  size_t looked_at_ = 0;
+};
+
+}  // namespace skep::scheduler

@@ -1,0 +1,376 @@
+// First the reading of a slot, then the swap, its marks, and the beginning of its update.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/update/slot_update.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/model/rollout.hpp"
+#include "core/model/validate.hpp"
+#include "core/orchestrator/reconcile.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/scheduler/scheduler.hpp"
+
+namespace skep::update {
+namespace {
+
+using model::Task;
+using model::TaskState;
+using model::UpdateOrder;
+using model::UpdateState;
+
+bool serves(const Task& task) {
+  return task.desired == TaskState::running && task.status.state == TaskState::running;
+}
+
+bool is_on_drained_node(const store::View& view, const Task& task) {
+  const store::Row<model::Node> node = view.node(task.node);
+  return node && node->spec.availability == model::NodeAvailability::drain;
+}
+
+// Whether a task of this slot is being stopped, and holds its reservation until it has ended.
+bool frees_room_soon(const store::View& view, const Task& next) {
+  bool soon = false;
+  view.each_task_of_slot(next.service, next.slot, [&](const store::Row<Task>& task) {
+    soon = soon || (!task->wanted() && !orchestrator::presumed_stopped(view, *task));
+  });
+  return soon;
+}
+
+}  // namespace
+
+PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime time,
+                         model::IdSource& source)
+    : draft(on),
+      service(on.service(id)),
+      spec(on.spec_of(*service)),
+      now(time),
+      ids(source),
+      match(on, *service),
+      status(service->update_status),
+      deadline(model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault)) {
+  // A rollback may complete while slots keep their old task. Its settings still apply to those.
+  const bool back = is_rollback() || (status && status->state == UpdateState::rollback_completed);
+  config = (back ? spec->rollback : spec->update).value_or(model::UpdateConfig{});
+}
+
+bool PassContext::is_rollback() const {
+  return status && (status->state == UpdateState::rollback_started ||
+                    status->state == UpdateState::rollback_paused);
+}
+
+bool PassContext::is_paused() const {
+  return status &&
+         (status->state == UpdateState::paused || status->state == UpdateState::rollback_paused);
+}
+
+bool PassContext::is_active() const {
+  return status &&
+         (status->state == UpdateState::updating || status->state == UpdateState::rollback_started);
+}
+
+SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft_(pass.draft) {
+  std::vector<TaskRow> tasks;
+  draft_.each_task_of_slot(pass_.service->id, slot, [&](const TaskRow& task) {
+    if (task->desired != TaskState::remove) tasks.push_back(task);
+    facts_.set(Mark::canary, model::is_canary(*pass_.service, *task));
+    facts_.set(Mark::stopping, !task->wanted() && !orchestrator::presumed_stopped(draft_, *task));
+  });
+  for (const TaskRow& task : tasks) add(task);
+  // A node that gets no new tasks is updated when it does again. A swap that has begun is finished.
+  facts_.counts = next_ || (!all_.empty() && orchestrator::is_open(draft_, *pass_.service, slot));
+  if (!facts_.counts) old_.clear();
+}
+
+void SlotUpdate::add(const TaskRow& row) {
+  TaskRow task = row;
+  const bool nowhere = !task->node && task->status.state <= TaskState::pending;
+  const bool other_version = task->spec_version != pass_.service->spec_version;
+  // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
+  // spec may be why it found no node.
+  const bool follows = nowhere && model::may_adopt_spec(*pass_.service, *task) &&
+                       pass_.match.judge(*task) != Match::Verdict::current;
+  const bool takes_over = other_version && pass_.match.judge(*task) == Match::Verdict::takes_over;
+  if (task->wanted() && (follows || takes_over)) {
+    Task changed = *task;
+    changed.spec_version = pass_.service->spec_version;
+    if (nowhere) changed.status.error.clear();  // the error referred to the old spec
+    draft_.put(std::move(changed));
+    task = draft_.task(row->id);
+  }
+  if (task->must_move && task->wanted() && !model::is_rebalancing(*pass_.service)) {
+    Task stays = *task;
+    stays.must_move = false;
+    draft_.put(std::move(stays));
+    task = draft_.task(row->id);
+  }
+  all_.push_back(task);
+  const bool outdated = pass_.match.outdated(*task);
+  if (!outdated && task->by_update && pass_.status && !orchestrator::was_interrupted(*task) &&
+      (!task->meta.created_at || task->meta.created_at >= pass_.status->started_at)) {
+    tried_ = true;
+  }
+  if (!task->wanted()) return;
+  if (outdated) {
+    old_.push_back(task);
+  } else if (!next_) {
+    next_ = task;
+  } else {
+    // Of two up-to-date tasks, keep the one that may stay on its node, then the serving one, then
+    // the newer one.
+    const auto rank = [this](const Task& t) {
+      return std::tuple(!is_on_drained_node(draft_, t), serves(t), !t.ended(), t.spec_version,
+                        t.id);
+    };
+    const bool newer = rank(*task) > rank(*next_);
+    old_.push_back(newer ? next_ : task);
+    if (newer) next_ = task;
+  }
+}
+
+// Whether the old task may be stopped now. A task that isn't serving always may.
+bool SlotUpdate::may_stop_old(const Task& old, const Task& next, bool may_go_down) {
+  if (!serves(old)) return true;
+  if (next.start_at > pass_.now || next.ended()) return false;
+  // While paused, stop a serving task only after its successor has run for the monitoring period.
+  if (pass_.is_paused())
+    return serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
+  if (next.status.state >= TaskState::running) return true;
+  // A task that waits for the old one was created for stop-first. Any other starts on its own,
+  // regardless of the current order.
+  const bool held = next.desired == TaskState::ready && next.start_after == old.id;
+  if (next.status.state >= TaskState::ready) {
+    // A silent node can't stop the old task, so the new one would run beside it.
+    const bool silent = draft_.node(old.node)->status.state == model::NodeState::down;
+    if (!held || silent) return false;
+    if (!may_go_down) obstacle_ = SwapObstacle::parallelism;
+    return may_go_down;
+  }
+  const bool no_node = !next.node && !next.status.error.empty();
+  if (!no_node || frees_room_soon(draft_, next)) return false;
+  obstacle_ = SwapObstacle::room;
+  if (scheduler::share_place(draft_, old, next, pass_.now) && !held && pass_.is_active() &&
+      !model::is_waiting(*pass_.service) && !model::is_rebalancing(*pass_.service)) {
+    pass_.status->message = "update in progress; slot " + next.slot.str() +
+                            " has no room for two tasks, so the old one is stopped first";
+  }
+  return false;
+}
+
+// A task that was held back never ran. Remove it so that it doesn't crowd out real history.
+void SlotUpdate::dismiss(const Task& old) {
+  if (old.desired == TaskState::ready) {
+    orchestrator::remove_task(draft_, old);
+  } else {
+    Task leaving = old;
+    leaving.outgoing = true;
+    orchestrator::stop(draft_, leaving, pass_.now);
+  }
+}
+
+// Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
+void SlotUpdate::keep_one() {
+  if (old_.size() < 2) return;
+  // A drain is replacing one with the other, and will stop the first itself.
+  const auto leaves = [this](const TaskRow& task) { return is_on_drained_node(draft_, *task); };
+  if (model::keeps_old_version(*pass_.service) && !next_ && std::ranges::any_of(old_, leaves))
+    return;
+  const auto kept =
+      std::max_element(old_.begin(), old_.end(), [](const TaskRow& a, const TaskRow& b) {
+        return std::tuple(serves(*a), a->spec_version, a->id) <
+               std::tuple(serves(*b), b->spec_version, b->id);
+      });
+  std::iter_swap(old_.begin(), kept);
+  for (size_t i = 1; i < old_.size(); ++i) dismiss(*old_[i]);
+  old_.resize(1);
+}
+
+// The retry of a failed task uses the current order. After a switch to stop-first, it gets the
+// resources that the old task was holding.
+void SlotUpdate::hold_back() {
+  const bool by_itself = next_->desired == TaskState::ready && !next_->start_after;
+  if (pass_.config.order != UpdateOrder::stop_first || !by_itself) return;
+  if (old_.empty() || !serves(*old_.front())) return;
+  Task next = *draft_.task(next_->id);
+  next.start_after = old_.front()->id;
+  draft_.put(std::move(next));
+  next_ = draft_.task(next_->id);
+}
+
+SwapObstacle SlotUpdate::swap(bool may_go_down) {
+  // Beside a held task, the old one would get no restart.
+  if (next_ && !old_.empty() && model::is_held(*pass_.service, *next_))
+    orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
+  keep_one();
+  if (!next_) return SwapObstacle::none;
+  if (next_->outgoing) {  // the spec reverted to this task's
+    Task stays = *next_;
+    stays.outgoing = false;
+    draft_.put(std::move(stays));
+    next_ = draft_.task(next_->id);
+  }
+  hold_back();
+  if (!old_.empty() && may_stop_old(*old_.front(), *next_, may_go_down)) dismiss(*old_.front());
+  return obstacle_;
+}
+
+// Whether an earlier update started this slot but didn't finish it.
+bool SlotUpdate::is_unfinished() const {
+  if (!next_) return false;
+  const bool older = next_->spec_version != pass_.service->spec_version;
+  return !old_.empty() || (older && !serves(*next_));
+}
+
+bool SlotUpdate::is_due() {
+  if (next_) return false;
+  if (!old_.empty()) return !tried_ || may_try_again();
+  // No task is wanted: the slot terminated permanently, but runs again if the spec has changed.
+  return !tried_ && pass_.match.outdated(orchestrator::newest(all_));
+}
+
+// A slot that was tried normally has a next task until the restart policy gives up. But a paused
+// node gets no restart, and an old task that returns with its node displaces the next one.
+bool SlotUpdate::may_try_again() {
+  std::vector<TaskRow> tries = all_;
+  std::erase_if(tries, [this](const TaskRow& task) { return pass_.match.outdated(*task); });
+  return orchestrator::may_restart(draft_, orchestrator::newest(tries), pass_.now);
+}
+
+// When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
+// it is still waiting.
+model::WallTime SlotUpdate::free_since(const Task& task) const {
+  const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
+  model::WallTime since = std::max(made, pass_.status->started_at);
+  for (const TaskRow& seen : all_) {
+    const TaskRow other = draft_.task(seen->id);
+    if (!other || other->wanted() || other->id == task.id) continue;
+    if (task.start_after == other->id && !orchestrator::presumed_stopped(draft_, *other)) return {};
+    if (other->ended()) since = std::max(since, other->status.applied_at);
+  }
+  return since;
+}
+
+// For example, a task that lost its node and finds no other. It waits like any other task and
+// doesn't count for or against the update. One that waits for its own slot's room does count.
+bool SlotUpdate::waits_for_a_node(const Task& task) const {
+  return !task.node && !task.status.error.empty() && old_.empty() && !frees_room_soon(draft_, task);
+}
+
+// If it hasn't, the slot is read again when it has.
+bool SlotUpdate::has_passed(model::WallTime time) {
+  if (time <= pass_.now) return true;
+  if (!facts_.expires_at || time < facts_.expires_at) facts_.expires_at = time;
+  return false;
+}
+
+bool SlotUpdate::is_overdue(const Task& task) {
+  const model::WallTime since = free_since(task);
+  return since && has_passed(since + pass_.deadline);
+}
+
+bool SlotUpdate::old_serves() const {
+  return std::ranges::any_of(old_, [](const TaskRow& task) { return serves(*task); });
+}
+
+void SlotUpdate::mark_down() {
+  if (!next_ || serves(*next_)) return;
+  const bool adopted = pass_.is_adopting() && is_unfinished();  // which ends a restart delay
+  if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
+  const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
+  // Without history, an old task leaves no trace once it has ended.
+  if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
+  if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
+  // A newer update may have replaced the task for which the old one was stopped. If another slot
+  // took the room of this one, that slot's old task is about to free its own.
+  if (pass_.is_active() && (next_->by_update || adopted) && !is_overdue(*next_))
+    facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
+}
+
+void SlotUpdate::mark_progress(const Task& task) {
+  // A task from an earlier update counts towards this one only if it is wanted again.
+  const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
+  if (!task.wanted() && made < pass_.status->started_at) return;
+  if (task.status.state >= TaskState::running) {
+    facts_.settled_at = std::max(facts_.settled_at, task.status.applied_at);
+    facts_.set(Mark::busy, !has_passed(task.status.applied_at + pass_.config.delay));
+  } else if (!task.wanted()) {
+    return;
+  } else if (waits_for_a_node(task)) {
+    facts_.set(Mark::unplaced);
+  } else if (is_overdue(task)) {
+    facts_.set(Mark::overdue);
+    facts_.overdue_task = task.id;
+  } else {
+    facts_.set(Mark::busy);
+  }
+}
+
+SlotFacts SlotUpdate::facts() {
+  if (!facts_.counts) return facts_;
+  if (is_due()) {
+    facts_.set(Mark::due);
+    facts_.set(Mark::idle, !old_serves());
+  }
+  facts_.set(Mark::canary_serves,
+             next_ && serves(*next_) && model::is_canary(*pass_.service, *next_));
+  facts_.set(Mark::has_old, !old_.empty());
+  facts_.set(Mark::swapping, next_ && !old_.empty());
+  facts_.set(Mark::unfinished, is_unfinished());
+  mark_down();
+  for (const TaskRow& task : all_) {
+    if (!pass_.status || pass_.match.outdated(*task)) continue;
+    if (pass_.is_active() && task->by_update) mark_progress(*task);
+    facts_.set(Mark::proven, serves(*task)
+                                 ? has_passed(task->status.applied_at + pass_.config.monitor)
+                                 : task->status.state == TaskState::complete && !next_);
+  }
+  return facts_;
+}
+
+void SlotUpdate::adopt() {
+  if (next_->ended()) {  // and would be tried again after its delay
+    orchestrator::stop(draft_, *next_, pass_.now);
+    if (old_.empty()) begin();  // with an old task, the slot is now due
+    return;
+  }
+  // Under start-first, the next task must not wait for the old one to stop, so replace it.
+  if (pass_.config.order == UpdateOrder::start_first &&
+      std::ranges::count(old_, next_->start_after, &Task::id) > 0)
+    return dismiss(*next_);
+  Task next = *next_;
+  next.spec_version = pass_.service->spec_version;
+  next.by_update = true;
+  next.start_at = std::min(next.start_at, pass_.now);
+  draft_.put(std::move(next));
+}
+
+void SlotUpdate::begin() {
+  if (pass_.status->canary != 0)
+    pass_.status->message = model::kUpdateInProgress;  // it may have stood still
+  Task next = orchestrator::make_task(*pass_.service, all_.front()->slot,
+                                      model::TaskId{pass_.ids.next()}, pass_.now);
+  next.by_update = true;
+  next.is_restart = model::is_rebalancing(*pass_.service);
+  // Among this slot's tasks that may still be running, prefer to wait for the wanted one.
+  TaskRow runs;
+  for (const TaskRow& seen : all_) {
+    const TaskRow task = draft_.task(seen->id);  // it may have been stopped in this pass
+    const bool never_started = seen->desired == TaskState::ready;
+    if (!task || never_started || orchestrator::presumed_stopped(draft_, *task)) continue;
+    if (!runs || task->wanted()) runs = task;
+  }
+  const bool start_first = pass_.config.order == UpdateOrder::start_first;
+  if (runs && !(runs->wanted() && start_first)) orchestrator::wait_for(&next, *runs, pass_.now);
+  // With start-first both tasks run side by side, so both count against a per-node replica limit.
+  const bool both_count = start_first && pass_.spec->task.placement &&
+                          pass_.spec->task.placement->max_replicas_per_node > 0;
+  // The previous update may have used a different order.
+  if (runs && runs->wanted() && runs->outgoing == both_count) {
+    Task old = *runs;
+    old.outgoing = !both_count;
+    draft_.put(std::move(old));
+  }
+  draft_.put(std::move(next));
+}
+
+}  // namespace skep::update

@@ -1,0 +1,122 @@
+// The rules of a rolling update for one slot: which task is next, and when the old one stops.
+//
+// A slot is read from its own tasks and their nodes alone. All that the update as a whole needs to
+// know of it is a few *marks*. So rolling.cpp keeps the slots of each mark, and reads a slot again
+// only when it has changed or its time has come. Only rolling.cpp uses these classes.
+//
+// The rules: docs/semantics.md#rolling-updates
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <bitset>
+#include <optional>
+#include <vector>
+
+#include "core/model/id_source.hpp"
+#include "core/store/draft.hpp"
+#include "core/update/match.hpp"
+
+namespace skep::update {
+
+// What the slots of a service share during one pass. The references must outlive it.
+struct PassContext {
+  PassContext(store::Draft& on, model::ServiceId id, model::WallTime time, model::IdSource& source);
+
+  bool is_rollback() const;
+  bool is_paused() const;
+  bool is_active() const;
+  // Whether the update has yet to adopt what an earlier one left unfinished.
+  bool is_adopting() const { return is_active() && status->slots == 0; }
+
+  store::Draft& draft;
+  store::Row<model::Service> service;
+  store::Row<model::ServiceSpec> spec;
+  model::WallTime now;
+  model::IdSource& ids;
+  Match match;
+  std::optional<model::UpdateStatus> status;  // as the pass will store it
+  model::UpdateConfig config;
+  model::Nanoseconds deadline;  // for a new task to run
+};
+
+enum class Mark : uint8_t {
+  canary,  // it has or had one
+  canary_serves,
+  stopping,          // a task is being stopped, and will free its room
+  due,               // it needs a new task
+  idle,              // it is due, and no old task serves
+  has_old,           // a wanted task has yet to be replaced
+  swapping,          // that one has a successor
+  unfinished,        // an earlier update began it
+  down,              // its old task was stopped, and the next one is about to run
+  down_if_stopping,  // the same, once a task that is being stopped has made room for it
+  proven,            // the current spec has run for the monitoring period, or done its work
+  // These describe the task that this update created:
+  busy,      // it has not yet run for the delay
+  unplaced,  // it awaits a node, and nothing else serves
+  overdue,   // it doesn't run, and is past its deadline
+};
+inline constexpr size_t kMarks = static_cast<size_t>(Mark::overdue) + 1;
+
+struct SlotFacts {
+  void set(Mark mark, bool holds = true) {
+    if (holds) marks.set(static_cast<size_t>(mark));
+  }
+
+  std::bitset<kMarks> marks;
+  bool counts = false;         // it takes part in the update
+  model::WallTime expires_at;  // when time alone changes the slot; zero: never
+  model::WallTime settled_at;  // when this update's task ran or failed
+  model::TaskId overdue_task;
+};
+
+// What keeps an old task that its slot can't change by itself.
+enum class SwapObstacle : uint8_t { none, parallelism, room };
+
+// One slot, as it was when this was constructed. After a call that changes it, read it again.
+class SlotUpdate {
+ public:
+  // Also gives the current spec to the tasks that can take it in place.
+  SlotUpdate(PassContext& pass, model::Slot slot);
+
+  SlotFacts facts();
+  // Whether swap() may have anything to do.
+  bool may_swap() const { return old_.size() > 1 || (next_ && (!old_.empty() || next_->outgoing)); }
+  // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop serving.
+  SwapObstacle swap(bool may_go_down);
+  // Continues what an earlier update began. The new task is tried immediately, and its failure counts
+  // under the current settings. Requires: Mark::unfinished.
+  void adopt();
+  // Creates the next task.
+  void begin();
+
+ private:
+  using TaskRow = store::Row<model::Task>;
+
+  void add(const TaskRow& row);
+  void keep_one();
+  void hold_back();
+  void dismiss(const model::Task& old);
+  bool may_stop_old(const model::Task& old, const model::Task& next, bool may_go_down);
+  bool old_serves() const;
+  bool is_unfinished() const;
+  bool is_due();
+  bool may_try_again();
+  bool waits_for_a_node(const model::Task& task) const;
+  model::WallTime free_since(const model::Task& task) const;
+  bool has_passed(model::WallTime time);
+  bool is_overdue(const model::Task& task);
+  void mark_down();
+  void mark_progress(const model::Task& task);
+
+  PassContext& pass_;
+  store::Draft& draft_;
+  std::vector<TaskRow> all_;
+  TaskRow next_;              // wanted, of the current spec; null: none yet
+  std::vector<TaskRow> old_;  // wanted, to be replaced
+  bool tried_ = false;        // this update created a task here
+  SwapObstacle obstacle_ = SwapObstacle::none;
+  SlotFacts facts_;
+};
+
+}  // namespace skep::update
