@@ -6,6 +6,7 @@
 #include <array>
 #include <utility>
 
+#include "core/allocator/capacity.hpp"
 #include "core/allocator/networks.hpp"
 #include "core/allocator/ports.hpp"
 #include "core/identity/renewal.hpp"
@@ -176,6 +177,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   SKEP_TRY(update::check_dependencies(draft, spec));
+  SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
   service.name = spec.name;
@@ -257,6 +259,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   SKEP_TRY(update::check_dependencies(draft, spec));
+  SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
   model::Service updated = *service;
   SKEP_TRY_ASSIGN(updated.ports, allocator::allocate_ports(draft, id, spec));

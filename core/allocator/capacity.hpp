@@ -1,0 +1,24 @@
+// How many tasks a cluster can hold, so that a request for more is refused before any is created.
+//
+// Every manager keeps all rows in memory, so the smallest one sets the limit. What counts is what
+// the specs ask for, whether or not the tasks exist yet. Pure; any thread.
+//
+// The rules: docs/scale.md#limits
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/result.hpp"
+#include "core/store/view.hpp"
+
+namespace skep::allocator {
+
+inline constexpr uint64_t kSlotsMax = 2'000'000;
+// For a slot's task, five more as its history, and the indexes.
+inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
+
+// Checks the change of one service; `before` is null for a new one. A change that adds no slots always
+// passes. Errors: invalid, with the limit.
+Status check_capacity(const store::View& view, const model::ServiceSpec* before,
+                      const model::ServiceSpec& after);
+
+}  // namespace skep::allocator
