@@ -187,12 +187,8 @@ Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv
 }
 
 store::Row<model::Network> ingress_network(const store::View& view) {
-  store::Row<model::Network> found;
-  view.walk_networks({}, [&](const store::Row<model::Network>& network) {
-    if (network->ingress) found = network;
-    return !found;
-  });
-  return found;
+  const auto found = view.tagged<model::Network>(store::kIngressTag);
+  return found.empty() ? nullptr : found.front();
 }
 
 }  // namespace skep::allocator

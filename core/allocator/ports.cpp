@@ -6,7 +6,6 @@
 #include <tuple>
 
 #include "core/allocator/networks.hpp"
-#include "core/allocator/number_pool.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 
@@ -21,53 +20,70 @@ struct PortOwner {
   model::ServiceId service;  // none: the cluster itself
   model::PublishMode mode = model::PublishMode::ingress;
 };
-using PortOwners = std::map<Port, PortOwner>;
-
-void add_owner(PortOwners& owners, const PortList& ports, model::ServiceId service) {
-  for (const PortConfig& port : ports) {
-    if (port.published != 0) owners.try_emplace(port.on_node(), PortOwner{service, port.mode});
+// Answers who has a port, beside the service `self`. `view` must outlive it.
+class PortOwners {
+ public:
+  PortOwners(const store::View& view, model::ServiceId self) : view_(view), self_(self) {
+    const auto reserve = [&](uint32_t number, PortProtocol protocol) {
+      known_.try_emplace({static_cast<uint16_t>(number), protocol});
+    };
+    reserve(model::kManagerPortDefault, PortProtocol::tcp);
+    reserve(model::kEncryptionPort, PortProtocol::udp);
+    reserve(view.cluster()->data_path_port, PortProtocol::udp);
+    reserve(view.cluster()->data_path_port + 1, PortProtocol::udp);
+    for (const store::Row<model::Node>& node : view.tagged<model::Node>(store::kManagerTag)) {
+      const std::string text = node->manager->address.substr(node->manager->address.rfind(':') + 1);
+      uint16_t number = 0;
+      std::from_chars(text.data(), text.data() + text.size(), number);
+      reserve(number, PortProtocol::tcp);
+    }
   }
-}
 
-PortOwners owners_beside(const store::View& view, model::ServiceId self) {
-  PortOwners owners;
-  const auto reserve = [&](uint32_t number, PortProtocol protocol) {
-    owners.try_emplace({static_cast<uint16_t>(number), protocol});
-  };
-  reserve(model::kManagerPortDefault, PortProtocol::tcp);
-  reserve(model::kEncryptionPort, PortProtocol::udp);
-  reserve(view.cluster()->data_path_port, PortProtocol::udp);
-  reserve(view.cluster()->data_path_port + 1, PortProtocol::udp);
-  view.each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager) return;
-    const std::string text = node->manager->address.substr(node->manager->address.rfind(':') + 1);
-    uint16_t number = 0;
-    std::from_chars(text.data(), text.data() + text.size(), number);
-    reserve(number, PortProtocol::tcp);
-  });
-  view.each_service([&](const store::Row<model::Service>& service) {
-    if (service->id != self) add_owner(owners, service->ports, service->id);
-  });
-  return owners;
-}
+  // Gives the port to `self`.
+  void take(const PortConfig& port) {
+    known_.try_emplace(port.on_node(), PortOwner{self_, port.mode});
+  }
 
-// Adds the other services' host-mode ports, including those whose number a node chose.
-void add_host_owners(const store::View& view, model::ServiceId self, PortOwners& owners) {
-  view.each_service([&](const store::Row<model::Service>& service) {
-    const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-    if (service->id == self || spec->task.host_ports.empty()) return;
-    add_owner(owners, spec->task.host_ports, service->id);
-    view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
-      // A node must not be able to block any other number for the whole cluster.
-      PortList chosen = task->status.host_ports;
-      std::erase_if(chosen, [](const PortConfig& port) {
-        return port.published < model::kHostPortChosenMin ||
-               port.published > model::kHostPortChosenMax;
+  // Who keeps `self` from having this port. Host-mode ports don't exclude each other.
+  std::optional<PortOwner> rival(const PortConfig& wanted) {
+    const Port port = wanted.on_node();
+    const bool of_host = wanted.mode == model::PublishMode::host;
+    if (!of_host && is_chosen_by_nodes(wanted) && !std::exchange(has_read_tasks_, true))
+      read_tasks();
+    if (const auto found = known_.find(port); found != known_.end()) return found->second;
+    for (const auto& service : view_.tagged<model::Service>(store::port_tag(port))) {
+      if (service->id == self_) continue;
+      if (std::ranges::count(service->ports, port, &PortConfig::on_node) > 0)
+        return PortOwner{service->id};
+      if (!of_host) return PortOwner{service->id, model::PublishMode::host};
+    }
+    return std::nullopt;
+  }
+
+ private:
+  // A node must not be able to block any other number for the whole cluster.
+  static bool is_chosen_by_nodes(const PortConfig& port) {
+    return port.published >= model::kHostPortChosenMin &&
+           port.published <= model::kHostPortChosenMax;
+  }
+
+  void read_tasks() {
+    for (const auto& service : view_.tagged<model::Service>(store::kNodeChoosesPortTag)) {
+      if (service->id == self_) continue;
+      view_.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
+        for (const PortConfig& port : task->status.host_ports) {
+          if (task->wanted() && is_chosen_by_nodes(port))
+            known_.try_emplace(port.on_node(), PortOwner{service->id, model::PublishMode::host});
+        }
       });
-      if (task->wanted()) add_owner(owners, chosen, service->id);
-    });
-  });
-}
+    }
+  }
+
+  const store::View& view_;
+  model::ServiceId self_;
+  std::map<Port, PortOwner> known_;
+  bool has_read_tasks_ = false;
+};
 
 // The message for a conflict with another service matches Docker's.
 tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner owner) {
@@ -92,34 +108,32 @@ void keep_numbers(const model::Service& service, const PortList& asked, PortList
   SKEP_ASSERT(asked.size() == service.ports.size(), "a service has all ports of its spec");
   for (size_t i = 0; i < asked.size(); ++i) {
     const PortConfig& port = service.ports[i];
-    if (asked[i].published != 0 || owners.contains({port.published, port.protocol})) continue;
+    if (asked[i].published != 0 || owners.rival(port)) continue;
     chosen.emplace(Key(port.name, port.protocol, port.target), port.published);
   }
   for (PortConfig& port : ports) {
     const auto [match, end] = chosen.equal_range({port.name, port.protocol, port.target});
     if (port.published != 0 || match == end) continue;
     port.published = chosen.extract(match).mapped();
-    owners[port.on_node()] = {service.id};
+    owners.take(port);
   }
 }
 
-Status choose_numbers(store::Draft& draft, PortList& ports, const PortOwners& owners) {
-  std::map<PortProtocol, NumberPool> free;
-  free[PortProtocol::tcp].add(kChosenPortMin, kChosenPortMax);
-  free[PortProtocol::udp].add(kChosenPortMin, kChosenPortMax);
-  for (const auto& [port, owner] : owners) free[port.protocol].remove(port.number);
+Status choose_numbers(store::Draft& draft, PortList& ports, PortOwners& owners) {
   model::Cluster cluster = *draft.cluster();
+  uint16_t& last = cluster.last_published_port;
   for (PortConfig& port : ports) {
     if (port.published != 0) continue;
-    const std::optional<uint32_t> next =
-        free[port.protocol].next_after(cluster.last_published_port);
-    if (!next) {
-      return fail(ErrorKind::exhausted,
-                  "no " + std::string(model::protocol_name(port.protocol)) +
-                      " port left from 30000 to 32767; give a published port");
+    for (int tried = 0; tried == 0 || owners.rival(port); ++tried) {
+      if (tried > kChosenPortMax - kChosenPortMin) {
+        return fail(ErrorKind::exhausted,
+                    "no " + std::string(model::protocol_name(port.protocol)) +
+                        " port left from 30000 to 32767; give a published port");
+      }
+      if (++last < kChosenPortMin || last > kChosenPortMax) last = kChosenPortMin;
+      port.published = last;
     }
-    free[port.protocol].remove(*next);
-    port.published = cluster.last_published_port = static_cast<uint16_t>(*next);
+    owners.take(port);
   }
   draft.put(std::move(cluster));
   return {};
@@ -137,11 +151,11 @@ Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
   const PortList before = present ? model::ingress_ports_of(*present) : PortList();
   if (present && ports == before && host_ports == present->task.host_ports) return service->ports;
 
-  PortOwners owners = owners_beside(draft, id);
-  for (const PortConfig& port : host_ports) {
-    const auto owner = owners.find(port.on_node());
-    if (port.published != 0 && owner != owners.end())
-      return port_taken(draft, owner->first, owner->second);
+  PortOwners owners(draft, id);
+  for (PortConfig port : host_ports) {
+    port.mode = model::PublishMode::host;
+    const std::optional<PortOwner> owner = port.published ? owners.rival(port) : std::nullopt;
+    if (owner) return port_taken(draft, port.on_node(), *owner);
   }
   if (ports.empty()) return ports;
   if (!ingress_network(draft)) {
@@ -149,12 +163,11 @@ Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
                 "a port can't be published without an ingress network; use host mode, or "
                 "`network create --ingress --driver overlay ingress`");
   }
-  add_owner(owners, host_ports, id);
-  add_host_owners(draft, id, owners);
+  for (const PortConfig& port : host_ports) owners.take(port);
   for (const PortConfig& port : ports) {
     if (port.published == 0) continue;
-    const auto [owner, was_free] = owners.try_emplace(port.on_node(), PortOwner{id});
-    if (!was_free) return port_taken(draft, owner->first, owner->second);
+    if (const auto owner = owners.rival(port)) return port_taken(draft, port.on_node(), *owner);
+    owners.take(port);
   }
   if (service) keep_numbers(*service, before, ports, owners);
   SKEP_TRY(choose_numbers(draft, ports, owners));

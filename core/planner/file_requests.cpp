@@ -39,12 +39,15 @@ Result<File> stored_file(const store::View& view, store::IdOf<File> id) {
 // an update hasn't replaced yet, or from the one that a failing update would return to.
 bool uses_file(const store::View& view, const model::Service& service, const model::FileKind& kind,
                const std::string& id) {
-  const auto named_in = [&](uint64_t version) {
-    const store::Row<model::ServiceSpec> spec = view.spec({service.id, version});
+  const auto has_file = [&](const store::Row<model::ServiceSpec>& spec) {
     return spec && std::ranges::count(spec->task.container.*kind.references, id,
                                       &model::FileReference::id) > 0;
   };
+  const auto named_in = [&](uint64_t version) {
+    return has_file(view.spec({service.id, version}));
+  };
   if (named_in(service.spec_version)) return true;
+  if (std::ranges::none_of(view.specs_of(service.id), has_file)) return false;
   const bool is_changing = service.update_status && !service.update_status->completed_at;
   // A global service's update completes without the tasks of paused and silent nodes.
   if (!is_changing && !model::is_global(view.spec_of(service)->mode)) return false;

@@ -52,7 +52,11 @@ bool uses_network(const store::View& view, const model::Service& service, model:
     if (model::network_of(attachment) == id) return true;
   }
   // Only an update leaves wanted tasks on a network that the spec doesn't name.
-  if (!service.update_status) return false;
+  const auto names_it = [id](const store::Row<model::ServiceSpec>& one) {
+    return std::ranges::count(model::overlays_of(one->task), id) > 0;
+  };
+  if (!service.update_status || std::ranges::none_of(view.specs_of(service.id), names_it))
+    return false;
   bool used = false;
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     const bool live = task->wanted() && !task->ended();

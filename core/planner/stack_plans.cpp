@@ -157,16 +157,13 @@ uint64_t revision_before(const Stack& stack) {
 
 Stack read_stack(const store::View& view, const std::string& name) {
   Stack stack;
-  view.each<model::StackRevision>([&](const store::Row<model::StackRevision>& revision) {
-    if (revision->stack == name) stack.revisions.push_back(revision);
-  });
+  stack.revisions = view.tagged<model::StackRevision>(store::stack_tag(name));
   std::ranges::sort(stack.revisions, {}, &model::StackRevision::number);
   stack.fingerprint = stack.newest();
-  view.each_service([&](const store::Row<model::Service>& service) {
-    if (name.empty() || model::stack_name(view.spec_of(*service)->labels) != name) return;
+  for (const auto& service : view.tagged<model::Service>(store::stack_tag(name))) {
     stack.services[service->name] = service;
     stack.fingerprint += (service->id.bits.low | 1) * service->spec_version;  // ids are random
-  });
+  }
   return stack;
 }
 

@@ -3,6 +3,7 @@
 #include "core/planner/volume_requests.hpp"
 
 #include "core/model/mounts.hpp"
+#include "core/model/templates/template.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -75,6 +76,14 @@ Status begin_removal(const store::View& view, ClusterVolume& volume) {
   if (volume.state == StorageState::removing) return {};
   std::string user;
   view.each_service([&](const store::Row<model::Service>& service) {
+    const auto may_mount_it = [&](const store::Row<model::ServiceSpec>& spec) {
+      return std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
+        return mount.source == volume.spec.name ||
+               mount.source.starts_with(model::kVolumeGroupPrefix) ||
+               templates::is_template(mount.source);
+      });
+    };
+    if (std::ranges::none_of(view.specs_of(service->id), may_mount_it)) return;
     view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {
       if (task->wanted() && store::mounts_volume(view, *task, volume.spec.name))
         user = "service " + service->name;

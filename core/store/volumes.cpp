@@ -16,10 +16,14 @@ Row<model::ClusterVolume> volume_named(const View& view, std::string_view name) 
 std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name) {
   std::optional<model::ClusterDriver> found;
   if (model::volume_driver_name(name) == model::kLocalVolumeDriver) return found;
+  for (const Row<model::Node>& manager : view.tagged<model::Node>(kManagerTag)) {
+    if (const model::ClusterDriver* driver = model::cluster_driver_of(*manager, name))
+      return *driver;
+  }
   view.walk_nodes({}, [&](const Row<model::Node>& node) {
     const model::ClusterDriver* driver = model::cluster_driver_of(*node, name);
     if (driver) found = *driver;
-    return !driver || !node->manager;
+    return !driver;
   });
   return found;
 }
