@@ -2,8 +2,8 @@
 //
 // Ports are allocated in the request that changes the spec, so the client gets an error on a
 // conflict and a stored service always has its ports. An automatically chosen number is kept while
-// the port's name, protocol and target are unchanged. Other services' rows are read only when the
-// ports change.
+// the port's name, protocol and target are unchanged. A port's owner is found by its tag
+// (core/store/tags.hpp).
 //
 // Host-mode ports get no number here. Services may share one, since the scheduler keeps their tasks
 // apart, but an ingress port is on every node and so excludes it.

@@ -12,10 +12,15 @@
 namespace skep::planner {
 namespace {
 
-// Maps each image that is in use, as its spec writes it, to the name of one such service.
+// Maps each held image that is in use, as its spec writes it, to the name of one such service.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
+    const auto is_held = [&](const store::Row<model::ServiceSpec>& spec) {
+      return find_held_image(view.cluster()->images, spec->task.container.image) != nullptr;
+    };
+    if (std::ranges::none_of(view.specs_of(service->id), is_held))
+      return;  // spares reading its tasks
     std::set<uint64_t> versions = {service->spec_version};
     if (use == ImageUse::present_or_rollback) versions.insert(service->previous_spec_version);
     view.each_task_of_service(service->id, [&](const store::Row<model::Task>& task) {

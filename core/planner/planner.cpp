@@ -54,6 +54,7 @@ bool Planner::load(const store::View& view) {
   if (!loading_) return true;
   if (!std::exchange(loading_->begun, true)) {
     for (const auto& module : modules_) module->reset(view);
+    unfinished_ = true;
   }
   size_t reads = 0;
   const auto read_on = [&](auto& cursor, auto load_row) {

@@ -22,6 +22,8 @@ constexpr std::string_view kRollbackCompleted = "rollback completed";
 
 // Looking for room beside an old task reads all tasks of its node.
 constexpr size_t kReadsForRoom = 64;
+// New tasks that find no node let more slots begin at once. This bounds those rounds in a turn.
+constexpr size_t kReadsForRound = 64;
 // How many slots without room try again in each pass. The others do when they change.
 constexpr size_t kRoomRetries = 16;
 
@@ -46,6 +48,12 @@ class Updater::Pass {
   size_t slots_down() const {
     return with(Mark::down).size() +
            (has(Mark::stopping) ? with(Mark::down_if_stopping).size() : 0);
+  }
+
+  // A large service is scaled over several turns.
+  bool has_all_slots() const {
+    const auto* mode = std::get_if<model::Replicated>(&pass_.spec->mode);
+    return !mode || slots_.count >= mode->replicas;
   }
 
   // These return false if the budget ran out.
@@ -174,17 +182,16 @@ bool Updater::Pass::begin_slots() {
       pass_.config.parallelism == 0 ? due.size() + busy : pass_.config.parallelism;
   if (busy >= at_once) return true;
   const size_t free = std::min(at_once - busy, due.size());
-  const size_t affordable = budget_.writes_left() / 2 + 1;
-  // If no node accepts these tasks, starting them one at a time would cost a planner round each.
-  const size_t idle_max = std::min(free + with(Mark::unplaced).size(), affordable);
+  const size_t count = std::min(free, budget_.writes_left() / 2 + 1);
+  budget_.charge(kReadsForRound);
   std::vector<model::Slot> chosen;
   const SlotSet& idle = with(Mark::idle);
   for (const model::Slot slot : model::has_canary(*pass_.service) ? due : idle) {
-    if (chosen.size() >= idle_max) break;
+    if (chosen.size() >= count) break;
     if (idle.contains(slot)) chosen.push_back(slot);
   }
   for (const model::Slot slot : due) {
-    if (chosen.size() >= std::min(free, affordable)) break;
+    if (chosen.size() >= count) break;
     if (!idle.contains(slot)) chosen.push_back(slot);
   }
   for (const model::Slot slot : chosen) {
@@ -318,7 +325,7 @@ Updater::Outcome Updater::Pass::run() {
     apply_failure_action();
   } else if (!due_slots().empty()) {
     if (!begin_slots()) return Outcome::unfinished;
-  } else if (!has(Mark::busy)) {
+  } else if (!has(Mark::busy) && has_all_slots()) {
     status->canary != 0 ? await_promotion() : finish(with(Mark::has_old).size());
   }
   return Outcome::watching;
@@ -348,8 +355,9 @@ bool needs_updater(const store::View& view, const model::Service& service, model
   size_t wanted = 0;
   bool outdated = false;
   view.each_task_of_slot(service.id, slot, [&](const store::Row<model::Task>& task) {
-    wanted += task->wanted();
-    outdated |= task->wanted() && (task->outgoing || match.judge(*task) != Match::Verdict::current);
+    if (!task->wanted() && !task->lost_node) return;  // the latter may be about to return
+    ++wanted;
+    outdated |= task->outgoing || match.judge(*task) != Match::Verdict::current;
   });
   return outdated || wanted > 1 || (wanted == 0 && view.specs_of(service.id).size() > 1);
 }

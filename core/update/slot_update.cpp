@@ -293,10 +293,8 @@ void SlotUpdate::mark_progress(const Task& task) {
   if (task.status.state >= TaskState::running) {
     facts_.settled_at = std::max(facts_.settled_at, task.status.applied_at);
     facts_.set(Mark::busy, !has_passed(task.status.applied_at + pass_.config.delay));
-  } else if (!task.wanted()) {
+  } else if (!task.wanted() || waits_for_a_node(task)) {
     return;
-  } else if (waits_for_a_node(task)) {
-    facts_.set(Mark::unplaced);
   } else if (is_overdue(task)) {
     facts_.set(Mark::overdue);
     facts_.overdue_task = task.id;

@@ -52,9 +52,8 @@ enum class Mark : uint8_t {
   down_if_stopping,  // the same, once a task that is being stopped has made room for it
   proven,            // the current spec has run for the monitoring period, or done its work
   // These describe the task that this update created:
-  busy,      // it has not yet run for the delay
-  unplaced,  // it awaits a node, and nothing else serves
-  overdue,   // it doesn't run, and is past its deadline
+  busy,     // it has not yet run for the delay
+  overdue,  // it doesn't run, and is past its deadline
 };
 inline constexpr size_t kMarks = static_cast<size_t>(Mark::overdue) + 1;
 
