@@ -1,4 +1,4 @@
-// The grants are derived from the rows each time, so there is no state to keep in step.
+// All claimants of an address are checked together.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/data_paths.hpp"
 
@@ -45,26 +45,47 @@ Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
                                        ": choose another one, or remove that node");
 }
 
+void DataPaths::reset(const store::View& view) {
+  *this = DataPaths();
+  view.each_node([this](const store::Row<model::Node>& node) { index(node, /*present=*/true); });
+}
+
+void DataPaths::index(const store::Row<model::Node>& node, bool present) {
+  if (!node) return;
+  const auto note = [&](ByAddress& nodes, model::Ipv4 address) {
+    if (!address) return;
+    if (present) nodes.emplace(address, node->id);
+    if (!present) nodes.erase({address, node->id});
+    for (auto it = claimants_.lower_bound({address, {}});
+         it != claimants_.end() && it->first == address; ++it)
+      due_.insert(it->second);
+  };
+  const AddressRights rights = rights_of(node);
+  for (const model::Ipv4 address : rights.own) note(owners_, address);
+  note(claimants_, rights.claimed);
+  if (node->data_path) due_.insert(node->id);
+}
+
 void DataPaths::follow(const store::View&, const store::RowChange& change) {
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    due_ = due_ || rights_of(node->before) != rights_of(node->after);
-  } else if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-    due_ = due_ || !cluster->before || !cluster->after ||
-           cluster->before->feature_level != cluster->after->feature_level;
-  }
+  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
+  if (node == nullptr || rights_of(node->before) == rights_of(node->after)) return;
+  index(node->before, /*present=*/false);
+  index(node->after, /*present=*/true);
 }
 
 void DataPaths::decide(store::Draft& draft, model::WallTime, Turn&) {
-  if (!std::exchange(due_, false)) return;
-  const store::Row<model::Cluster> cluster = draft.cluster();
+  const store::Row<model::Cluster> cluster = due_.empty() ? nullptr : draft.cluster();
   if (!cluster || cluster->feature_level < model::FeatureLevel::networks) return;
   std::set<model::Ipv4> taken;
   std::vector<store::Row<model::Node>> nodes;
-  draft.each_node([&](const store::Row<model::Node>& node) {
-    const AddressRights rights = rights_of(node);
-    taken.insert(rights.own.begin(), rights.own.end());
-    if (rights.claimed || node->data_path) nodes.push_back(node);
-  });
+  for (const model::NodeId id : std::exchange(due_, {})) {
+    const store::Row<model::Node> node = draft.node(id);
+    if (!node) continue;
+    nodes.push_back(node);
+    const auto owner = owners_.lower_bound({node->description.data_path, {}});
+    if (owner != owners_.end() && owner->first == node->description.data_path)
+      taken.insert(owner->first);
+  }
   std::stable_partition(nodes.begin(), nodes.end(), [](const store::Row<model::Node>& node) {
     return node->data_path == node->description.data_path;
   });

@@ -15,13 +15,18 @@ namespace skep::planner {
 class DataPaths final : public Module {
  public:
   std::string_view name() const override { return "data paths"; }
-  void reset(const store::View&) override { due_ = true; }
+  void reset(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
-  // Sets Node::data_path. Reads all nodes, but only after an address has changed.
+  // Sets Node::data_path. Reads only the nodes that claim a changed address.
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 
  private:
-  bool due_ = true;
+  void index(const store::Row<model::Node>& node, bool present);
+
+  using ByAddress = std::set<std::pair<model::Ipv4, model::NodeId>>;
+  ByAddress owners_;
+  ByAddress claimants_;
+  std::set<model::NodeId> due_;
 };
 
 // Whether a new worker would be granted `claimed`, which isn't its own. Walks all nodes. Errors:
