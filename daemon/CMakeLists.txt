@@ -5,9 +5,10 @@ foreach(module base storage transport drivers dns ports archive agent netcheck m
 endforeach()
 
 find_library(SKEP_SYSTEMD systemd REQUIRED)
-add_executable(skepd main.cpp)
+find_library(SKEP_JEMALLOC jemalloc REQUIRED)
+add_executable(skepd main.cpp base/memory.cpp)
 target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
-target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD})
+target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
 skep_warnings(skepd)
 # skepd starts these from its own folder.
 add_dependencies(skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket)

@@ -144,7 +144,6 @@ int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
   base::set_log_level(config->log_level);
-  base::limit_arenas();
   std::signal(SIGPIPE, SIG_IGN);
   const std::string keeper = membership::sibling_program("skep-socket");
   api::ApiSocket socket({config->api_socket, config->api_group, keeper});
