@@ -1,0 +1,209 @@
+// What an event costs, and what happens when a decision takes many turns. Costs are counted in turns,
+// so these tests don't depend on the machine.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/model/rollout.hpp"
+#include "tests/unit/planner/world.hpp"
+
+namespace skep::test {
+namespace {
+
+using namespace std::chrono_literals;
+using model::TaskState;
+
+constexpr size_t kShortTurn = 120;
+
+// A turn has room for about twenty tasks, and a call runs only one.
+struct StepwiseWorld : World {
+  explicit StepwiseWorld(size_t count = 40) : World(count, kShortTurn) { finish(); }
+
+  void settle() {
+    for (uint64_t before = 0; std::exchange(before, entries()) != entries();) {
+      finish();
+      agents_obey();
+    }
+    finish();
+  }
+  model::ServiceId run(model::ServiceSpec wanted) {
+    const model::ServiceId id = create(std::move(wanted));
+    settle();
+    return id;
+  }
+  void change(model::ServiceId id, const model::ServiceSpec& wanted) {
+    REQUIRE(ask([&](store::Draft& draft) {
+      return planner::update_service(draft, id, draft.service(id)->meta.version, wanted);
+    }));
+  }
+  size_t count(model::ServiceId id, TaskState state) const {
+    return static_cast<size_t>(
+        std::ranges::count(tasks(id), state, [](const auto& task) { return task->status.state; }));
+  }
+};
+
+TEST_CASE(
+    "a large service is created, halved and removed in steps, each time across a new leader") {
+  StepwiseWorld world;
+  const model::ServiceId web = world.create("web", 800);
+  const auto interrupt = [&] {
+    for (int turn = 0; turn < 9; ++turn) world.pass(1ms);
+    REQUIRE(world.unfinished());
+    world.plan_without_commit();
+    world.settle();
+  };
+  CHECK(world.tasks(web).size() < 100);
+  interrupt();
+  CHECK(world.tasks(web).size() == 800);
+  CHECK(world.tasks(web).back()->slot.number == 800);
+  REQUIRE(world.scale(web, 400));
+  interrupt();
+  REQUIRE(world.spread(web).size() == 40);
+  for (const auto& [node, tasks] : world.spread(web)) CHECK(tasks == 10);
+  REQUIRE(world.ask([&](store::Draft& draft) { return planner::remove_service(draft, web); }));
+  interrupt();
+  CHECK(world.store().task_count() == 0);
+}
+
+TEST_CASE("a small service is placed in its own turn while large ones wait") {
+  StepwiseWorld world;
+  for (const char* name : {"a", "b", "c"}) world.create(name, 1000);
+  CHECK(world.count(world.create("small", 3), TaskState::assigned) == 3);
+  CHECK(world.unfinished());
+}
+
+TEST_CASE("a failed task and a dead node fit into one short turn beside a thousand pending tasks") {
+  StepwiseWorld world;
+  const model::ServiceId web = world.run(World::spec("web", 200));
+  model::ServiceSpec blocked = World::spec("blocked", 1000);
+  blocked.task.placement.emplace().constraints = {"node.labels.gpu==yes"};
+  world.run(blocked);
+  world.report(*world.tasks(web).front(), TaskState::failed);
+  CHECK_FALSE(world.unfinished());
+  CHECK(world.count(web, TaskState::assigned) == 1);
+  world.lose(7);
+  CHECK_FALSE(world.unfinished());
+  CHECK(world.count(web, TaskState::assigned) == 6);
+}
+
+TEST_CASE("pending tasks take all the room that becomes free, however many turns that needs") {
+  StepwiseWorld world(2);
+  model::ServiceSpec spec = World::spec("first", 800);
+  spec.task.reservations.emplace().nano_cpus = 10'000'000;  // 400 fit on a node
+  const model::ServiceId first = world.run(spec);
+  spec.name = "second";
+  const model::ServiceId second = world.run(spec);
+  CHECK(world.running(second) == 0);
+  REQUIRE(world.scale(first, 650));
+  world.settle();
+  CHECK(world.running(second) == 150);
+  world.join();
+  world.settle();
+  CHECK(world.running(second) == 550);
+}
+
+TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
+  StepwiseWorld world;
+  model::ServiceSpec spec = World::spec("web", 1000);
+  spec.update.emplace().delay = 1min;
+  const model::ServiceId web = world.run(spec);
+  ++spec.task.force_update;
+  world.change(web, spec);
+  world.settle();
+  CHECK(world.tasks(web).size() == 1001);
+  world.pass(1min);
+  CHECK(world.count(web, TaskState::assigned) == 1);
+  CHECK_FALSE(world.unfinished());
+
+  INFO("and all the rest at once takes many");
+  spec.update = {.parallelism = 0};
+  world.change(web, spec);
+  world.settle();
+  world.pass(1min);
+  world.finish();
+  CHECK(world.store().service(web)->update_status->state == model::UpdateState::completed);
+  CHECK(world.running(web) == 1000);
+  CHECK(world.count(web, TaskState::shutdown) == 1000);
+}
+
+TEST_CASE("a job begins its next slot in one short turn, however many it has completed") {
+  StepwiseWorld world;
+  model::ServiceSpec spec = World::spec("job", 0);
+  spec.mode = model::ReplicatedJob{1, 400};
+  const model::ServiceId job = world.create(spec);
+  for (size_t done = 0; done < 400; ++done) {
+    REQUIRE(world.tasks(job).size() == done + 1);
+    world.report(*world.tasks(job).back(), TaskState::complete);
+  }
+  CHECK(world.tasks(job).size() == 400);
+}
+
+TEST_CASE("a job isn't complete for its dependants while it has slots yet to be created") {
+  StepwiseWorld world(200);
+  model::ServiceSpec app = World::spec("app", 1);
+  app.labels["skep.depends-on"] = "job:completed";
+  const model::ServiceId waiting = world.create(app);
+  for (const char* name : {"a", "b", "c"}) world.create(name, 500);  // they delay the job's turns
+  model::ServiceSpec spec = World::spec("job", 0);
+  spec.mode = GENERATE(model::Mode(model::GlobalJob{}), model::Mode(model::ReplicatedJob{0, 200}));
+  const model::ServiceId job = world.create(spec);
+  for (int turn = 0; world.count(job, TaskState::complete) < 200; ++turn) {
+    REQUIRE(turn < 1000);
+    REQUIRE(model::is_waiting(*world.store().service(waiting)));
+    world.ask([&](store::Draft& draft) {
+      for (const auto& task : world.tasks(job)) {
+        if (task->node)
+          planner::report_status(draft, task->node, {{task->id, {TaskState::complete}}},
+                                 world.now());
+      }
+      return 0;
+    });
+  }
+  world.finish();
+  CHECK_FALSE(model::is_waiting(*world.store().service(waiting)));
+}
+
+TEST_CASE("more tasks than the managers can hold are refused with the limit, and fewer never are") {
+  StepwiseWorld world(3);
+  const auto refusal = [&](uint64_t replicas) {
+    const auto made = world.ask([&](store::Draft& draft) {
+      return planner::create_service(draft, World::spec("more", replicas), world.ids());
+    });
+    REQUIRE_FALSE(made);
+    CHECK_FALSE(world.store().service_by_name("more"));
+    return made.error().message;
+  };
+  const model::ServiceId a = world.create("a", 1'000'000);
+  world.create("b", 999'999);
+  CHECK(refusal(2) ==
+        "with service more the cluster would have 2000001 tasks; the limit is 2000000");
+  world.ask([&](store::Draft& draft) {
+    model::Node node = *draft.node(world.node(0));
+    node.manager.emplace();
+    return draft.put(node), 0;
+  });
+  CHECK(refusal(1).ends_with(
+      "the limit is 1048576, because the manager node1 has 8192 MiB of memory"));
+  CHECK(world.scale(a, 900'000));
+  CHECK_FALSE(world.scale(a, 900'001));
+}
+
+TEST_CASE("a removed node gets a row of its own only if all managers can read it, and expires") {
+  World world(4);
+  store::Draft draft(world.store());
+  const auto has_row = [&](size_t node) {
+    return draft.get(model::RemovedNodeId{world.node(node).bits}) != nullptr;
+  };
+  REQUIRE(planner::remove_node(draft, world.node(3), true, world.now()));
+  REQUIRE(planner::remove_node(draft, world.node(2), true, world.now()));
+  CHECK(has_row(3));
+  model::Cluster cluster = *draft.cluster();
+  cluster.feature_level = model::FeatureLevel::deploys;
+  draft.put(cluster);
+  REQUIRE(planner::remove_node(draft, world.node(1), true, world.now() + 48h));
+  CHECK_FALSE(has_row(3));
+  CHECK_FALSE(has_row(1));
+  CHECK(draft.cluster()->blocked_nodes.size() == 1);
+}
+
+}  // namespace
+}  // namespace skep::test
