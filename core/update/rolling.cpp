@@ -94,7 +94,7 @@ bool Updater::Pass::read(model::Slot slot) {
   slots_.last_settled = std::max(slots_.last_settled, after.settled_at);
   slots_.queued.erase(slot);
   slots_.roomless.erase(slot);
-  if (!after.counts && after.marks.none()) slots_.facts.erase(slot);
+  if (!after.counts && after.marks == SlotFacts().marks) slots_.facts.erase(slot);
   return update.may_swap();
 }
 

@@ -8,7 +8,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <bitset>
+#include <array>
 #include <optional>
 #include <vector>
 
@@ -58,11 +58,9 @@ enum class Mark : uint8_t {
 inline constexpr size_t kMarks = static_cast<size_t>(Mark::overdue) + 1;
 
 struct SlotFacts {
-  void set(Mark mark, bool holds = true) {
-    if (holds) marks.set(static_cast<size_t>(mark));
-  }
+  void set(Mark mark, bool holds = true) { marks[static_cast<size_t>(mark)] |= holds; }
 
-  std::bitset<kMarks> marks;
+  std::array<bool, kMarks> marks{};
   bool counts = false;         // it takes part in the update
   model::WallTime expires_at;  // when time alone changes the slot; zero: never
   model::WallTime settled_at;  // when this update's task ran or failed

@@ -41,7 +41,8 @@ Status acceptable(const std::vector<store::Part>& parts) {
                                         std::to_string(raft::kUncommittedBytesMax));
 }
 
-// A request that changed nothing may have compared many rows.
+// Each request costs an answer. One that changed nothing may have compared many rows.
+constexpr size_t kAnswerWeight = 1;
 constexpr size_t kUnchangedWeight = 8;
 
 // About how many tasks' changes cost as much as this one with its consequences.
@@ -281,7 +282,7 @@ std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
     size_t seen = draft.journal().size();
     waiting.verdict = waiting.request(draft);
     if (waiting.verdict && waiting.id) draft.answer(waiting.id, *waiting.verdict);
-    if (seen == draft.journal().size()) weight += kUnchangedWeight;
+    weight += seen == draft.journal().size() ? kUnchangedWeight : kAnswerWeight;
     for (; seen < draft.journal().size(); ++seen)
       weight += weight_of(draft.journal()[seen], store_);
     batch.push_back(std::move(waiting));
