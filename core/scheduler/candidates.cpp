@@ -18,6 +18,7 @@ void refresh_member(NodePool& pool, const Demand& demand, model::NodeId node,
   NodePool::Member& member = pool.members[node];
   bool eligible = member.place.has_value();
   if (eligible) member.branch->erase(*std::exchange(member.place, std::nullopt));
+  if (!eligible) pool.excluded.erase(node);
   if (load == nullptr) {
     pool.members.erase(node);
     return;
@@ -28,6 +29,7 @@ void refresh_member(NodePool& pool, const Demand& demand, model::NodeId node,
     eligible = takes_tasks(*member.row) && model::matches_all(demand.constraints, *member.row);
   }
   if (eligible) member.place = member.branch->emplace(load->active_tasks, node).first;
+  if (!eligible) pool.excluded.insert(node);
 }
 
 }  // namespace
@@ -85,10 +87,10 @@ const NodePool& NodePools::pool_for(const Demand& demand, NodeLoads& loads, stor
 
 Candidates::Candidates(const store::View& view, const NodeLoads& loads, const NodePool& pool,
                        const Demand& demand, model::WallTime now)
-    : view_(view), loads_(loads), demand_(demand), now_(now) {
+    : view_(view), loads_(loads), pool_(pool), demand_(demand), now_(now) {
   std::unordered_map<const NodePool::ByLoad*, size_t> tasks;
   if (pool.branches.size() > 1) {
-    for (const auto& [node, presence] : loads.nodes_of(demand.key.service)) {
+    for (const auto& [node, presence] : loads.footprint(demand.key.service).nodes) {
       ++looked_at_;
       const auto member = pool.members.find(node);
       if (member != pool.members.end())
@@ -121,12 +123,28 @@ model::NodeId Candidates::pop(Branch& branch) {
   return node;
 }
 
+// The lowest number of the service's tasks on a node of the pool.
+size_t Candidates::fewest_of_service() const {
+  std::map<int32_t, size_t> nodes = loads_.footprint(demand_.key.service).nodes_by_active;
+  size_t without = pool_.members.size();
+  for (const auto& [tasks, count] : nodes) without -= count;
+  nodes[0] = without;
+  for (const model::NodeId node : pool_.excluded)
+    --nodes[loads_.presence(demand_.key.service, node).active];
+  const auto first =
+      std::ranges::find_if(nodes, [](const auto& entry) { return entry.second > 0; });
+  return static_cast<size_t>(first->first);
+}
+
 void Candidates::settle(Branch& branch) {
   Refusals ignored;
   for (branch.settled = true;; pop(branch)) {
     for (; branch.next != branch.end; ++branch.next) {
       const auto [tasks, node] = *branch.next;
-      if (!branch.ranked.empty() && branch.ranked.front() < Rank{0, 0, tasks, node}) break;
+      if (!fewest_ && looked_at_ > pool_.excluded.size()) fewest_ = fewest_of_service();
+      if (!branch.ranked.empty() &&
+          branch.ranked.front() < Rank{0, fewest_.value_or(0), tasks, node})
+        break;
       rank(branch, node);
     }
     if (branch.ranked.empty()) return;

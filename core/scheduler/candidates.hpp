@@ -5,8 +5,8 @@
 // and it is kept between decisions.
 //
 // A node ranks by its failures of the service, its tasks of the service, and then its load. So the
-// emptiest node that has neither failures nor such tasks beats all that follow it, and the search
-// stops there. It reads the whole pool only if the service is on every node, or no node takes it.
+// emptiest node that has no failures and the fewest such tasks beats all that follow it, and the
+// search stops there. It reads the whole pool if none of those passes the filters.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -44,7 +44,8 @@ struct NodePool {
   };
   std::map<std::vector<std::string>, ByLoad> branches;  // by label values
   std::unordered_map<model::NodeId, Member> members;
-  size_t changes_seen = 0;  // of NodeLoads::changes()
+  std::set<model::NodeId> excluded;  // the members without a place
+  size_t changes_seen = 0;           // of NodeLoads::changes()
 };
 
 // A cache: it changes no decision.
@@ -95,17 +96,20 @@ class Candidates {
   };
 
   void rank(Branch& branch, model::NodeId node);
+  size_t fewest_of_service() const;
   void settle(Branch& branch);
   static model::NodeId pop(Branch& branch);
   static bool better(const Branch& a, const Branch& b);
 
   const store::View& view_;
   const NodeLoads& loads_;
+  const NodePool& pool_;
   const Demand& demand_;
   model::WallTime now_;
   std::vector<Branch> branches_;
   std::map<std::vector<std::string>, size_t> totals_;  // by prefix of the label values
   Branch* best_ = nullptr;
+  std::optional<size_t> fewest_;  // worked out once the search has cost as much
   size_t looked_at_ = 0;
 };
 

@@ -35,15 +35,14 @@ size_t NodeLoad::recent_failures(const model::SpecKey& spec, model::WallTime now
                                            [&](auto when) { return now - when < kFailureWindow; }));
 }
 
-const std::unordered_map<model::NodeId, Presence>& NodeLoads::nodes_of(
-    model::ServiceId service) const {
-  static const std::unordered_map<model::NodeId, Presence> none;
-  const auto found = presences_.find(service);
-  return found == presences_.end() ? none : found->second;
+const Footprint& NodeLoads::footprint(model::ServiceId service) const {
+  static const Footprint none;
+  const auto found = footprints_.find(service);
+  return found == footprints_.end() ? none : found->second;
 }
 
 Presence NodeLoads::presence(model::ServiceId service, model::NodeId node) const {
-  const auto& nodes = nodes_of(service);
+  const auto& nodes = footprint(service).nodes;
   const auto found = nodes.find(node);
   return found == nodes.end() ? Presence() : found->second;
 }
@@ -75,13 +74,16 @@ void NodeLoads::count(const store::View& view, const Task& task, int32_t by) {
   if (!task.node || task.ended()) return;
   if (const auto load = loads_.find(task.node); load != loads_.end())
     by > 0 ? load->second.add(view, task) : load->second.remove(view, task);
-  if (is_active(task)) note_change(task.node);
-  auto& nodes = presences_[task.service];
+  auto& [nodes, by_active] = footprints_[task.service];
   Presence& presence = nodes[task.node];
-  presence.active += is_active(task) ? by : 0;
+  if (is_active(task)) {
+    note_change(task.node);
+    if (presence.active > 0 && --by_active[presence.active] == 0) by_active.erase(presence.active);
+    if ((presence.active += by) > 0) ++by_active[presence.active];
+  }
   presence.outgoing += task.outgoing ? by : 0;
   if ((presence.tasks += by) == 0) nodes.erase(task.node);
-  if (nodes.empty()) presences_.erase(task.service);
+  if (nodes.empty()) footprints_.erase(task.service);
 }
 
 void NodeLoads::note_change(model::NodeId node) {

@@ -62,6 +62,12 @@ struct Presence {
   int32_t outgoing = 0;
 };
 
+// Where one service's tasks are.
+struct Footprint {
+  std::unordered_map<model::NodeId, Presence> nodes;
+  std::map<int32_t, size_t> nodes_by_active;  // how many have that many active tasks, from 1 on
+};
+
 // The order of its maps must never reach a decision.
 class NodeLoads {
  public:
@@ -69,8 +75,8 @@ class NodeLoads {
   void follow(const store::View& view, const store::RowChange& change);
 
   const std::unordered_map<model::NodeId, NodeLoad>& all() const { return loads_; }
-  // The nodes that have tasks of the service, removed ones too. Valid until the next change.
-  const std::unordered_map<model::NodeId, Presence>& nodes_of(model::ServiceId service) const;
+  // Valid until the next change.
+  const Footprint& footprint(model::ServiceId service) const;
   Presence presence(model::ServiceId service, model::NodeId node) const;
 
   // The nodes whose row or number of active tasks has changed since forget_changes(), oldest first.
@@ -85,7 +91,7 @@ class NodeLoads {
   void note_failure(const model::Task& before, const model::Task& after);
 
   std::unordered_map<model::NodeId, NodeLoad> loads_;
-  std::unordered_map<model::ServiceId, std::unordered_map<model::NodeId, Presence>> presences_;
+  std::unordered_map<model::ServiceId, Footprint> footprints_;
   std::vector<model::NodeId> changes_;
 };
 

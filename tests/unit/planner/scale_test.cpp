@@ -2,6 +2,7 @@
 // so these tests don't depend on the machine.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
+#include <random>
 
 #include "core/model/rollout.hpp"
 #include "tests/unit/planner/world.hpp"
@@ -99,6 +100,36 @@ TEST_CASE("pending tasks take all the room that becomes free, however many turns
   world.join();
   world.settle();
   CHECK(world.running(second) == 550);
+}
+
+TEST_CASE("the search in a pool chooses the node that a look at all nodes would") {
+  World world(12);
+  std::mt19937 random(GENERATE(1u, 2u, 3u));
+  const std::vector<model::ServiceId> services = {world.create("a", 0), world.create("b", 0),
+                                                  world.create("c", 0)};
+  for (int step = 0; step < 150; ++step) {
+    const size_t other = 1 + random() % (world.nodes() - 1);
+    REQUIRE(world.set_availability(other, random() % 4   ? model::NodeAvailability::active
+                                          : random() % 2 ? model::NodeAvailability::pause
+                                                         : model::NodeAvailability::drain));
+    const model::ServiceId service = services[random() % 3];
+    std::map<size_t, size_t> expected = world.spread(service), all;
+    for (const model::ServiceId one : services) {
+      for (const auto& [node, tasks] : world.spread(one)) all[node] += tasks;
+    }
+    std::set<std::tuple<size_t, size_t, size_t>> ranks;
+    size_t replicas = 0;
+    for (size_t node = 0; node < world.nodes(); ++node) {
+      const size_t own = expected.contains(node) ? expected[node] : 0;
+      replicas += own;
+      if (world.store().node(world.node(node))->spec.availability ==
+          model::NodeAvailability::active)
+        ranks.emplace(own, all[node], node);
+    }
+    ++expected[std::get<2>(*ranks.begin())];
+    REQUIRE(world.scale(service, replicas + 1));
+    REQUIRE(world.spread(service) == expected);
+  }
 }
 
 TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
