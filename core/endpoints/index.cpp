@@ -1,4 +1,4 @@
-// Derives each touched row's entries again and compares them with its previous ones.
+// Derives each touched row's entries again. A service's entries depend on its tasks', so they come last.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/index.hpp"
 
@@ -110,9 +110,30 @@ bool changes_encryption(const store::RowChange& change) {
 }
 
 bool adds_or_removes_ingress(const store::RowChange& change) {
+  if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change))
+    return !cluster->before;  // the stand-in
   const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
   if (!network || (network->before && network->after)) return false;
   return (network->after ? network->after : network->before)->ingress;
+}
+
+bool affects_tasks(const store::Replaced<model::Node>& change) {
+  const auto& [before, after] = change;
+  return live_address(before) != live_address(after) ||
+         inner_address(before) != inner_address(after) ||
+         has_balancer(before) != has_balancer(after) || !same_for_templates(before, after);
+}
+
+// The present spec shows in a task's entries only if its own has other ports or networks.
+bool affects_tasks(const store::Replaced<model::Service>& change, const store::View& view) {
+  const auto& [before, after] = change;
+  if (!before) return false;
+  if (!after || before->ports != after->ports) return true;
+  if (before->spec_version == after->spec_version) return false;
+  const store::Row<model::ServiceSpec> former = view.spec_of(*before);
+  return !former || std::ranges::any_of(view.specs_of(after->id), [&](const auto& spec) {
+    return ports_of(*spec) != ports_of(*former) || spec->task.networks != former->task.networks;
+  });
 }
 
 template <class T>
@@ -128,79 +149,154 @@ void Index::refresh(Id id) {
   replace(id.bits, row ? entries_of(*row) : Entries());
 }
 
-void Index::set_entries(const model::Task& task, Entries entries) {
-  const auto published = entries.find(ingress_);
-  std::set<model::TaskId>& tasks = with_own_ports_[task.service];
-  const bool had_any = !tasks.empty();
-  if (published != entries.end() && std::get<TaskEntry>(published->second).own_ports) {
-    tasks.insert(task.id);
-  } else {
-    tasks.erase(task.id);
-  }
-  if (had_any == tasks.empty()) due_services_.insert(task.service);
-  if (tasks.empty()) with_own_ports_.erase(task.service);
-  replace(task.id.bits, std::move(entries));
-}
-
 Index::Index(const store::View& view) : view_(view) {
-  const auto add = [this](const auto& row) { replace(row->id.bits, entries_of(*row)); };
-  find_ingress();
-  view.each_network(add);
-  view.each_node(add);
-  view.each_node([this](const store::Row<model::Node>& node) { refresh_guests(nullptr, node); });
-  view.each_task([this](const store::Row<model::Task>& task) { note_task(*task); });
-  refresh_silent_tasks();
-  view.each_service(add);
-  due_services_.clear();
-  changes_.clear();
+  refresh_directory();
+  view.each_service([this](const auto& service) { due_services_.insert(service->id); });
 }
 
-std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes) {
-  const auto visit = [this](const store::Row<model::Task>& task) { note_task(*task); };
+bool Index::busy() const {
+  return unread_ || !due_services_.empty() || !due_nodes_.empty() || !walks_.empty();
+}
+
+std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes, size_t step_rows) {
+  const Topic former_ingress = ingress_;
   if (std::ranges::any_of(changes, adds_or_removes_ingress)) {
     find_ingress();
-    view_.each_task(visit);
-    view_.each_service(
-        [this](const store::Row<model::Service>& row) { due_services_.insert(row->id); });
+    view_.each_service([this](const auto& service) { walks_[service->id].reset(); });
   }
-  if (std::ranges::any_of(changes, changes_encryption)) {
-    find_ingress();  // for its stand-in
-    view_.each_network([this](const store::Row<model::Network>& row) { refresh(row->id); });
-    view_.each_node([this](const store::Row<model::Node>& row) { refresh(row->id); });
-  }
+  if (std::ranges::any_of(changes, changes_encryption)) refresh_directory();
   for (const store::RowChange& change : changes) {
     if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-      visit(task->after ? task->after : task->before);
+      follow_task(*task);
     } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
       due_services_.insert(changed_id(*service));
-      const auto& [before, after] = *service;
-      if (before && after && before->spec_version == after->spec_version &&
-          before->ports == after->ports) {
-        continue;
-      }
-      view_.each_task_of_service(changed_id(*service), visit);
+      if (affects_tasks(*service, view_)) walks_[changed_id(*service)].reset();
     } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       refresh(changed_id(*node));
       refresh_guests(node->before, view_.node(changed_id(*node)));
-      if (live_address(node->before) == live_address(node->after) &&
-          inner_address(node->before) == inner_address(node->after) &&
-          has_balancer(node->before) == has_balancer(node->after) &&
-          same_for_templates(node->before, node->after)) {
-        continue;
-      }
-      view_.each_task_of_node(changed_id(*node), visit);
+      if (affects_tasks(*node)) due_nodes_[changed_id(*node)] = true;
     } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
       refresh(changed_id(*network));
     }
   }
-  refresh_silent_tasks();
-  for (const model::ServiceId id : std::exchange(due_services_, {})) refresh(id);
+  refresh_tasks();
+  for (size_t rows = 0; rows < step_rows && busy();) rows += std::max<size_t>(advance(), 1);
+  loaded_ = loaded_ || !busy();
+
   std::vector<Change> differences;
-  for (auto& [topic, change] : std::exchange(changes_, {})) {
-    change.topic = topic;
-    differences.push_back(std::move(change));
+  if (former_ingress && former_ingress != ingress_) {
+    changes_.erase(former_ingress);
+    differences.push_back({.topic = former_ingress, .full = true});
+  }
+  for (auto& [topic, entries] : std::exchange(changes_, {})) {
+    Change& change = differences.emplace_back(Change{topic});
+    for (auto& [key, entry] : entries) {
+      if (entry) {
+        change.upsert.push_back(std::move(*entry));
+      } else {
+        change.remove.push_back(key);
+      }
+    }
   }
   return differences;
+}
+
+void Index::follow_task(const store::Replaced<model::Task>& change) {
+  const auto& [before, after] = change;
+  const model::Task& task = after ? *after : *before;
+  Tally& tally = tallies_[task.service];
+  touched_.insert(task.service);
+  if (!unread_ || task.id < *unread_) {
+    tally.backends += after && is_backend(*after);
+    tally.backends -= before && is_backend(*before);
+  }
+  if (before) withdraw(*before);
+  // A transaction may change a row twice, so `after` need not be the present row.
+  if (store::Row<model::Task> row = view_.task(task.id)) return tasks_.push_back(std::move(row));
+  tally.silent.erase(task.id);
+  if (tally.with_own_ports.erase(task.id) != 0) due_services_.insert(task.service);
+}
+
+size_t Index::advance() {
+  const auto gather = [this](const store::Row<model::Task>& task) { tasks_.push_back(task); };
+  if (!due_services_.empty()) {
+    const model::ServiceId id = due_services_.extract(due_services_.begin()).value();
+    if (!walks_.contains(id)) refresh(id);
+  } else if (!due_nodes_.empty()) {
+    const auto node = due_nodes_.extract(due_nodes_.begin());
+    refresh(node.key());
+    refresh_guests(nullptr, view_.node(node.key()));
+    if (node.mapped()) view_.each_task_of_node(node.key(), gather);
+  } else if (unread_) {
+    view_.walk_tasks(*std::exchange(unread_, std::nullopt), [&](const auto& task) {
+      if (tasks_.size() == kStepRows) {
+        unread_ = task->id;
+        return false;
+      }
+      tallies_[task->service].backends += is_backend(*task);
+      gather(task);
+      return true;
+    });
+  } else {
+    auto& [service, slot] = *walks_.begin();
+    slot = view_.next_slot(service, slot);
+    if (slot) {
+      view_.each_task_of_slot(service, *slot, gather);
+    } else {
+      due_services_.insert(walks_.extract(walks_.begin()).key());
+    }
+  }
+  const size_t count = tasks_.size();
+  refresh_tasks();
+  return count;
+}
+
+void Index::refresh_tasks() {
+  for (const store::Row<model::Task>& task : tasks_) {
+    std::set<model::TaskId>& silent = tallies_[task->service].silent;
+    silent.erase(task->id);
+    if (is_backend(*task) && !live_address(view_.node(task->node))) silent.insert(task->id);
+    touched_.insert(task->service);
+  }
+  for (const model::ServiceId service : touched_) settle(service);
+  for (const store::Row<model::Task>& task : std::exchange(tasks_, {})) {
+    Tally& tally = tallies_.at(task->service);
+    const bool hidden = !tally.silent_serve && tally.silent.contains(task->id);
+    const bool had_none = tally.with_own_ports.empty();
+    tally.with_own_ports.erase(task->id);
+    withdraw(*task);
+    for (auto& [topic, entry] : hidden ? Entries() : entries_of(*task)) {
+      if (std::get<TaskEntry>(entry).own_ports) tally.with_own_ports.insert(task->id);
+      changes_[topic][task->id.bits] = std::make_unique<Entry>(std::move(entry));
+    }
+    if (had_none != tally.with_own_ports.empty()) due_services_.insert(task->service);
+  }
+  for (const model::ServiceId service : std::exchange(touched_, {})) {
+    const Tally& tally = tallies_.at(service);
+    if (tally.backends == 0 && tally.silent.empty() && tally.with_own_ports.empty())
+      tallies_.erase(service);
+  }
+}
+
+// Withdrawing a service's last backends would only turn a short loss of a link into refused
+// connections and failed name lookups.
+void Index::settle(model::ServiceId service) {
+  Tally& tally = tallies_.at(service);
+  const bool serve = !tally.silent.empty() && tally.backends <= tally.silent.size();
+  if (std::exchange(tally.silent_serve, serve) != serve && !tally.silent.empty())
+    walks_[service].reset();
+}
+
+void Index::withdraw(const model::Task& task) {
+  for (const model::NetworkAddress& one : task.addresses)
+    changes_[one.network][task.id.bits].reset();
+  if (task.status.local_address) changes_[ingress_][task.id.bits].reset();
+}
+
+void Index::refresh_directory() {
+  find_ingress();  // for its stand-in
+  view_.each_network([this](const auto& network) { refresh(network->id); });
+  view_.each_node([this](const auto& node) { due_nodes_.try_emplace(node->id); });
 }
 
 // A guest is listed as a task without a service, which nodes of any version understand. It never
@@ -240,44 +336,6 @@ void Index::find_ingress() {
                                 .subnet = kUnusedSubnet,
                                 .gateway = {kUnusedSubnet.address.bits + 1}};
   replace(ingress_.bits, entries_of(stand_in));
-}
-
-void Index::note_task(const model::Task& task) {
-  const store::Row<model::Task> row = view_.task(task.id);
-  if (row && is_backend(*row) && !live_address(view_.node(row->node))) {
-    silent_[task.service].insert(task.id);
-  } else {
-    set_entries(task, row ? entries_of(*row) : Entries());
-    const auto silent = silent_.find(task.service);
-    if (silent == silent_.end()) return;
-    silent->second.erase(task.id);
-  }
-  touched_.insert(task.service);
-}
-
-// Withdrawing a service's last backends would only turn a short loss of a link into refused
-// connections and failed name lookups.
-void Index::refresh_silent_tasks() {
-  for (const model::ServiceId service : std::exchange(touched_, {})) {
-    const std::set<model::TaskId>& silent = silent_.at(service);
-    bool others_serve = false;
-    view_.each_task_of_service(service, [&](const store::Row<model::Task>& task) {
-      others_serve = others_serve || (is_backend(*task) && !silent.contains(task->id));
-    });
-    for (const model::TaskId id : silent) {
-      const store::Row<model::Task> task = view_.task(id);
-      set_entries(*task, others_serve ? Entries() : entries_of(*task));
-    }
-    if (silent.empty()) silent_.erase(service);
-  }
-}
-
-Change Index::full(Topic topic) const {
-  Change change{.topic = topic, .full = true};
-  if (const auto found = topics_.find(topic); found != topics_.end()) {
-    for (const auto& [key, entry] : found->second) change.upsert.push_back(entry);
-  }
-  return change;
 }
 
 // A node that is down stays listed: its tunnels must work the moment it is back. Nothing keeps the
@@ -327,7 +385,9 @@ Index::Entries Index::entries_of(const model::Service& service) const {
   for (const model::NetworkAddress& vip : service.virtual_ips) {
     on(vip.network).virtual_ip = vip.address.address;
   }
-  if (!service.ports.empty() || with_own_ports_.contains(service.id)) {
+  const auto tally = tallies_.find(service.id);
+  if (!service.ports.empty() ||
+      (tally != tallies_.end() && !tally->second.with_own_ports.empty())) {
     on(ingress_).ports = service.ports;
     on(ingress_).allowed_clients = model::stored_allowed_clients(spec->labels);
   }
@@ -338,11 +398,14 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   // The sockets of a task that has ended may still be sending.
   if (!task.node || (task.ended() && !task.status.holds_addresses)) return {};
   if (!task.status.local_address && task.addresses.empty()) return {};
+  const store::Row<model::Service> service = view_.service(task.service);
+  const bool may_publish =
+      service && (!service->ports.empty() || service->spec_version != task.spec_version);
+  if (!may_publish && task.addresses.empty()) return {};
   const store::Row<model::Node> host = view_.node(task.node);
   const model::Ipv4 place = host && is_backend(task) ? tunnel_address(*host) : live_address(host);
   if (!place) return {};
   const NodeEntry node = node_of_task(host, place);
-  const store::Row<model::Service> service = view_.service(task.service);
   const store::Row<model::ServiceSpec> own = view_.spec_of(task);
   const store::Row<model::ServiceSpec> present = service ? view_.spec_of(*service) : own;
   Entries entries;
@@ -362,8 +425,7 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   auto ports = own_ports(*own, *present);
   if (service->ports.empty() && !ports) return entries;
   // The balancer on the backend's own node handles the last hop for a published port.
-  TaskEntry& published =
-      add(ingress_, task.status.local_address, has_balancer(view_.node(task.node)));
+  TaskEntry& published = add(ingress_, task.status.local_address, has_balancer(host));
   published.limited = ports && present->labels.contains(std::string(model::kAllowLabel));
   published.own_ports = std::move(ports);
   return entries;
@@ -371,20 +433,25 @@ Index::Entries Index::entries_of(const model::Task& task) const {
 
 void Index::replace(model::IdBits key, Entries entries) {
   if (const auto before = topics_of_.extract(key)) {
-    for (const Topic topic : before.mapped()) {
-      if (entries.contains(topic)) continue;
-      topics_[topic].erase(key);
-      if (topics_[topic].empty()) topics_.erase(topic);
-      changes_[topic].remove.push_back(key);
-    }
+    for (const Topic topic : before.mapped()) changes_[topic][key].reset();
   }
   for (auto& [topic, entry] : entries) {
     topics_of_[key].push_back(topic);
-    Entry& known = topics_[topic][key];
-    if (known == entry) continue;
-    known = entry;
-    changes_[topic].upsert.push_back(std::move(entry));
+    changes_[topic][key] = std::make_unique<Entry>(std::move(entry));
   }
+}
+
+Snapshot::Snapshot(const store::View& view) {
+  Index index(view);
+  ingress_ = index.ingress();
+  for (Change& change : index.follow({}, SIZE_MAX))
+    topics_[change.topic] = std::move(change.upsert);
+}
+
+Change Snapshot::full(Topic topic) const {
+  Change change{.topic = topic, .full = true};
+  if (const auto found = topics_.find(topic); found != topics_.end()) change.upsert = found->second;
+  return change;
 }
 
 }  // namespace skep::endpoints

@@ -1,12 +1,17 @@
-// The entries of all topics, derived from the store's rows on the leader.
+// Derives the entries of all topics from the store's rows, as a stream of changes.
 //
-// Invariant: after follow() the index equals one built from the same rows. It has no state of its
-// own, so a new leader sends the nodes the same entries. A transaction's cost is linear in the rows
-// it touched. When a node goes down or a service's spec changes, its tasks are visited too.
+// Invariant: once the index isn't busy(), its changes add up to the entries of a Snapshot of the
+// same rows. So every manager arrives at the same entries. The index keeps no entries. A change may
+// therefore repeat an entry, or remove one that doesn't exist.
+//
+// A transaction's cost is linear in the rows it touched. Some work is larger: the rows that exist at
+// the start, and the tasks of a changed node or service. It is done in steps of kStepRows.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -17,50 +22,85 @@ namespace skep::endpoints {
 
 class Index {
  public:
+  // A few milliseconds of work. A step always finishes the node or the slot that it has begun.
+  static constexpr size_t kStepRows = 1'000;
+
   // `view` must outlive the index, and every change to it must be passed to follow().
   explicit Index(const store::View& view);
 
-  // Returns one Change for each topic that `changes` affect. Requires: the view already reflects
-  // them.
-  std::vector<Change> follow(const std::vector<store::RowChange>& changes);
-
-  // All entries of a topic, in order of id; none for an unknown topic.
-  Change full(Topic topic) const;
-  bool empty(Topic topic) const { return !topics_.contains(topic); }
+  // Takes in `changes` and does one step. Returns one Change for each topic that may be affected.
+  // Requires: the view already reflects `changes`.
+  std::vector<Change> follow(const std::vector<store::RowChange>& changes,
+                             size_t step_rows = kStepRows);
+  // Whether steps remain. If so, call follow() again soon, without changes if there are none.
+  bool busy() const;
+  // Whether the rows that existed at the start have all been read.
+  bool loaded() const { return loaded_; }
   // The topic for published ports; none before the cluster is created.
   Topic ingress() const { return ingress_; }
 
  private:
   using Entries = std::map<Topic, Entry>;  // of one row
 
+  // What the entries of a service and of its tasks need to know about the other tasks.
+  struct Tally {
+    size_t backends = 0;
+    std::set<model::TaskId> silent;  // backends on a node that is down, during their grace
+    bool silent_serve = false;       // they are the last backends, and so keep their entries
+    // These keep a service in `ingress` that publishes nothing any more.
+    std::set<model::TaskId> with_own_ports;
+  };
+
   Entries entries_of(const model::Node& node) const;
   Entries entries_of(const model::Network& network) const;
   Entries entries_of(const model::Service& service) const;
   Entries entries_of(const model::Task& task) const;
+  void follow_task(const store::Replaced<model::Task>& change);
+  void find_ingress();
+  void refresh_directory();
   template <class Id>
   void refresh(Id id);
-  void set_entries(const model::Task& task, Entries entries);
   void refresh_guests(const store::Row<model::Node>& before, const store::Row<model::Node>& after);
-  void find_ingress();
-  // Call for each task whose entries may have changed, then call refresh_silent_tasks().
-  void note_task(const model::Task& task);
-  void refresh_silent_tasks();
+  // Does the most urgent piece of the remaining work, and returns the number of tasks it read.
+  size_t advance();
+  // Derives the entries of `tasks_`.
+  void refresh_tasks();
+  void settle(model::ServiceId service);
+  void withdraw(const model::Task& task);
   void replace(model::IdBits key, Entries entries);
 
   const store::View& view_;
   Topic ingress_;
   bool stands_in_ = false;  // ingress_ has no row
-  std::map<Topic, std::map<model::IdBits, Entry>> topics_;
+  bool loaded_ = false;
+  // Not for tasks: their rows say which topics they may be in.
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
-  // Tasks that serve on a node that is down, during their grace. They have entries only while no
-  // other task of their service serves.
-  std::map<model::ServiceId, std::set<model::TaskId>> silent_;
-  // The tasks with `own_ports`. They keep a service in `ingress` that publishes nothing any more.
-  std::map<model::ServiceId, std::set<model::TaskId>> with_own_ports_;
-  // Gathered during one follow(). Services come last, because their entries depend on their tasks'.
-  std::set<model::ServiceId> touched_;  // of the services in `silent_`
+  std::map<model::ServiceId, Tally> tallies_;
+
+  // The remaining work.
   std::set<model::ServiceId> due_services_;
-  std::map<Topic, Change> changes_;
+  std::map<model::NodeId, bool> due_nodes_;                // true: its tasks too
+  std::optional<model::TaskId> unread_ = model::TaskId();  // from here on, no task is counted
+  std::map<model::ServiceId, std::optional<model::Slot>> walks_;  // with the last slot read
+
+  // Gathered during one follow().
+  std::vector<store::Row<model::Task>> tasks_;
+  std::set<model::ServiceId> touched_;
+  std::map<Topic, std::map<model::IdBits, std::unique_ptr<Entry>>> changes_;  // null: removed
+};
+
+// All entries at one moment. It reads all rows in one go.
+class Snapshot {
+ public:
+  explicit Snapshot(const store::View& view);
+
+  // All entries of a topic, in order of id; none for an unknown topic.
+  Change full(Topic topic) const;
+  Topic ingress() const { return ingress_; }
+
+ private:
+  Topic ingress_;
+  std::map<Topic, std::vector<Entry>> topics_;
 };
 
 }  // namespace skep::endpoints

@@ -107,6 +107,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   queue_events.leading = [self] { self->on_leading(); };
   queue_events.following = [self] { self->on_following(); };
   queue_events.reloaded = [self] {
+    self->dispatcher_->on_reloaded();
     self->note_members();
     if (self->options_.lock_changed) self->options_.lock_changed();
     if (self->options_.images_changed) self->options_.images_changed();

@@ -36,11 +36,11 @@ uint64_t digest_of(const endpoints::Table& table) {
 }
 
 std::map<endpoints::Topic, endpoints::Table> topics_of(const store::View& store) {
-  const endpoints::Index index(store);
+  const endpoints::Snapshot all(store);
   std::map<endpoints::Topic, endpoints::Table> tables;
-  tables[endpoints::kDirectory].apply(index.full(endpoints::kDirectory));
-  store.each_network([&](const auto& row) { tables[row->id].apply(index.full(row->id)); });
-  if (!tables.contains(index.ingress())) tables[index.ingress()].apply(index.full(index.ingress()));
+  tables[endpoints::kDirectory].apply(all.full(endpoints::kDirectory));
+  store.each_network([&](const auto& row) { tables[row->id].apply(all.full(row->id)); });
+  if (!tables.contains(all.ingress())) tables[all.ingress()].apply(all.full(all.ingress()));
   return tables;
 }
 

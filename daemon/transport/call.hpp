@@ -40,6 +40,8 @@ class ItemSink {
   // Returns once the item is queued, waiting if the caller reads too slowly. An error means that
   // the stream has ended or the item exceeds the method's limit; the handler should then return.
   virtual asio::awaitable<Status> send(std::string payload) = 0;
+  // Waits until the socket has taken all that is queued. Errors: the stream has ended.
+  virtual asio::awaitable<Status> flushed() = 0;
   virtual bool closed() const = 0;
 };
 

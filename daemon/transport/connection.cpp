@@ -153,8 +153,8 @@ void Connection::schedule_write() {
   });
 }
 
-asio::awaitable<Status> Connection::wait_for_room() {
-  while (!closed() && queued_bytes_ > kSendWaitBytes) {
+asio::awaitable<Status> Connection::wait_for_room(size_t bytes_max) {
+  while (!closed() && queued_bytes_ > bytes_max) {
     boost::system::error_code code;
     co_await drained_.async_wait(asio::redirect_error(asio::use_awaitable, code));
     const asio::cancellation_state state = co_await asio::this_coro::cancellation_state;

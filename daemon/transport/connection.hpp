@@ -53,8 +53,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void start(OnFrame on_frame, OnClosed on_closed);
   void send(const rpc::Frame& frame);
-  // Waits until at most kSendWaitBytes are queued. Errors: the reason why it has closed.
-  asio::awaitable<Status> wait_for_room();
+  // Waits until at most `bytes_max` are queued. Errors: the reason why it has closed.
+  asio::awaitable<Status> wait_for_room(size_t bytes_max = kSendWaitBytes);
   asio::awaitable<Status> send_wait(rpc::Frame frame);
   // Closes the connection for a local reason. Idempotent.
   void close(const Error& reason);

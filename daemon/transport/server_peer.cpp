@@ -77,6 +77,7 @@ class ServerPeer::StreamSink : public ItemSink {
     frame.mutable_item()->set_payload(std::move(payload));
     co_return co_await connection_->send_wait(std::move(frame));
   }
+  asio::awaitable<Status> flushed() override { return connection_->wait_for_room(0); }
   bool closed() const override { return call_->abandoned || connection_->closed(); }
 
  private:

@@ -23,22 +23,18 @@ void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_name(node.name);
 }
 
-// Each add_entry returns the number of bytes it added.
-size_t add_entry(const endpoints::NodeEntry& node, rpc::TopicPage& page) {
-  rpc::NodeEntry* out = page.add_nodes();
-  write_node(node, out);
-  return out->ByteSizeLong();
+void add_entry(const endpoints::NodeEntry& node, rpc::TopicPage& page) {
+  write_node(node, page.add_nodes());
 }
 
-size_t add_entry(const endpoints::NetworkEntry& network, rpc::TopicPage& page) {
+void add_entry(const endpoints::NetworkEntry& network, rpc::TopicPage& page) {
   rpc::NetworkEntry* out = page.add_networks();
   codec::encode(network, out->mutable_network());
   out->set_tunnel_port(network.tunnel_port);
   out->set_encrypted(network.encrypted);
-  return out->ByteSizeLong();
 }
 
-size_t add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
+void add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
   rpc::ServiceEntry* out = page.add_services();
   out->set_id(codec::encode_id(service.id));
   codec::encode(service.names, out->mutable_names());
@@ -48,10 +44,9 @@ size_t add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
   const bool limited = !service.allowed_clients.empty();
   for (const model::PortConfig& port : service.ports)
     codec::encode(port, limited ? out->add_limited_ports() : out->add_ports());
-  return out->ByteSizeLong();
 }
 
-size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
+void add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
   rpc::TaskEntry* out = page.add_tasks();
   out->set_id(codec::encode_id(task.id));
   out->set_service(codec::encode_id(task.service));
@@ -68,7 +63,6 @@ size_t add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
     for (const model::PortConfig& port : *task.own_ports)
       codec::encode(port, task.limited ? out->add_limited_ports() : out->add_own_ports());
   }
-  return out->ByteSizeLong();
 }
 
 Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
@@ -129,28 +123,25 @@ Status read_entries(const Messages& messages, endpoints::Change& change) {
 
 }  // namespace
 
-std::vector<std::string> encode_pages(const endpoints::Change& change, uint64_t generation) {
-  std::vector<std::string> pages;
-  auto upsert = change.upsert.begin();
-  auto remove = change.remove.begin();
+std::string encode_entry(const endpoints::Entry& entry) {
   rpc::TopicPage page;
-  do {
-    page.Clear();
-    page.set_topic(codec::encode_id(change.topic));
-    page.set_base(change.full ? 0 : generation - 1);
-    page.set_generation(generation);
-    size_t bytes = 0;
-    for (; upsert != change.upsert.end() && bytes < kTopicPageBytes; ++upsert) {
-      bytes += std::visit([&](const auto& entry) { return add_entry(entry, page); }, *upsert);
-    }
-    for (; remove != change.remove.end() && bytes < kTopicPageBytes; ++remove) {
-      page.add_remove(codec::id_bytes(*remove));
-      bytes += codec::kIdBytes;
-    }
-    page.set_more(upsert != change.upsert.end() || remove != change.remove.end());
-    pages.push_back(page.SerializeAsString());
-  } while (page.more());
-  return pages;
+  std::visit([&page](const auto& one) { add_entry(one, page); }, entry);
+  return page.SerializeAsString();
+}
+
+std::string encode_removal(model::IdBits key) {
+  rpc::TopicPage page;
+  page.add_remove(codec::id_bytes(key));
+  return page.SerializeAsString();
+}
+
+std::string encode_page_fields(endpoints::Topic topic, uint64_t base, bool more) {
+  rpc::TopicPage page;
+  page.set_topic(codec::encode_id(topic));
+  page.set_base(base);
+  page.set_generation(base + 1);
+  page.set_more(more);
+  return page.SerializeAsString();
 }
 
 Result<TopicPage> decode_page(const std::string& bytes) {

@@ -1,23 +1,23 @@
 // Encodes endpoint feed changes as pages of bytes, and decodes them.
 //
-// Pages don't depend on the receiver, so the manager encodes a change once for all nodes.
+// Protobuf merges messages that are concatenated. So the manager encodes an entry once for all nodes,
+// and a page is any number of such parts together with its own fields.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <cstdint>
 #include <string>
-#include <vector>
 
 #include "core/endpoints/entries.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::transport {
 
-// A page is closed at this size, which it may exceed by one entry.
-inline constexpr size_t kTopicPageBytes = 256 << 10;
-
-// Returns at least one serialised rpc::TopicPage. A delta applies to the previous generation.
-std::vector<std::string> encode_pages(const endpoints::Change& change, uint64_t generation);
+// The parts of a serialised rpc::TopicPage.
+std::string encode_entry(const endpoints::Entry& entry);
+std::string encode_removal(model::IdBits key);
+// The page leads from generation `base` to the next one. With 0 it is part of the full state.
+std::string encode_page_fields(endpoints::Topic topic, uint64_t base, bool more);
 
 struct TopicPage {
   endpoints::Change change;  // this page's part of it

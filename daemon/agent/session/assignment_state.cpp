@@ -13,6 +13,29 @@
 
 namespace skep::agent {
 
+void HeldTopics::note(const rpc::AssignmentsItem& item) {
+  if (item.full()) arriving_.clear();
+  for (const std::string& topic : item.closed_topics()) arriving_.erase(topic);
+  for (const rpc::TopicDigest& one : item.digests()) arriving_[one.topic()] = one.digest();
+  if (!item.more()) held_ = arriving_;
+}
+
+void HeldTopics::offer(rpc::AssignmentsRequest& request) const {
+  constexpr int kTopicsMax = 128;  // a request may have 4 KiB; the others come in full
+  request.clear_held();
+  for (const auto& [topic, digest] : held_) {
+    if (request.held_size() == kTopicsMax) return;
+    rpc::TopicDigest* out = request.add_held();
+    out->set_topic(topic);
+    out->set_digest(digest);
+  }
+}
+
+uint64_t HeldTopics::digest(endpoints::Topic topic) const {
+  const auto found = held_.find(codec::encode_id(topic));
+  return found == held_.end() ? 0 : found->second;
+}
+
 Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   if (!item.full() && (!has_full_ || item.base() != generation_)) {
     return fail(ErrorKind::conflict,
@@ -26,6 +49,7 @@ Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   generation_ = item.generation();
   has_full_ = true;
   more_ = item.more();
+  if (!more_) offered_ = {};
   return {};
 }
 
@@ -65,7 +89,7 @@ Status AssignmentState::apply_topics(const rpc::AssignmentsItem& item) {
   for (const std::string& bytes : item.topic_pages()) {
     SKEP_TRY_ASSIGN(transport::TopicPage page, transport::decode_page(bytes));
     const endpoints::Change& part = page.change;
-    uint64_t& known = topics_[part.topic];
+    uint64_t& known = topics_.try_emplace(part.topic, offered_.digest(part.topic)).first->second;
     if (!part.full && page.base != known) {
       return fail(ErrorKind::conflict, "a gap in the endpoints of network " + part.topic.str());
     }

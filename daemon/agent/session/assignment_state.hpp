@@ -9,6 +9,7 @@
 
 #include <map>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "core/model/result.hpp"
@@ -16,12 +17,33 @@
 
 namespace skep::rpc {
 class AssignmentsItem;
-}
+class AssignmentsRequest;
+}  // namespace skep::rpc
 
 namespace skep::agent {
 
+// The digests of the topics that the node has. They outlast a stream, so that the next one can go on
+// from them. A leader before 1.0 sends none, and ignores them.
+class HeldTopics {
+ public:
+  // Call for each item. Its digests count once its state is complete.
+  void note(const rpc::AssignmentsItem& item);
+  // Lists them in the request for a new stream.
+  void offer(rpc::AssignmentsRequest& request) const;
+  // 0 if the node doesn't have the topic.
+  uint64_t digest(endpoints::Topic topic) const;
+
+ private:
+  std::map<std::string, uint64_t> held_;  // by encoded id
+  std::map<std::string, uint64_t> arriving_;
+};
+
 class AssignmentState {
  public:
+  // `offered` is what the stream's request has listed.
+  explicit AssignmentState(HeldTopics offered) : offered_(std::move(offered)) {}
+  AssignmentState() = default;
+
   // Errors: conflict for a gap, invalid for a malformed item. In both cases the caller must reopen
   // the stream, which then starts with the full state.
   Status apply(const rpc::AssignmentsItem& item);
@@ -45,6 +67,7 @@ class AssignmentState {
   Status apply_volumes(const rpc::AssignmentsItem& item);
   Status apply_topics(const rpc::AssignmentsItem& item);
 
+  HeldTopics offered_;  // until the first state is complete
   uint64_t generation_ = 0;
   bool has_full_ = false;
   bool more_ = false;  // more items of this state will follow

@@ -179,6 +179,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<TunnelDialer> tunnels;
   std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   StatusQueue queue;
+  HeldTopics held_topics;
   LinkPtr current;                          // the link whose session stands
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
   std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
@@ -505,18 +506,21 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
   rpc::AssignmentsRequest request;
   request.set_session(link->session);
   while (link->open()) {
-    const auto state = std::make_shared<AssignmentState>();
+    held_topics.offer(request);
+    const auto state = std::make_shared<AssignmentState>(held_topics);
     const auto again = std::make_shared<bool>(false);
     RpcClient::OnItem on_item = [this, state, again](const std::string& payload) -> Status {
       rpc::AssignmentsItem item;
       Status applied = fail(ErrorKind::invalid, "a bad assignments message");
       const bool parsed = item.ParseFromString(payload);
+      if (parsed) held_topics.note(item);
       if (parsed && events.on_item) {
         if (!stopped) events.on_item(item);
         return {};
       }
       if (parsed) applied = state->apply(item);
       *again = !applied;
+      if (!applied) held_topics = {};
       if (!applied || !state->complete()) return applied;
       const auto news = state->take_network_changes(options.credentials.identity.node);
       if (news && events.on_networks && !stopped) events.on_networks(*news);
@@ -689,6 +693,7 @@ void AgentSession::describe(model::NodeDescription description) {
 }
 
 void AgentSession::reconnect(const std::string& why) {
+  state_->held_topics = {};  // the caller may suspect the node's copies
   state_->reconnect(why);
 }
 

@@ -11,22 +11,51 @@
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
+namespace {
 
-AssignmentFeed::Sent AssignmentFeed::sent_of(const model::Task& task) const {
-  const model::SpecKey key{task.service, task.spec_version};
-  const auto spec = sent_specs_.find(key);
-  const bool has_files = spec != sent_specs_.end() && !spec->second.empty();
-  return {task.desired, key, task.addresses, has_files && task.wanted() && !task.ended()};
+model::SpecKey spec_key_of(const model::Task& task) {
+  return {task.service, task.spec_version};
+}
+
+bool needs_files(const model::Task& task) {
+  return task.wanted() && !task.ended();
+}
+
+FeedSources::Spec encode_assigned_spec(const store::View& view, const model::SpecKey& key) {
+  const store::Row<model::ServiceSpec> spec = view.spec(key);
+  SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
+  rpc::AssignmentsItem item;
+  rpc::AssignedSpec* out = item.add_specs();
+  out->set_service(codec::id_bytes(key.service.bits));
+  out->set_version(key.version);
+  codec::encode(spec->task, out->mutable_spec());
+  codec::encode(spec->labels, out->mutable_service_labels());
+  FeedSources::Spec encoded{item.SerializeAsString()};
+  for (const model::FileKind* kind : model::kFileKinds) {
+    for (const model::FileReference& reference : spec->task.container.*kind->references) {
+      // The file of a task that has ended may be gone.
+      if (auto file = store::file_of(view, *kind, reference)) encoded.files[reference.id] = file;
+    }
+  }
+  return encoded;
+}
+
+}  // namespace
+
+AssignmentFeed::~AssignmentFeed() {
+  for (const auto& [key, tasks] : specs_) drop_spec(key);
+  for (const auto& [topic, subscription] : topics_) {
+    if (subscription.open) sources_.endpoints.unsubscribe(topic, stream_);
+  }
 }
 
 // An older node would send an encrypted network's packets in clear.
-bool AssignmentFeed::is_withheld(const store::View& view, endpoints::Topic topic) const {
-  const store::Row<model::Node> node = view.node(node_);
-  const store::Row<model::Cluster> cluster = view.cluster();
-  if (!node || !cluster || topic == endpoints::kDirectory) return false;
-  if (node->description.feature_level >= model::FeatureLevel::networks) return false;
-  const store::Row<model::Network> network = view.network(topic);
-  return model::is_encrypted(network ? network->spec : model::NetworkSpec(), cluster->spec);
+bool AssignmentFeed::is_withheld(endpoints::Topic topic) const {
+  if (can_encrypt_ || topic == endpoints::kDirectory) return false;
+  const store::Row<model::Cluster> cluster = sources_.view.cluster();
+  const store::Row<model::Network> network = sources_.view.network(topic);
+  return cluster &&
+         model::is_encrypted(network ? network->spec : model::NetworkSpec(), cluster->spec);
 }
 
 // Other nodes' attachments matter to the controller alone.
@@ -42,10 +71,9 @@ bool AssignmentFeed::follow_volume(const store::Replaced<model::ClusterVolume>& 
   return true;
 }
 
-// Sends the next changed volume, and returns the number of bytes added.
-size_t AssignmentFeed::add_volume(const store::View& view, rpc::AssignmentsItem& item) {
+size_t AssignmentFeed::add_volume(rpc::AssignmentsItem& item) {
   const model::VolumeId id = dirty_volumes_.extract(dirty_volumes_.begin()).value();
-  const store::Row<model::ClusterVolume> row = view.get(id);
+  const store::Row<model::ClusterVolume> row = sources_.view.get(id);
   if (!row || (row->controller != node_ && !attachment_of(*row, node_))) {
     item.add_remove_volumes(codec::encode_id(id));
     return sizeof id;
@@ -60,148 +88,183 @@ size_t AssignmentFeed::add_volume(const store::View& view, rpc::AssignmentsItem&
 bool AssignmentFeed::follow(const store::RowChange& change) {
   if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change))
     return follow_volume(*volume);
-  const auto* task = std::get_if<store::Replaced<model::Task>>(&change);
-  if (!task) return false;
-  const bool was_here = task->before && task->before->node == node_;
-  const bool is_here = task->after && task->after->node == node_;
-  if (!was_here && !is_here) return false;
-  const model::TaskId id = is_here ? task->after->id : task->before->id;
-  const auto known = sent_.find(id);
-  if (is_here && known != sent_.end() && known->second == sent_of(*task->after)) return false;
-  dirty_.insert(id);
+  if (generation_ == 0) return false;  // the first item reads the rows
+  if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change))
+    return follow_task(*task);
+  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
+  return node && node->after && node->after->id == node_ && follow_node(*node->after);
+}
+
+bool AssignmentFeed::follow_task(const store::Replaced<model::Task>& change) {
+  const auto& [before, after] = change;
+  const bool was_here = before && before->node == node_;
+  const bool is_here = after && after->node == node_;
+  const model::TaskId id = (after ? after : before)->id;
+  if ((!was_here && !is_here) || deferred_.contains(id)) return false;
+  if (dirty_.contains(id)) return true;
+  if (was_here && is_here && before->desired == after->desired &&
+      before->spec_version == after->spec_version && before->addresses == after->addresses &&
+      (needs_files(*before) == needs_files(*after) ||
+       sources_.specs.at(spec_key_of(*before)).files.empty())) {
+    return false;
+  }
+  dirty_[id] = was_here ? before : nullptr;
   return true;
 }
 
-bool AssignmentFeed::follow_guests(const model::Node& node) {
+// The node's row lists the overlays of its plain containers.
+bool AssignmentFeed::follow_node(const model::Node& node) {
   std::set<endpoints::Topic> networks;
   for (const model::OverlayGuest& guest : node.guests) {
     if (guest.address) networks.insert(guest.network);
   }
-  if (std::exchange(guest_networks_, networks) == networks) return false;
-  needs_stale_ = true;
+  const bool can_encrypt = node.description.feature_level >= model::FeatureLevel::networks;
+  if (networks == guest_networks_ && can_encrypt == can_encrypt_) return false;
+  guest_networks_ = std::move(networks);
+  can_encrypt_ = can_encrypt;
+  topics_stale_ = true;
   return true;
 }
 
-std::optional<std::string> AssignmentFeed::next(const store::View& view, EndpointFeed& endpoints) {
+std::optional<std::string> AssignmentFeed::next() {
   rpc::AssignmentsItem item;
   if (generation_ == 0) {
     item.set_full(true);
-    if (const store::Row<model::Node> node = view.node(node_)) follow_guests(*node);
-    view.each_task_of_node(node_,
-                           [&](const store::Row<model::Task>& task) { dirty_.insert(task->id); });
-    view.each<model::ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
+    if (const store::Row<model::Node> node = sources_.view.node(node_)) follow_node(*node);
+    sources_.view.each_task_of_node(node_,
+                                    [this](const auto& task) { dirty_[task->id] = nullptr; });
   }
-  const endpoints::Topic ingress =
-      is_withheld(view, endpoints.ingress()) ? endpoints::kDirectory : endpoints.ingress();
-  const bool new_ingress = std::exchange(ingress_, ingress) != ingress;
-  const bool changed = item.full() || !dirty_.empty() || new_ingress || needs_stale_;
-  needs_stale_ = changed;
+  std::string encoded;  // begins with the specs; protobuf merges concatenated messages
   size_t bytes = 0;
-  while (!dirty_.empty() && bytes < kItemBytes) {
-    const model::TaskId id = *dirty_.begin();
-    dirty_.erase(dirty_.begin());
-    const store::Row<model::Task> task = view.task(id);
-    if (task && task->node == node_) {
-      bytes += add_task(view, task, item);
-    } else if (sent_.erase(id) != 0) {
-      *item.add_remove() = codec::id_bytes(id.bits);
-      bytes += item.remove(item.remove_size() - 1).size();
-    }
-  }
-  if (item.remove_size() > 0) forget_unused_specs();
-  // Topics are read only after all tasks are sent, and no page is sent after its topic is closed.
-  if (dirty_.empty() && pages_.empty()) {
-    if (std::exchange(needs_stale_, false)) {
-      choose_files(item);
-      choose_topics(view, item);
-    }
-    for (auto& [topic, known] : topics_) known = endpoints.read(topic, known, pages_);
-  }
-  if (!changed && !more_ && pages_.empty() && dirty_volumes_.empty()) return std::nullopt;
-  while (!dirty_volumes_.empty() && bytes < kItemBytes) bytes += add_volume(view, item);
-  while (!needs_stale_ && !unsent_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
-  for (; !pages_.empty() && bytes < kItemBytes; pages_.pop_front()) {
-    item.add_topic_pages(*pages_.front());
-    bytes += pages_.front()->size();
-  }
-  more_ = needs_stale_ || !unsent_files_.empty() || !pages_.empty() || !dirty_volumes_.empty();
+  // Tasks come first, because they decide which files and topics the node needs.
+  while (!dirty_.empty() && bytes < kItemBytes) bytes += add_task(item, encoded);
+  while (!dirty_volumes_.empty() && bytes < kItemBytes) bytes += add_volume(item);
+  while (!dirty_files_.empty() && bytes < kItemBytes) bytes += add_file(item);
+  const bool promised = std::exchange(more_, bytes >= kItemBytes || !add_pages(item, bytes));
+  if (!promised && bytes == 0 && item.ByteSizeLong() == 0) return std::nullopt;
   item.set_more(more_);
   item.set_base(generation_);
   item.set_generation(++generation_);
-  return item.SerializeAsString();
+  item.AppendToString(&encoded);
+  return encoded;
 }
 
-void AssignmentFeed::choose_files(rpc::AssignmentsItem& item) {
-  unsent_files_.clear();
-  for (const auto& [id, sent] : sent_) {
-    const Files& files = sent_specs_.at(sent.spec);
-    if (sent.needs_files) unsent_files_.insert(files.begin(), files.end());
+size_t AssignmentFeed::add_task(rpc::AssignmentsItem& item, std::string& specs) {
+  const auto unsent = dirty_.extract(dirty_.begin());
+  const store::Row<model::Task>& known = unsent.mapped();
+  const store::Row<model::Task> task = sources_.view.task(unsent.key());
+  size_t bytes = 0;
+  if (task && task->node == node_) {
+    if (const model::SpecKey key = spec_key_of(*task); specs_.try_emplace(key).second) {
+      FeedSources::Spec& spec = sources_.specs[key];
+      if (spec.feeds == 0) spec = encode_assigned_spec(sources_.view, key);
+      ++spec.feeds;
+      specs += spec.item;
+      bytes += spec.item.size();
+    }
+    proto::Task* out = item.add_upsert();
+    codec::encode(*task, out);
+    bytes += out->ByteSizeLong();
+    count(*task, 1);
+  } else if (known) {
+    item.add_remove(codec::encode_id(known->id));
+    bytes += codec::kIdBytes;
   }
-  std::erase_if(sent_files_, [&](const std::string& id) {
-    const bool needed = unsent_files_.erase(id) != 0;
-    if (!needed) item.add_remove_files(id);
-    return !needed;
-  });
+  if (known) count(*known, -1);
+  return bytes;
 }
 
-// Sends the next unsent file, and returns the number of bytes added.
+void AssignmentFeed::count(const model::Task& task, int by) {
+  for (const model::NetworkAddress& address : task.addresses) {
+    Subscription& subscription = topics_[address.network];
+    subscription.tasks += by;
+    topics_stale_ = topics_stale_ || subscription.tasks == 0 || !subscription.open;
+  }
+  const model::SpecKey key = spec_key_of(task);
+  if (needs_files(task)) {
+    for (const auto& [id, spec] : sources_.specs.at(key).files) {
+      files_.try_emplace(id, File{spec}).first->second.tasks += by;
+      dirty_files_.insert(id);
+    }
+  }
+  if ((specs_.at(key) += by) > 0) return;
+  specs_.erase(key);
+  drop_spec(key);
+}
+
+void AssignmentFeed::drop_spec(const model::SpecKey& key) {
+  if (--sources_.specs.at(key).feeds == 0) sources_.specs.erase(key);
+}
+
 size_t AssignmentFeed::add_file(rpc::AssignmentsItem& item) {
-  const auto next = unsent_files_.extract(unsent_files_.begin());
+  const std::string id = dirty_files_.extract(dirty_files_.begin()).value();
+  File& file = files_.at(id);
+  if (file.tasks == 0) {
+    if (file.sent) item.add_remove_files(id);
+    files_.erase(id);
+    return id.size();
+  }
+  if (std::exchange(file.sent, true)) return 0;
   rpc::AssignedFile* out = item.add_files();
-  out->set_id(next.key());
-  codec::encode(*next.mapped(), out->mutable_spec());
-  sent_files_.insert(next.key());
+  out->set_id(id);
+  codec::encode(*file.spec, out->mutable_spec());
   return out->ByteSizeLong();
 }
 
-void AssignmentFeed::choose_topics(const store::View& view, rpc::AssignmentsItem& item) {
-  std::map<endpoints::Topic, uint64_t> wanted = {{endpoints::kDirectory, 0}, {ingress_, 0}};
-  for (const auto& [id, sent] : sent_) {
-    for (const model::NetworkAddress& address : sent.addresses) wanted[address.network] = 0;
+bool AssignmentFeed::add_pages(rpc::AssignmentsItem& item, size_t bytes) {
+  const EndpointFeed& endpoints = sources_.endpoints;
+  const auto catch_up = [&](endpoints::Topic topic, Subscription& subscription) {
+    EndpointFeed::Cursor& cursor = subscription.cursor;
+    if (subscription.told && endpoints.is_current(topic, cursor)) return true;
+    do {
+      if (bytes >= kItemBytes) return false;
+      std::string page = endpoints.read(topic, cursor, kItemBytes - bytes);
+      bytes += page.size();
+      item.add_topic_pages(std::move(page));
+      subscription.told = true;
+      unfinished_ = cursor.rest ? std::optional(topic) : std::nullopt;
+    } while (!endpoints.is_current(topic, cursor));
+    rpc::TopicDigest* out = item.add_digests();
+    out->set_topic(codec::encode_id(topic));
+    out->set_digest(endpoints.digest(topic));
+    return true;
+  };
+  // A node closes topics before it reads pages. So an item must not close one that it has a page of.
+  if (unfinished_) {
+    catch_up(*unfinished_, topics_.at(*unfinished_));
+    return false;
   }
-  for (const endpoints::Topic network : guest_networks_) wanted[network] = 0;
-  std::erase_if(wanted, [&](const auto& one) { return is_withheld(view, one.first); });
-  for (const auto& [topic, known] : topics_) {
-    if (wanted.contains(topic)) {
-      wanted[topic] = known;
+  choose_topics(item);
+  for (auto& [topic, subscription] : topics_) {
+    if (subscription.open && !catch_up(topic, subscription)) return false;
+  }
+  return true;
+}
+
+void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
+  EndpointFeed& endpoints = sources_.endpoints;
+  // Encryption may be switched on at any time, so an older node's topics are always chosen again.
+  if (!topics_stale_ && can_encrypt_ && ingress_ == endpoints.index().ingress()) return;
+  topics_stale_ = false;
+  ingress_ = endpoints.index().ingress();
+  std::set<endpoints::Topic> without_tasks = guest_networks_;
+  without_tasks.insert({endpoints::kDirectory, ingress_});
+  for (const endpoints::Topic topic : without_tasks) topics_[topic];
+  for (auto& [topic, subscription] : topics_) {
+    const bool wanted =
+        (subscription.tasks > 0 || without_tasks.contains(topic)) && !is_withheld(topic);
+    if (wanted == subscription.open) continue;
+    subscription = {.tasks = subscription.tasks, .open = wanted};
+    if (wanted) {
+      endpoints.subscribe(topic, stream_);
+      if (held_.contains(topic)) subscription.cursor = endpoints.resume(topic, held_.at(topic));
     } else {
+      endpoints.unsubscribe(topic, stream_);
       item.add_closed_topics(codec::encode_id(topic));
     }
   }
-  topics_ = std::move(wanted);
-}
-
-// Returns the number of bytes added.
-size_t AssignmentFeed::add_task(const store::View& view, const store::Row<model::Task>& task,
-                                rpc::AssignmentsItem& item) {
-  size_t bytes = 0;
-  const model::SpecKey key{task->service, task->spec_version};
-  if (const auto [known, is_new] = sent_specs_.try_emplace(key); is_new) {
-    const store::Row<model::ServiceSpec> spec = view.spec(key);
-    SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
-    rpc::AssignedSpec* out = item.add_specs();
-    out->set_service(codec::id_bytes(key.service.bits));
-    out->set_version(key.version);
-    codec::encode(spec->task, out->mutable_spec());
-    codec::encode(spec->labels, out->mutable_service_labels());
-    for (const model::FileKind* kind : model::kFileKinds) {
-      for (const model::FileReference& reference : spec->task.container.*kind->references) {
-        // The file of a task that has ended may be gone.
-        if (auto file = store::file_of(view, *kind, reference)) known->second[reference.id] = file;
-      }
-    }
-    bytes += out->ByteSizeLong();
-  }
-  proto::Task* out = item.add_upsert();
-  codec::encode(*task, out);
-  sent_[task->id] = sent_of(*task);
-  return bytes + out->ByteSizeLong();
-}
-
-void AssignmentFeed::forget_unused_specs() {
-  std::set<model::SpecKey> used;
-  for (const auto& [id, sent] : sent_) used.insert(sent.spec);
-  std::erase_if(sent_specs_, [&](const auto& spec) { return !used.contains(spec.first); });
+  held_.clear();
+  std::erase_if(topics_, [](const auto& one) { return one.second.tasks == 0 && !one.second.open; });
 }
 
 }  // namespace skep::manager

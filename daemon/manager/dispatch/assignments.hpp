@@ -4,10 +4,12 @@
 // sent; its own status reports are not echoed, since it can't act on them. Large updates are split
 // across items. A node has a config or a secret only while one of its tasks may still start or run
 // with it. This is pure bookkeeping over the store, and the caller does the sending.
+//
+// Nothing is kept for a task that the node knows: its row says what was sent. The feed only counts
+// how many such tasks use each spec, file and network.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <deque>
 #include <map>
 #include <optional>
 #include <set>
@@ -23,59 +25,96 @@ class AssignmentsItem;
 
 namespace skep::manager {
 
+// What the feeds of all nodes share.
+struct FeedSources {
+  struct Spec {
+    std::string item;  // a serialised AssignmentsItem that has only this spec
+    std::map<std::string, store::Row<model::FileSpec>> files;  // that it refers to, by id
+    size_t feeds = 0;                                          // that use it
+  };
+
+  explicit FeedSources(const store::View& rows) : view(rows), endpoints(rows) {}
+
+  const store::View& view;
+  EndpointFeed endpoints;
+  std::map<model::SpecKey, Spec> specs;
+};
+
+// The topics that a node has from an earlier stream, each with its digest.
+using TopicDigests = std::map<endpoints::Topic, uint64_t>;
+
 class AssignmentFeed {
  public:
-  // An item is closed at this size, which leaves space below the frame limit for the largest spec.
-  static constexpr size_t kItemBytes = 1 << 20;
+  // An item is closed at this size, which it may exceed by one spec or file.
+  static constexpr size_t kItemBytes = 256 << 10;
 
-  explicit AssignmentFeed(model::NodeId node) : node_(node) {}
+  // `sources` must outlive the feed.
+  AssignmentFeed(FeedSources& sources, StreamId stream, model::NodeId node, TopicDigests held = {})
+      : sources_(sources), stream_(stream), node_(node), held_(std::move(held)) {}
+  ~AssignmentFeed();
+  AssignmentFeed(const AssignmentFeed&) = delete;
+  AssignmentFeed& operator=(const AssignmentFeed&) = delete;
 
   // Records an applied change's effect on this node. Returns true if there is something to send.
+  // Must get every change of the node's row, tasks and volumes, and at first its volumes as new rows.
   bool follow(const store::RowChange& change);
-  // The same for the node's own row, which lists the overlays of its plain containers.
-  bool follow_guests(const model::Node& node);
-  // Whether the node receives this topic.
-  bool follows(endpoints::Topic topic) const { return topics_.contains(topic); }
+  // Keeps back the unsent changes of a task, and any further ones, until release().
+  void defer(model::TaskId task) { deferred_.insert(dirty_.extract(task)); }
+  void release(model::TaskId task) { dirty_.insert(deferred_.extract(task)); }
 
   // The next serialised AssignmentsItem, or nullopt if the node is up to date.
-  std::optional<std::string> next(const store::View& view, EndpointFeed& endpoints);
+  std::optional<std::string> next();
+  // Whether the last item promised another.
+  bool more() const { return more_; }
 
  private:
-  size_t add_task(const store::View& view, const store::Row<model::Task>& task,
-                  rpc::AssignmentsItem& item);
-  bool follow_volume(const store::Replaced<model::ClusterVolume>& change);
-  size_t add_volume(const store::View& view, rpc::AssignmentsItem& item);
-  void forget_unused_specs();
-  void choose_files(rpc::AssignmentsItem& item);
-  size_t add_file(rpc::AssignmentsItem& item);
-  void choose_topics(const store::View& view, rpc::AssignmentsItem& item);
-  bool is_withheld(const store::View& view, endpoints::Topic topic) const;
-
-  struct Sent {
-    model::TaskState desired;
-    model::SpecKey spec;
-    std::vector<model::NetworkAddress> addresses;
-    bool needs_files = false;
-    bool operator==(const Sent&) const = default;
+  // Changed tasks, each with its row as the node knows it; null if it doesn't.
+  using Unsent = std::map<model::TaskId, store::Row<model::Task>>;
+  struct File {
+    store::Row<model::FileSpec> spec;
+    int tasks = 0;
+    bool sent = false;
   };
-  Sent sent_of(const model::Task& task) const;
-  using Files = std::map<std::string, store::Row<model::FileSpec>>;  // by id
+  struct Subscription {
+    int tasks = 0;
+    bool open = false;
+    bool told = false;  // the node has had a page of it in this stream
+    EndpointFeed::Cursor cursor;
+  };
 
+  bool follow_task(const store::Replaced<model::Task>& change);
+  bool follow_volume(const store::Replaced<model::ClusterVolume>& change);
+  bool follow_node(const model::Node& node);
+  // Each of these adds the next unsent change of its kind, and returns the number of bytes added.
+  size_t add_task(rpc::AssignmentsItem& item, std::string& specs);
+  size_t add_volume(rpc::AssignmentsItem& item);
+  size_t add_file(rpc::AssignmentsItem& item);
+  // Adds pages until the item, which has `bytes`, is full. Returns true if none remain.
+  bool add_pages(rpc::AssignmentsItem& item, size_t bytes);
+  void count(const model::Task& task, int by);
+  void drop_spec(const model::SpecKey& key);
+  void choose_topics(rpc::AssignmentsItem& item);
+  bool is_withheld(endpoints::Topic topic) const;
+
+  FeedSources& sources_;
+  StreamId stream_;
   model::NodeId node_;
+  TopicDigests held_;        // until the topics are first chosen
   uint64_t generation_ = 0;  // 0: the full state was not sent yet
-  bool more_ = false;        // the last item promised another
-  std::map<model::TaskId, Sent> sent_;
-  // Those of the tasks in sent_, with the files that they refer to. The node drops all others.
-  std::map<model::SpecKey, Files> sent_specs_;
-  std::set<std::string> sent_files_;
-  Files unsent_files_;
-  std::set<model::TaskId> dirty_;
+  bool more_ = false;
+  Unsent dirty_;
+  Unsent deferred_;
+  std::map<model::SpecKey, int> specs_;  // with the number of tasks; the node drops all others
+  std::map<std::string, File> files_;    // by id
+  std::set<std::string> dirty_files_;
   std::set<model::VolumeId> dirty_volumes_;
+  std::map<endpoints::Topic, Subscription> topics_;
+  std::optional<endpoints::Topic> unfinished_;  // its full state has begun, and must go on first
+  // What the choice of topics depends on, besides the tasks.
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> guest_networks_;
-  bool needs_stale_ = true;  // sent_ or ingress_ has changed since files and topics were chosen
-  std::map<endpoints::Topic, uint64_t> topics_;  // each with the generation that was read
-  std::deque<EndpointFeed::Page> pages_;         // read, and not sent yet
+  bool can_encrypt_ = true;
+  bool topics_stale_ = true;
 };
 
 }  // namespace skep::manager

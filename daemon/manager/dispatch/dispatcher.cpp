@@ -20,6 +20,7 @@
 #include "core/planner/volume_requests.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
+#include "daemon/manager/dispatch/assignment_streams.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -114,6 +115,7 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
       detector_(
           loop, queue, [this](model::NodeId node) { end_session(node, "the lease has run out"); },
           alive),
+      streams_(AssignmentStreams::start(loop, queue.store())),
       warnings_([](std::string_view line) { base::log_warning("manager", line); }),
       alive_(std::move(alive)) {}
 
@@ -170,19 +172,13 @@ asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::s
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AssignmentsRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   SKEP_CO_TRY(limits_.admit(session->node, NodeLimits::Call::assignments));
-  session->feed = AssignmentFeed(session->node);  // a reopened stream starts with the full state
-  if (!endpoints_) endpoints_.emplace(queue_.store());
-  while (!session->ended && !sink.closed()) {
-    if (std::optional<std::string> item = session->feed.next(queue_.store(), *endpoints_)) {
-      SKEP_CO_TRY(co_await sink.send(std::move(*item)));
-      continue;
-    }
-    co_await session->task_signal.changed();
-    const auto state = co_await asio::this_coro::cancellation_state;
-    if (state.cancelled() != asio::cancellation_type::none) co_return Status{};
+  TopicDigests held;
+  for (const rpc::TopicDigest& one : request.held()) {
+    SKEP_CO_TRY_ASSIGN(const auto topic,
+                       codec::decode_id_or_none<endpoints::Topic>(one.topic(), "topic"));
+    held[topic] = one.digest();
   }
-  if (!session->ended) co_return Status{};
-  co_return fail(ErrorKind::precondition, *session->ended);
+  co_return co_await streams_->serve(session, std::move(held), sink);
 }
 
 asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller caller,
@@ -359,7 +355,6 @@ void Dispatcher::end_session(model::NodeId node, std::string why) {
 
 void Dispatcher::stop(const std::string& why) {
   for (const auto& [node, session] : std::exchange(sessions_, {})) session->end(why);
-  endpoints_.reset();
   image_keys_.reset();
   detector_.stop();
 }
@@ -377,28 +372,12 @@ void Dispatcher::on_applied(const store::Applied& applied) {
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);
     }
-    const auto tell = [&](model::NodeId node) {
-      const auto it = sessions_.find(node);
-      if (it != sessions_.end()) it->second->assignment_changed(change);
-    };
-    if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-      for (const store::Row<model::Task>& row : {task->before, task->after}) {
-        if (row) tell(row->node);
-      }
-    }
-    if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change)) {
-      for (const store::Row<model::ClusterVolume>& row : {volume->before, volume->after}) {
-        if (!row) continue;
-        tell(row->controller);
-        for (const model::VolumeAttachment& one : row->attachments) tell(one.node);
-      }
-    }
   }
-  if (endpoints_) {
-    for (const endpoints::Topic topic : endpoints_->follow(applied)) {
-      for (const auto& [node, session] : sessions_) session->topic_changed(topic);
-    }
-  }
+  streams_->follow(applied);
+}
+
+void Dispatcher::on_reloaded() {
+  streams_ = AssignmentStreams::start(loop_, queue_.store());
 }
 
 void Dispatcher::log(const store::RowChange& change) {
@@ -418,10 +397,7 @@ void Dispatcher::on_node_changed(const store::Replaced<model::Node>& change) {
     end_session(change.before->id, "this node was removed from the cluster");
     return;
   }
-  if (const auto session = find_session(change.after->id)) {
-    session->node_changed();
-    if (session->feed.follow_guests(*change.after)) session->task_signal.notify();
-  }
+  if (const auto session = find_session(change.after->id)) session->node_changed();
   if (change.after->status.state == model::NodeState::down) detector_.forget(change.after->id);
 }
 

@@ -27,6 +27,8 @@ class OpenTunnelRequest;
 
 namespace skep::manager {
 
+class AssignmentStreams;
+
 class Dispatcher {
  public:
   // The references must stay valid until `alive` expires.
@@ -67,6 +69,8 @@ class Dispatcher {
   void stop(const std::string& why);
   // Wakes the sessions affected by a committed transaction.
   void on_applied(const store::Applied& applied);
+  // Call when a snapshot has replaced the store. Requires: this manager doesn't lead.
+  void on_reloaded();
   // Sends every node the list of managers again.
   void on_managers_changed();
 
@@ -87,7 +91,7 @@ class Dispatcher {
   SessionItems items_;
   FailureDetector detector_;
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
-  std::optional<EndpointFeed> endpoints_;  // from the first session on, while this manager leads
+  std::shared_ptr<AssignmentStreams> streams_;
   // Kept from a node's question until a service changes.
   std::optional<std::set<std::string>> image_keys_;
   // For log lines that a node can cause at will.

@@ -1,4 +1,5 @@
-// A topic that no node has read has no history, and its changes aren't encoded.
+// A full state is read from the live entries over several pages. Its reader then goes through the
+// log from where the full state began, which makes up for what changed meanwhile.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/endpoint_feed.hpp"
 
@@ -8,49 +9,94 @@
 #include "daemon/transport/topic_pages.hpp"
 
 namespace skep::manager {
-namespace {
 
-std::vector<EndpointFeed::Page> shared_pages(const endpoints::Change& change, uint64_t generation) {
-  std::vector<EndpointFeed::Page> pages;
-  for (std::string& page : transport::encode_pages(change, generation)) {
-    pages.push_back(std::make_shared<const std::string>(std::move(page)));
-  }
-  return pages;
-}
-
-}  // namespace
-
-std::vector<endpoints::Topic> EndpointFeed::follow(const store::Applied& applied) {
+std::vector<endpoints::Topic> EndpointFeed::follow(const std::vector<store::RowChange>& changes) {
   std::vector<endpoints::Topic> changed;
-  for (const endpoints::Change& change : index_.follow(applied.changes)) {
-    changed.push_back(change.topic);
-    if (index_.empty(change.topic)) histories_.erase(change.topic);
-    const auto found = histories_.find(change.topic);
-    if (found == histories_.end()) continue;
-    History& history = found->second;
-    history.full.clear();
-    history.differences.push_back(shared_pages(change, ++history.generation));
-    if (history.differences.size() > kHistoryMax) history.differences.pop_front();
-    highest_generation_ = std::max(highest_generation_, history.generation);
+  for (const endpoints::Change& change : index_.follow(changes)) {
+    const uint64_t end = log_of(change.topic).end();
+    if (change.full) logs_.erase(change.topic);
+    const auto [at, is_new] = logs_.try_emplace(change.topic);
+    Log& log = at->second;
+    if (is_new) log.first = ++last_position_;
+    for (const model::IdBits key : change.remove) put(log, key, nullptr);
+    for (const endpoints::Entry& entry : change.upsert) put(log, endpoints::key_of(entry), &entry);
+    if (log.live == 0) logs_.erase(at);
+    if (log_of(change.topic).end() != end) changed.push_back(change.topic);
   }
   return changed;
 }
 
-uint64_t EndpointFeed::read(endpoints::Topic topic, uint64_t known, std::deque<Page>& pages) {
-  // Empty topics, those of removed networks among them, share one generation and take no memory.
-  History empty{kEmptyGeneration};
-  History& history = index_.empty(topic) ? empty : histories_[topic];
-  if (history.generation == 0) history.generation = ++highest_generation_;
-  const size_t kept = history.differences.size();
-  if (known > history.generation || history.generation - known > kept) {
-    if (history.full.empty()) history.full = shared_pages(index_.full(topic), history.generation);
-    pages.insert(pages.end(), history.full.begin(), history.full.end());
-    return history.generation;
+void EndpointFeed::put(Log& log, model::IdBits key, const endpoints::Entry* entry) {
+  const auto at = entry ? log.records.try_emplace(key).first : log.records.find(key);
+  if (at == log.records.end()) return;
+  Record& record = at->second;
+  std::string bytes = entry ? transport::encode_entry(*entry) : transport::encode_removal(key);
+  if (bytes == record.bytes) return;
+  // Managers whose hash functions differ merely fail to resume.
+  const auto hash = [&record] { return record.live ? std::hash<std::string>()(record.bytes) : 0; };
+  const uint64_t position = log.end();
+  last_position_ = std::max(last_position_, position + 1);
+  log.changes.push_back({at, log.digest()});
+  log.sum -= hash();
+  log.live -= record.live;
+  record = {std::move(bytes), position, entry != nullptr};
+  log.sum += hash();
+  log.live += record.live;
+  for (; log.changes.size() > log.live + kLogSlack; log.changes.pop_front(), ++log.first) {
+    const Records::iterator oldest = log.changes.front().record;
+    if (!oldest->second.live && oldest->second.position == log.first) log.records.erase(oldest);
   }
-  for (size_t at = kept - (history.generation - known); at < kept; ++at) {
-    pages.insert(pages.end(), history.differences[at].begin(), history.differences[at].end());
+}
+
+const EndpointFeed::Log& EndpointFeed::log_of(endpoints::Topic topic) const {
+  const auto found = logs_.find(topic);
+  return found == logs_.end() ? empty_ : found->second;
+}
+
+// The oldest match counts. A node that crafts its entry to repeat a digest then hides no change.
+EndpointFeed::Cursor EndpointFeed::resume(endpoints::Topic topic, uint64_t digest) const {
+  const Log& log = log_of(topic);
+  const auto at = std::ranges::find(log.changes, digest, &Logged::digest_before);
+  if (at == log.changes.end() && digest != log.digest()) return {};
+  return {log.first + static_cast<uint64_t>(at - log.changes.begin()), digest};
+}
+
+bool EndpointFeed::is_current(endpoints::Topic topic, const Cursor& cursor) const {
+  return !cursor.rest && cursor.position == log_of(topic).end();
+}
+
+std::string EndpointFeed::read(endpoints::Topic topic, Cursor& cursor, size_t bytes_max) const {
+  const Log& log = log_of(topic);
+  if (!cursor.rest && (cursor.position < log.first || cursor.position > log.end()))
+    cursor = {.position = log.end(), .generation = 0, .rest = model::IdBits()};
+  std::string page;
+  if (cursor.rest) {
+    auto at = log.records.lower_bound(*cursor.rest);
+    for (; at != log.records.end() && page.size() < bytes_max; ++at) {
+      if (at->second.live) page += at->second.bytes;
+    }
+    cursor.rest = at == log.records.end() ? std::nullopt : std::optional(at->first);
+  } else {
+    for (; cursor.position < log.end() && page.size() < bytes_max; ++cursor.position) {
+      const Record& record = log.changes[cursor.position - log.first].record->second;
+      if (record.position == cursor.position) page += record.bytes;
+    }
   }
-  return history.generation;
+  page += transport::encode_page_fields(topic, cursor.generation, cursor.rest.has_value());
+  if (!cursor.rest) ++cursor.generation;
+  return page;
+}
+
+void EndpointFeed::unsubscribe(endpoints::Topic topic, StreamId stream) {
+  std::set<StreamId>& streams = readers_.at(topic);
+  streams.erase(stream);
+  if (streams.empty()) readers_.erase(topic);
+}
+
+std::deque<StreamId> EndpointFeed::readers(endpoints::Topic topic) const {
+  const auto found = readers_.find(topic);
+  if (found == readers_.end()) return {};
+  return {found->second.begin(), found->second.end()};
 }
 
 }  // namespace skep::manager

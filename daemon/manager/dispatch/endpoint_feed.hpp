@@ -1,14 +1,19 @@
-// The feed of endpoints on the leader: each topic's changes, numbered and encoded once for all nodes.
+// The entries of all topics, each encoded once for all nodes, with a log of their recent changes.
 //
-// A session stores only the last generation it sent for each topic. The feed keeps recent deltas. A
-// node that is further behind gets the full state, so a slow node costs no memory. Generations are
-// valid within one leader term, and every stream starts with full states. No I/O.
+// A reader is only a position in that log. It gets each changed entry once, however often that has
+// changed. If the log no longer reaches back to it, it gets the full state. Pages are put together
+// when they are sent, so a slow node costs no memory.
+//
+// A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log has
+// the digest from before each change. A node that names one of them goes on from there, also at
+// another leader (decision 0079). No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
 #include <deque>
 #include <map>
-#include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,38 +21,73 @@
 
 namespace skep::manager {
 
+// Names one assignment stream. Never reused.
+using StreamId = uint64_t;
+
 class EndpointFeed {
  public:
-  // Deltas kept per topic: several seconds of a busy rolling update.
-  static constexpr size_t kHistoryMax = 256;
+  // A log has this many changes more than its topic has entries. Beyond that the full state is smaller.
+  static constexpr size_t kLogSlack = 256;
 
-  using Page = std::shared_ptr<const std::string>;  // a serialised rpc::TopicPage
+  // How far a node has read a topic.
+  struct Cursor {
+    uint64_t position = 0;              // of the first change that it lacks; 0: it has nothing
+    uint64_t generation = 0;            // numbers its changes, so that it can detect a gap
+    std::optional<model::IdBits> rest;  // the next key of a full state that has begun
+  };
 
   // `view` must outlive the feed, and every change to it must be passed to follow().
   explicit EndpointFeed(const store::View& view) : index_(view) {}
 
-  // Processes an applied transaction and returns the topics it changed.
-  std::vector<endpoints::Topic> follow(const store::Applied& applied);
+  // Like Index::follow(). Returns the topics that have really changed.
+  std::vector<endpoints::Topic> follow(const std::vector<store::RowChange>& changes);
+  const endpoints::Index& index() const { return index_; }
 
-  // Appends the pages from generation `known` (0: none) to the current generation, and returns the
-  // latter.
-  uint64_t read(endpoints::Topic topic, uint64_t known, std::deque<Page>& pages);
+  // Never 0.
+  uint64_t digest(endpoints::Topic topic) const { return log_of(topic).digest(); }
+  // The cursor of a node whose copy has this digest. It has nothing if the digest is unknown.
+  Cursor resume(endpoints::Topic topic, uint64_t digest) const;
+  bool is_current(endpoints::Topic topic, const Cursor& cursor) const;
+  // The next serialised rpc::TopicPage. It may exceed `bytes_max` by one entry.
+  std::string read(endpoints::Topic topic, Cursor& cursor, size_t bytes_max) const;
 
-  endpoints::Topic ingress() const { return index_.ingress(); }
+  // The streams to wake when a topic changes.
+  void subscribe(endpoints::Topic topic, StreamId stream) { readers_[topic].insert(stream); }
+  void unsubscribe(endpoints::Topic topic, StreamId stream);
+  std::deque<StreamId> readers(endpoints::Topic topic) const;
 
  private:
-  static constexpr uint64_t kEmptyGeneration = 1;
+  struct Record {
+    std::string bytes;
+    uint64_t position : 63 = 0;  // of its latest change
+    uint64_t live : 1 = 0;       // if not, `bytes` is a removal, kept while the log refers to it
+  };
+  using Records = std::map<model::IdBits, Record>;
+  struct Logged {
+    Records::iterator record;
+    uint64_t digest_before;
+  };
+  struct Log {
+    Records records;
+    size_t live = 0;
+    uint64_t sum = 0;
+    uint64_t first = 1;  // the position of changes.front()
+    std::deque<Logged> changes;
 
-  struct History {
-    uint64_t generation = 0;
-    std::deque<std::vector<Page>> differences;  // the last one led to `generation`
-    std::vector<Page> full;                     // of `generation`; built on first request
+    uint64_t end() const { return first + changes.size(); }
+    uint64_t digest() const { return sum / 2 + 1; }
   };
 
+  const Log& log_of(endpoints::Topic topic) const;
+  // Sets an entry, or removes it if `entry` is null.
+  void put(Log& log, model::IdBits key, const endpoints::Entry* entry);
+
   endpoints::Index index_;
-  std::map<endpoints::Topic, History> histories_;  // of topics that were read
-  // A restarted history must not reuse a number.
-  uint64_t highest_generation_ = kEmptyGeneration;
+  std::map<endpoints::Topic, Log> logs_;
+  Log empty_;  // of all topics without entries, those of removed networks among them
+  // No log ends later. A new log begins after it, so that no old cursor points into it.
+  uint64_t last_position_ = 1;
+  std::map<endpoints::Topic, std::set<StreamId>> readers_;
 };
 
 }  // namespace skep::manager

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "core/model/ids.hpp"
 #include "daemon/base/async/signal.hpp"
-#include "daemon/manager/dispatch/assignments.hpp"
 
 namespace skep::manager {
 
@@ -22,7 +22,6 @@ struct Session {
   Session(boost::asio::io_context& loop, model::NodeId node_id, std::string session_id)
       : node(node_id),
         id(std::move(session_id)),
-        feed(node_id),
         row_signal(loop.get_executor()),
         task_signal(loop.get_executor()) {}
 
@@ -34,12 +33,6 @@ struct Session {
     managers_dirty = true;
     node_changed();
   }
-  void assignment_changed(const store::RowChange& change) {
-    if (feed.follow(change)) task_signal.notify();
-  }
-  void topic_changed(endpoints::Topic topic) {
-    if (feed.follows(topic)) task_signal.notify();
-  }
   void end(std::string why) {
     ended = std::move(why);
     row_signal.notify();
@@ -48,7 +41,6 @@ struct Session {
 
   model::NodeId node;
   std::string id;
-  AssignmentFeed feed;
   bool first_item = true;
   bool row_dirty = false;
   std::string sent_roots;  // the trusted roots and wanted issuer last sent to the node

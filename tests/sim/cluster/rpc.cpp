@@ -76,6 +76,7 @@ struct ClientEnd : End<ServerEnd> {
 // A handler that is running.
 struct Served final : transport::ItemSink {
   asio::awaitable<Status> send(std::string payload) override;
+  asio::awaitable<Status> flushed() override { co_return Status(); }
   bool closed() const override { return abandoned; }
 
   std::shared_ptr<ServerEnd> end;

@@ -17,6 +17,7 @@ struct FeedWorld {
   base::RandomIds ids;
   store::Store store;
   model::NodeId node{ids.next()};
+  manager::FeedSources sources{store};
   uint64_t index = 0;
 
   store::Applied apply(std::vector<store::Change> changes) {
@@ -50,10 +51,9 @@ struct FeedWorld {
 };
 
 // Delivers all items and returns their count. Each must be small, and only the last complete.
-size_t deliver(manager::AssignmentFeed& feed, const FeedWorld& world, agent::AssignmentState& to) {
+size_t deliver(manager::AssignmentFeed& feed, agent::AssignmentState& to) {
   size_t items = 0;
-  manager::EndpointFeed no_endpoints(world.store);
-  while (const std::optional<std::string> bytes = feed.next(world.store, no_endpoints)) {
+  while (const std::optional<std::string> bytes = feed.next()) {
     CHECK(bytes->size() < size_t{4} << 20);
     rpc::AssignmentsItem item;
     REQUIRE(item.ParseFromString(*bytes));
@@ -77,17 +77,17 @@ TEST_CASE("a full state that is larger than a frame arrives in several items") {
     }
   }
   world.apply(std::move(tasks));
-  manager::AssignmentFeed feed(world.node);
+  manager::AssignmentFeed feed(world.sources, 1, world.node);
   agent::AssignmentState state;
-  CHECK(deliver(feed, world, state) > 1);
+  CHECK(deliver(feed, state) > 1);
   CHECK(state.set().tasks.size() == 120);
 }
 
 TEST_CASE("an idle node gets one complete item") {
   FeedWorld world;
-  manager::AssignmentFeed feed(world.node);
+  manager::AssignmentFeed feed(world.sources, 1, world.node);
   agent::AssignmentState state;
-  CHECK(deliver(feed, world, state) == 1);
+  CHECK(deliver(feed, state) == 1);
   CHECK(state.set().tasks.empty());
 }
 
@@ -96,9 +96,9 @@ TEST_CASE("a spec dropped with its last task is resent with the next task that n
   const model::Service service = world.service(10);
   const model::Task first = world.task(service, 1);
   world.apply({store::upsert(first)});
-  manager::AssignmentFeed feed(world.node);
+  manager::AssignmentFeed feed(world.sources, 1, world.node);
   agent::AssignmentState state;
-  deliver(feed, world, state);
+  deliver(feed, state);
   // Put enough of other services' tasks between the removal and the replacement to split them into
   // separate items.
   std::vector<store::Change> changes{store::erase(store::Kind::task, first.id)};
@@ -109,7 +109,7 @@ TEST_CASE("a spec dropped with its last task is resent with the next task that n
   for (const store::RowChange& change : world.apply(std::move(changes)).changes) {
     feed.follow(change);
   }
-  CHECK(deliver(feed, world, state) > 1);
+  CHECK(deliver(feed, state) > 1);
   CHECK(state.set().tasks.size() == 9);
 }
 
@@ -136,12 +136,12 @@ TEST_CASE("a node has the configs of its tasks, however large, and only while th
   model::Task first = world.task(service, 1);
   model::Task second = world.task(service, 2);
   world.apply({store::upsert(first), store::upsert(second)});
-  manager::AssignmentFeed feed(world.node);
+  manager::AssignmentFeed feed(world.sources, 1, world.node);
   agent::AssignmentState state;
   const auto files_after = [&](const model::Task& task) {
     for (const store::RowChange& change : world.apply({store::upsert(task)}).changes)
       feed.follow(change);
-    deliver(feed, world, state);
+    deliver(feed, state);
     return state.set().tasks.at(0).files->size();
   };
   CHECK(files_after(first) == 9);

@@ -6,7 +6,7 @@
 #include "core/endpoints/table.hpp"
 #include "core/store/store.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
-#include "daemon/manager/dispatch/assignments.hpp"
+#include "daemon/manager/dispatch/pacer.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/topic_pages.hpp"
 
@@ -18,6 +18,7 @@ using endpoints::TaskEntry;
 // Two nodes, an overlay and a service; the session is that of the node `here`.
 struct FedNode {
   FedNode() {
+    reopen();
     here.status = {.state = model::NodeState::ready, .address = "192.0.2.1"};
     there.status = {.state = model::NodeState::ready, .address = "192.0.2.2"};
     model::ServiceSpec spec{"web"};
@@ -31,8 +32,24 @@ struct FedNode {
   void apply(std::vector<store::Change> changes) {
     const store::Applied applied =
         rows.apply(++version, {model::WallTime{1}, std::move(changes), {}});
-    feed.follow(applied);
-    for (const store::RowChange& change : applied.changes) session.follow(change);
+    pacer->follow(applied.changes);
+    follower->follow(applied.changes);
+  }
+  std::unique_ptr<Pacer> new_pacer() const {
+    return std::make_unique<Pacer>(rows, [] {});
+  }
+  void reopen() {
+    TopicDigests digests;
+    for (const auto& [topic, table] : tables) digests[topic] = held.digest(topic);
+    state = agent::AssignmentState(held);
+    stream = pacer->open(here.id, digests, [] {});
+  }
+  // One task here, and the others there.
+  void add_tasks(uint32_t count) {
+    std::vector<store::Change> tasks;
+    for (uint32_t number = 2; number < count + 2; ++number)
+      tasks.push_back(store::upsert(task(number, number == 2 ? here : there)));
+    apply(std::move(tasks));
   }
   model::Task task(uint32_t number, const model::Node& node) const {
     return {.id = {{2, number}},
@@ -44,25 +61,35 @@ struct FedNode {
             .status = {.state = model::TaskState::running, .local_address = {0xac1e0000 + number}},
             .addresses = {{net.id, {{0x0a010000 + number}, 16}}}};
   }
+  // Lets the pacer finish its work, and passes on one item. Returns its size; 0 if there is none.
+  size_t deliver_item() {
+    while (pacer->turn(now += Pacer::kPause)) continue;
+    const std::optional<std::string> text = pacer->take(stream);
+    if (!text) return 0;
+    pacer->sent(stream);
+    rpc::AssignmentsItem item;
+    REQUIRE(item.ParseFromString(*text));
+    REQUIRE(state.apply(item));
+    held.note(item);
+    CHECK(text->size() < 2 * AssignmentFeed::kItemBytes);
+    if (state.complete()) take_news();
+    return text->size();
+  }
   // Returns the number of bytes sent.
   size_t deliver() {
     size_t bytes = 0;
-    while (const std::optional<std::string> text = session.next(rows, feed)) {
-      rpc::AssignmentsItem item;
-      REQUIRE(item.ParseFromString(*text));
-      REQUIRE(state.apply(item));
-      CHECK(text->size() < 2 * AssignmentFeed::kItemBytes);
-      bytes += text->size();
-    }
+    while (const size_t more = deliver_item()) bytes += more;
     REQUIRE(state.complete());
+    return bytes;
+  }
+  void take_news() {
     if (const std::optional<agent::NetworkChanges> news = state.take_network_changes(here.id)) {
       for (const endpoints::Change& change : news->changes) tables[change.topic].apply(change);
       std::erase_if(tables, [&](const auto& one) { return !news->followed.contains(one.first); });
     }
-    return bytes;
   }
   void check_against_rows() {
-    const endpoints::Index fresh(rows);
+    const endpoints::Snapshot fresh(rows);
     for (auto& [topic, table] : tables) REQUIRE(table.apply(fresh.full(topic)).empty());
   }
 
@@ -73,8 +100,11 @@ struct FedNode {
   model::Service web{.id = {{1, 6}}, .name = "web"};
   store::Store rows;
   uint64_t version = 0;
-  EndpointFeed feed{rows};
-  AssignmentFeed session{here.id};
+  base::MonoTime now;
+  std::unique_ptr<Pacer> pacer = new_pacer();
+  std::unique_ptr<Pacer> follower = new_pacer();
+  StreamId stream = 0;
+  agent::HeldTopics held;
   agent::AssignmentState state;
   std::map<endpoints::Topic, endpoints::Table> tables;
 };
@@ -111,11 +141,10 @@ TEST_CASE_METHOD(FedNode, "a node follows the ingress network when it is replace
   deliver();
   apply({store::erase(store::Kind::network, ingress.id)});
   deliver();
-  CHECK_FALSE(session.follows(ingress.id));
-  CHECK(session.follows(feed.ingress()));
-  CHECK(tables.at(endpoints::kDirectory)
-            .find<endpoints::NetworkEntry>(feed.ingress().bits)
-            ->stands_in());
+  CHECK_FALSE(tables.contains(ingress.id));
+  const endpoints::Topic stand_in = endpoints::Snapshot(rows).ingress();
+  CHECK(tables.contains(stand_in));
+  CHECK(tables.at(endpoints::kDirectory).find<endpoints::NetworkEntry>(stand_in.bits)->stands_in());
   check_against_rows();
   ingress.id = {{1, 9}};
   apply({store::upsert(ingress)});
@@ -144,8 +173,8 @@ TEST_CASE_METHOD(FedNode, "encryption reaches every entry, and an old node loses
   CHECK(directory.find<endpoints::NetworkEntry>(net.id.bits)->encrypted);
   CHECK(directory.find<endpoints::NodeEntry>(here.id.bits)->key_generation == 4);
   CHECK(directory.find<endpoints::NodeEntry>(there.id.bits)->public_key == "a");
-  CHECK(session.follows(net.id) == !is_old);
-  CHECK(session.follows(ingress.id) == !is_old);
+  CHECK(tables.contains(net.id) == !is_old);
+  CHECK(tables.contains(ingress.id) == !is_old);
   cluster.spec.encrypt_networks = false;
   apply({store::upsert(cluster)});
   deliver();
@@ -213,10 +242,7 @@ TEST_CASE_METHOD(FedNode, "a task that waits for its silent node serves only as 
 
 TEST_CASE_METHOD(FedNode, "a large network is paged, and a diff costs only its own size") {
   web.name = std::string(2'000, 'w');
-  std::vector<store::Change> tasks = {store::upsert(task(2, here))};
-  for (uint32_t number = 3; number < 1'500; ++number)
-    tasks.push_back(store::upsert(task(number, there)));
-  apply(std::move(tasks));
+  add_tasks(1'500);
   CHECK(deliver() > 2 * AssignmentFeed::kItemBytes);
   CHECK(state.take_tasks_changed());
   apply({store::erase(store::Kind::task, task(3, there).id)});
@@ -228,8 +254,9 @@ TEST_CASE_METHOD(FedNode, "a large network is paged, and a diff costs only its o
 TEST_CASE_METHOD(FedNode, "a node that falls far behind gets the full state") {
   apply({store::upsert(task(2, here))});
   deliver();
-  for (size_t change = 0; change <= EndpointFeed::kHistoryMax; ++change) {
-    apply({store::upsert(task(2, change % 2 ? there : here)), store::upsert(task(3, here))});
+  for (uint32_t number = 3; number < EndpointFeed::kLogSlack; ++number) {
+    apply({store::upsert(task(number, there))});
+    apply({store::erase(store::Kind::task, task(number, there).id)});
   }
   CHECK(deliver() < 1'000);
   check_against_rows();
@@ -237,16 +264,27 @@ TEST_CASE_METHOD(FedNode, "a node that falls far behind gets the full state") {
 
 TEST_CASE_METHOD(FedNode, "a node's tables match the rows after any changes") {
   std::mt19937 random(GENERATE(1, 2, 3));
-  for (int step = 0; step < 1'000; ++step) {
-    model::Task one = task(2 + random() % 4, random() % 2 ? here : there);
+  web.name.resize(GENERATE(3, 90'000), 'w');  // long entries make states of several items
+  for (int step = 0; step < 600; ++step) {
+    model::Task one = task(2 + random() % 6, random() % 2 ? here : there);
     if (random() % 3 == 0) one.status.state = model::TaskState::failed;
     web.ports.assign(random() % 2, {.target = 80, .published = 8080});
     there.status.state = random() % 2 ? model::NodeState::ready : model::NodeState::down;
     const store::Change changes[] = {store::upsert(one), store::upsert(web), store::upsert(there),
                                      store::erase(store::Kind::task, one.id)};
     apply({changes[random() % (rows.task(one.id) ? 4 : 3)]});
+    if (random() % 2 == 0) deliver_item();
+    if (random() % 8 == 0) {
+      std::swap(pacer, follower);
+      if (random() % 2 == 0) follower = new_pacer();
+      reopen();
+    }
     if (random() % 4 != 0) continue;
     deliver();
+    size_t own = 0;
+    rows.each_task_of_node(here.id, [&](const auto&) { ++own; });
+    REQUIRE(state.set().tasks.size() == own);
+    REQUIRE(tables.contains(net.id) == (own > 0));
     check_against_rows();
   }
 }
@@ -254,10 +292,138 @@ TEST_CASE_METHOD(FedNode, "a node's tables match the rows after any changes") {
 TEST_CASE_METHOD(FedNode, "a gap in a topic and a page that can't be read are refused") {
   rpc::AssignmentsItem item;
   item.set_full(true);
-  item.add_topic_pages(transport::encode_pages({net.id}, 7).front());
+  item.add_topic_pages(transport::encode_page_fields(net.id, 7, /*more=*/false));
   CHECK(state.apply(item).error().kind == ErrorKind::conflict);
   item.set_topic_pages(0, "\xff");
   CHECK(state.apply(item).error().kind == ErrorKind::invalid);
+}
+
+TEST_CASE_METHOD(FedNode, "a new leader sends only the entries that a node lacks") {
+  add_tasks(2'500);
+  CHECK(deliver() > 200'000);
+  SECTION("it was a follower, and the node has missed a change") {
+    apply({store::erase(store::Kind::task, task(3, there).id)});
+    std::swap(pacer, follower);
+  }
+  SECTION("it has just started") {
+    pacer = new_pacer();
+  }
+  reopen();
+  CHECK(deliver() < 1'000);
+  CHECK(tables.size() == 3);
+  check_against_rows();
+}
+
+TEST_CASE_METHOD(FedNode, "a node offers no digests after a leader that sent none") {
+  deliver();
+  rpc::AssignmentsRequest request;
+  held.offer(request);
+  CHECK(request.held_size() == 2);
+  rpc::AssignmentsItem item;
+  item.set_full(true);
+  held.note(item);
+  held.offer(request);
+  CHECK(request.held_size() == 0);
+}
+
+TEST_CASE_METHOD(FedNode, "a large service is read in steps, and only if its entries can change") {
+  add_tasks(3 * endpoints::Index::kStepRows);
+  endpoints::Index index(rows);
+  const auto steps_after = [&](std::vector<store::Change> changes) {
+    index.follow(rows.apply(++version, {model::WallTime{1}, std::move(changes), {}}).changes);
+    int steps = 1;
+    for (; index.busy(); ++steps) index.follow({});
+    return steps;
+  };
+  CHECK(steps_after({}) >= 3);
+  const store::SpecRow same_networks{{web.id, 2}, rows.spec_of(web)};
+  web.spec_version = 2;
+  CHECK(steps_after({same_networks, store::upsert(web)}) == 1);
+  web.ports = {{.target = 80, .published = 8080}};
+  CHECK(steps_after({store::upsert(web)}) >= 3);
+}
+
+// The service is published, and many more nodes have a stream.
+struct FedCrowd : FedNode {
+  static constexpr size_t kNodes = 3'000;
+
+  FedCrowd() {
+    here.description.plugins = {{"Balancer", "lb-ebpf"}};
+    there.description.clear_tunnel = model::TunnelState::cut_off;
+    web.ports = {{.target = 80, .published = 8080}};
+    apply({store::upsert(here), store::upsert(there), store::upsert(web)});
+    add_tasks(1);
+    for (size_t at = 0; at < kNodes; ++at)
+      crowd.push_back(pacer->open({{3, at}}, {}, [this, at] { notified.push_back(crowd[at]); }));
+    deliver();
+    read();
+    now += std::chrono::minutes(1);
+  }
+  // The crowd reads its items. Returns their number.
+  size_t read() {
+    for (const StreamId id : notified) {
+      pacer->take(id);
+      pacer->sent(id);
+    }
+    return std::exchange(notified, {}).size();
+  }
+  // Runs turns for as long as no pause is due.
+  size_t read_at_once() {
+    while (pacer->turn(now) == std::chrono::milliseconds(0)) continue;
+    return read();
+  }
+
+  std::vector<StreamId> crowd;
+  std::vector<StreamId> notified;
+};
+
+TEST_CASE_METHOD(FedCrowd, "many changes cost each node few items, and a turn serves few nodes") {
+  size_t items = 0;
+  for (uint32_t number = 3; number < 103; ++number) {
+    apply({store::upsert(task(number, there))});
+    pacer->turn(now += std::chrono::milliseconds(1));
+    CHECK(notified.size() <= Pacer::kTurnItems);
+    items += read();
+  }
+  deliver();
+  items += read();
+  CHECK(items >= kNodes);
+  CHECK(items < 2 * kNodes);
+}
+
+TEST_CASE_METHOD(FedCrowd, "a backend is told to stop only when all nodes have its withdrawal") {
+  model::Task backend = task(2, here);
+  backend.desired = model::TaskState::shutdown;
+  apply({store::upsert(backend)});
+  CHECK(read_at_once() < kNodes);
+  deliver_item();  // the one from the start of the round
+  CHECK_FALSE(tables.at(ingress.id).find<TaskEntry>(backend.id.bits)->serves);
+  CHECK(state.set().tasks.at(0).task.wanted());
+  deliver();
+  CHECK_FALSE(state.set().tasks.at(0).task.wanted());
+}
+
+TEST_CASE_METHOD(FedCrowd, "the death of a node without backends reaches the others slowly") {
+  there.status.state = model::NodeState::down;
+  apply({store::upsert(there)});
+  const size_t early = read_at_once();
+  CHECK(early <= 100);
+  deliver();
+  CHECK(early + read() == kNodes);
+}
+
+TEST_CASE_METHOD(FedCrowd, "nodes that don't read hold a bounded number of bytes") {
+  web.name.resize(200'000, 'w');
+  apply({store::upsert(web)});
+  size_t bytes = 0;
+  for (size_t turn = 0, taken = 0; turn < kNodes; ++turn) {
+    pacer->turn(now += Pacer::kPause);
+    while (taken < notified.size()) bytes += pacer->take(notified[taken++])->size();
+  }
+  CHECK(bytes < Pacer::kUnsentBytesMax + AssignmentFeed::kItemBytes);
+  for (const StreamId id : std::vector(notified)) pacer->close(id);
+  notified.clear();
+  CHECK(read_at_once() > 0);
 }
 
 }  // namespace

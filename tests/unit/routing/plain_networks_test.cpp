@@ -91,9 +91,11 @@ TEST_CASE("the feed lists a plain container until its node gives it up") {
     REQUIRE(world.set(0, std::vector(count, world.guest("a"))));
     std::vector<store::RowChange> changes;
     changes.emplace_back(store::Replaced<model::Node>{before, world.store().node(world.node(0))});
-    CHECK(index.follow(changes).size() == 1);
-    CHECK(index.full(world.open).upsert.size() == count);
-    CHECK(endpoints::Index(world.store()).full(world.open).upsert.size() == count);
+    const endpoints::Change change = index.follow(changes).back();
+    CHECK(change.topic == world.open);
+    CHECK(change.upsert.size() == count);
+    CHECK(change.remove.size() == 1 - count);
+    CHECK(endpoints::Snapshot(world.store()).full(world.open).upsert.size() == count);
   }
 }
 

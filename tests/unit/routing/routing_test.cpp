@@ -63,18 +63,25 @@ struct RoutedService {
     follow();
   }
 
+  static std::string page_of(const endpoints::Change& change) {
+    std::string page =
+        transport::encode_page_fields(change.topic, change.full ? 0 : 1, /*more=*/false);
+    for (const endpoints::Entry& entry : change.upsert) page += transport::encode_entry(entry);
+    for (const model::IdBits key : change.remove) page += transport::encode_removal(key);
+    return page;
+  }
   void follow() {
     std::vector<store::RowChange> changes;
     note_changes(services, changes, [&](auto visit) { world.store().each_service(visit); });
     note_changes(tasks, changes, [&](auto visit) { world.store().each_task(visit); });
     for (const endpoints::Change& change : index.follow(changes)) {
       endpoints::Table& table = tables[change.topic];
-      const auto page = transport::decode_page(transport::encode_pages(change, 2).at(0)).value();
+      const auto page = transport::decode_page(page_of(change)).value();
       dns::ZoneChange zone = agent::zone_change(table, table.apply(page.change));
       zone.zone = change.topic.str();
       names.apply(zone);
     }
-    const endpoints::Index fresh(world.store());
+    const endpoints::Snapshot fresh(world.store());
     for (auto& [topic, table] : tables) REQUIRE(table.apply(fresh.full(topic)).empty());
   }
   template <class Rows, class Each>
@@ -230,7 +237,7 @@ TEST_CASE_METHOD(RoutedService,
   update_image([&] { spec.endpoint->ports[0].published = 8081; });
   CHECK(routes().contains("8080/tcp old:80"));
   rpc::TopicPage page;
-  REQUIRE(page.ParseFromString(transport::encode_pages(index.full(index.ingress()), 1).at(0)));
+  REQUIRE(page.ParseFromString(page_of(endpoints::Snapshot(world.store()).full(index.ingress()))));
   REQUIRE(page.services_size() == 1);
   REQUIRE(page.tasks_size() == 1);
   CHECK(page.services(0).ports_size() == 0);
@@ -366,7 +373,8 @@ TEST_CASE_METHOD(RoutedService, "a task that has ended keeps its flows until its
   SECTION("it is lost") {
     world.lose(0);
   }
-  CHECK(endpoints::Index(world.store()).full(index.ingress()).upsert.size() == 1);  // the service
+  CHECK(endpoints::Snapshot(world.store()).full(index.ingress()).upsert.size() ==
+        1);  // the service
   CHECK(!world.store().task(next) == scaled);
 }
 

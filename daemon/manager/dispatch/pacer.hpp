@@ -1,0 +1,112 @@
+// Decides which nodes get their next item of assignments, and when.
+//
+// A stream that has news waits in a lane. Each lane has a rate, and a budget for one turn of the
+// loop. An item carries all that the node lacks, whichever lane it comes from. So a quiet or small
+// cluster is served at once, and under load the items get larger instead of more frequent.
+//
+// A changed topic is only noted. Its lane works in rounds: a round takes the topics noted so far and
+// visits their readers. A task's drain time assumes that all nodes hear of its withdrawal at once.
+// In a large cluster its own node is therefore told to stop it only after that round.
+//
+// Followers have a pacer without streams, which keeps the endpoints ready for an election. No I/O:
+// the caller runs the turns and sends the items.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <chrono>
+#include <deque>
+#include <functional>
+
+#include "daemon/manager/dispatch/assignments.hpp"
+#include "daemon/transport/rate_limit.hpp"
+
+namespace skep::manager {
+
+class Pacer {
+ public:
+  // A lane's budget for one turn: a few milliseconds, with the writes that follow.
+  static constexpr size_t kTurnItems = 64;
+  static constexpr size_t kTurnBytes = 128 << 10;
+  static constexpr size_t kTurnVisits = 2'000;
+  // No item is made while this much waits for the nodes' sockets. A stream has one item at a time.
+  static constexpr size_t kUnsentBytesMax = 128 << 20;
+  // The time between turns while the lanes wait for their rates.
+  static constexpr std::chrono::milliseconds kPause{10};
+
+  // `view` must outlive the pacer. `wake` asks for a turn(), which it must not run itself.
+  Pacer(const store::View& view, std::function<void()> wake);
+
+  // Opens a node's stream, and closes its previous one. `notify` is called when take() has an item
+  // or the stream is closed. It must not call the pacer.
+  StreamId open(model::NodeId node, TopicDigests held, std::function<void()> notify);
+  bool is_open(StreamId id) const { return streams_.contains(id); }
+  // The stream's item, if it has one. It gets no other until sent(). Requires: is_open().
+  std::optional<std::string> take(StreamId id);
+  // These two ignore a stream that is closed.
+  void sent(StreamId id);
+  void close(StreamId id);
+
+  // Must get every change to the view.
+  void follow(const std::vector<store::RowChange>& changes);
+  // Does a bounded amount of work. Returns the time until the next turn; nullopt if no work remains.
+  std::optional<std::chrono::milliseconds> turn(base::MonoTime now);
+
+ private:
+  struct Stream {
+    Stream(FeedSources& sources, StreamId id, model::NodeId of, TopicDigests held)
+        : node(of), feed(sources, id, of, std::move(held)) {}
+
+    model::NodeId node;
+    AssignmentFeed feed;
+    std::function<void()> notify;
+    std::optional<std::string> item;
+    size_t unsent_bytes = 0;
+    bool queued = false;     // in `tasks_`
+    bool missed = false;     // its turn came while its item was unsent
+    uint64_t served_at = 0;  // by `clock_`
+  };
+  using Streams = std::map<StreamId, Stream>;
+  struct Round {
+    std::set<endpoints::Topic> topics;
+    std::vector<std::pair<StreamId, model::TaskId>> stops;  // released at its end
+    uint64_t changed_at = 0;  // by `clock_`; a stream that was served later is skipped
+  };
+  struct Lane {
+    explicit Lane(transport::Rate items) : permits(items) {}
+    bool idle() const;
+
+    transport::PermitBucket permits;
+    std::deque<StreamId> queue;
+    Round round;
+    Round next_round;
+  };
+
+  Stream* find(StreamId id);
+  void note_topics(const std::vector<endpoints::Topic>& topics, Lane& directory_lane);
+  void follow_volume(const store::Replaced<model::ClusterVolume>& change);
+  void tell(model::NodeId node, const store::RowChange& change);
+  void enqueue(StreamId id, Stream& stream);
+  // Returns true if the lane could go on at once.
+  bool serve(Lane& lane, base::MonoTime now);
+  void advance_round(Lane& lane);
+
+  FeedSources sources_;
+  std::function<void()> wake_;
+  Streams streams_;
+  std::vector<Streams::node_type> closed_;  // freed a few in each turn
+  std::map<model::NodeId, StreamId> stream_of_;
+  std::set<std::pair<model::NodeId, model::VolumeId>> volumes_;  // that concern a node
+  StreamId last_stream_ = 0;
+  uint64_t clock_ = 0;  // counts the changes of topics
+  size_t unsent_bytes_ = 0;
+
+  // Items a second, and at once.
+  Lane continued_{{20'000, 1'000}};  // streams that had their turn, and need another item
+  Lane tasks_{{2'000, 1'000}};
+  Lane endpoints_{{5'000, 1'000}};
+  Lane opened_{{2'000, 1'000}};
+  Lane directory_{{2'000, 1'000}};
+  Lane deaths_{{200, 100}};  // the directory says only that a node need not be probed any more
+};
+
+}  // namespace skep::manager
