@@ -29,19 +29,26 @@ uint64_t hash_of(const Record& record) {
 void NameTable::Zone::insert(const Record& record) {
   erase(record.key);
   digest += hash_of(record);
-  records.emplace(record.key, record);
-  for (const std::string& one : record.names) by_name.emplace(lower_case(one), record.key);
-  for (const std::string& one : record.reserved) reserved.emplace(lower_case(one), record.key);
+  const Record* kept = (records[record.key] = std::make_unique<Record>(record)).get();
+  for (const std::string& one : record.names) by_name[lower_case(one)].insert(kept);
+  for (const std::string& one : record.reserved) reserved[lower_case(one)].insert(kept);
   if (!record.names.empty()) by_address.emplace(record.address, record.key);
 }
 
 void NameTable::Zone::erase(const std::string& key) {
   const auto found = records.find(key);
   if (found == records.end()) return;
-  for (const std::string& one : found->second.names) by_name.erase({lower_case(one), key});
-  for (const std::string& one : found->second.reserved) reserved.erase({lower_case(one), key});
-  by_address.erase({found->second.address, key});
-  digest -= hash_of(found->second);
+  const Record& record = *found->second;
+  const auto unlist = [&record](NameIndex& index, const std::string& lower_name) {
+    std::set<const Record*>& listed = index[lower_name];
+    listed.erase(&record);
+    if (listed.empty()) index.erase(lower_name);
+  };
+  for (const std::string& one : record.names) unlist(by_name, lower_case(one));
+  for (const std::string& one : record.reserved) unlist(reserved, lower_case(one));
+  by_address.erase({record.address, key});
+  digest -= hash_of(record);
+  stale.erase(key);
   records.erase(found);
 }
 
@@ -49,8 +56,8 @@ std::vector<const Record*> NameTable::Zone::find(const NameIndex& index,
                                                  const std::string& lower_name) const {
   std::vector<const Record*> found;
   const auto collect = [&](const std::string& wanted) {
-    auto at = index.lower_bound({wanted, ""});
-    for (; at != index.end() && at->first == wanted; ++at) found.push_back(&records.at(at->second));
+    const auto at = index.find(wanted);
+    if (at != index.end()) std::ranges::copy(at->second, std::back_inserter(found));
   };
   collect(lower_name);
   const std::string suffix = "." + lower_case(name);
@@ -62,10 +69,21 @@ std::vector<const Record*> NameTable::Zone::find(const NameIndex& index,
 
 void NameTable::apply(const ZoneChange& change) {
   Zone& zone = zones_[change.zone];
-  if (change.full) zone = Zone{.complete = true};
+  if (change.full) {
+    zone.complete = true;
+    for (const auto& [key, record] : zone.records) zone.stale.insert(zone.stale.end(), key);
+  }
   zone.name = change.name;
   for (const std::string& key : change.remove) zone.erase(key);
   for (const Record& record : change.upsert) zone.insert(record);
+  if (change.more) return;
+  for (const std::string& key : std::exchange(zone.stale, {})) zone.erase(key);
+}
+
+std::set<std::string> NameTable::zones() const {
+  std::set<std::string> ids;
+  for (const auto& [id, zone] : zones_) ids.insert(id);
+  return ids;
 }
 
 void NameTable::keep_zones(const std::set<std::string>& zones) {
@@ -76,7 +94,7 @@ std::vector<ZoneChange> NameTable::snapshot() const {
   std::vector<ZoneChange> changes;
   for (const auto& [id, zone] : zones_) {
     changes.push_back({.zone = id, .name = zone.name, .full = zone.complete});
-    for (const auto& [key, record] : zone.records) changes.back().upsert.push_back(record);
+    for (const auto& [key, record] : zone.records) changes.back().upsert.push_back(*record);
   }
   return changes;
 }
@@ -87,8 +105,8 @@ uint64_t NameTable::digest() const {
   return sum;
 }
 
-std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
-                                                        const std::string& name) const {
+std::optional<std::vector<model::Ipv4>> NameTable::look_up(const Client& client,
+                                                           const std::string& name) const {
   for (const auto& [alias, meant] : client.links) {
     if (alias.size() != name.size() || lower_case(alias) != lower_case(name)) continue;
     if (auto found = look_up_in_zones(client, meant)) return found;
@@ -96,10 +114,10 @@ std::optional<std::set<model::Ipv4>> NameTable::look_up(const Client& client,
   return look_up_in_zones(client, name);
 }
 
-std::optional<std::set<model::Ipv4>> NameTable::look_up_in_zones(const Client& client,
-                                                                 const std::string& name) const {
+std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client& client,
+                                                                    const std::string& name) const {
   const std::string wanted = lower_case(name);
-  std::optional<std::set<model::Ipv4>> found;
+  std::optional<std::vector<model::Ipv4>> found;
   // The lowest wins: of another stack, only reserved, idle, a host name, the zone's place.
   std::tuple<bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
@@ -110,13 +128,14 @@ std::optional<std::set<model::Ipv4>> NameTable::look_up_in_zones(const Client& c
       for (const Record* record : zone.find(reserved ? zone.reserved : zone.by_name, wanted)) {
         const bool foreign = !client.stack.empty() && record->stack != client.stack;
         const std::string host = lower_case(record->hostname);
-        const bool by_host = wanted == host || wanted == host + "." + lower_case(zone.name);
+        const bool by_host =
+            !host.empty() && (wanted == host || wanted == host + "." + lower_case(zone.name));
         const auto rank = std::tuple(foreign, reserved, record->idle, by_host, place);
         if (!found || rank < best) {
           found.emplace();
           best = rank;
         }
-        if (rank == best && !reserved) found->insert(record->address);
+        if (rank == best && !reserved) found->push_back(record->address);
       }
     }
   }
@@ -124,8 +143,10 @@ std::optional<std::set<model::Ipv4>> NameTable::look_up_in_zones(const Client& c
 }
 
 std::vector<model::Ipv4> NameTable::addresses(const Client& client, const std::string& name) const {
-  const std::set<model::Ipv4> found = look_up(client, name).value_or(std::set<model::Ipv4>());
-  return {found.begin(), found.end()};
+  std::vector<model::Ipv4> found = look_up(client, name).value_or(std::vector<model::Ipv4>());
+  std::ranges::sort(found, {}, &model::Ipv4::bits);
+  found.erase(std::unique(found.begin(), found.end()), found.end());
+  return found;
 }
 
 bool NameTable::knows(const Client& client, const std::string& name) const {
@@ -139,7 +160,7 @@ std::optional<std::string> NameTable::name_of(const Client& client, model::Ipv4 
     const Zone& zone = found->second;
     const auto at = zone.by_address.lower_bound({address, ""});
     if (at == zone.by_address.end() || at->first != address) continue;
-    return zone.records.at(at->second).names.front() + "." + zone.name;
+    return zone.records.at(at->second)->names.front() + "." + zone.name;
   }
   return std::nullopt;
 }

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -27,6 +28,8 @@ class NameTable {
   void remove_zone(const std::string& zone) { zones_.erase(zone); }
   // Removes all other zones.
   void keep_zones(const std::set<std::string>& zones);
+  // The ids of all zones.
+  std::set<std::string> zones() const;
   // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
   std::vector<ZoneChange> snapshot() const;
   // Equal for tables with the same records. Linear in the number of zones.
@@ -41,7 +44,7 @@ class NameTable {
   std::optional<std::string> name_of(const Client& client, model::Ipv4 address) const;
 
  private:
-  using NameIndex = std::set<std::pair<std::string, std::string>>;  // lower-case name, key
+  using NameIndex = std::map<std::string, std::set<const Record*>>;  // by lower-case name
   struct Zone {
     void insert(const Record& record);
     void erase(const std::string& key);
@@ -49,17 +52,19 @@ class NameTable {
 
     std::string name;
     bool complete = false;
-    uint64_t digest = 0;                    // the sum of its records' hashes
-    std::map<std::string, Record> records;  // by key
+    uint64_t digest = 0;                                           // the sum of its records' hashes
+    std::map<std::string, std::unique_ptr<const Record>> records;  // by key
+    std::set<std::string> stale;  // keys that an unfinished full change hasn't had yet
     NameIndex by_name;
     NameIndex reserved;
     std::set<std::pair<model::Ipv4, std::string>> by_address;  // address, key
   };
 
   // nullopt: the client sees no such name.
-  std::optional<std::set<model::Ipv4>> look_up(const Client& client, const std::string& name) const;
-  std::optional<std::set<model::Ipv4>> look_up_in_zones(const Client& client,
-                                                        const std::string& name) const;
+  std::optional<std::vector<model::Ipv4>> look_up(const Client& client,
+                                                  const std::string& name) const;
+  std::optional<std::vector<model::Ipv4>> look_up_in_zones(const Client& client,
+                                                           const std::string& name) const;
 
   std::map<std::string, Zone> zones_;
 };

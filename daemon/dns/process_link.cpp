@@ -23,6 +23,8 @@ using Local = asio::local::stream_protocol;
 
 // A process that doesn't answer within this time is abandoned. This also bounds the queue.
 constexpr std::chrono::seconds kStallLimit{10};
+// Commands are encoded as the socket takes them, so a large zone doesn't hold the loop.
+constexpr size_t kBytesPerWrite = 64 << 10;
 
 // Asio's own open() doesn't set close-on-exec.
 Status open_local(Local::socket& socket, const std::string& path) {
@@ -87,9 +89,9 @@ Status ProcessLink::launch(const std::string& program, const std::string& path) 
   return connect(path);
 }
 
-void ProcessLink::send(const Command& command, Done done) {
+void ProcessLink::send(Command command, Done done) {
   expect_line([done = std::move(done)](std::string_view line) { done(decode_status(line)); });
-  queued_ += encode_command(command);
+  queued_.push_back(std::move(command));
   write();
 }
 
@@ -124,7 +126,8 @@ void ProcessLink::read() {
 
 void ProcessLink::write() {
   if (!writing_.empty() || queued_.empty()) return;
-  writing_ = std::exchange(queued_, {});
+  for (; !queued_.empty() && writing_.size() < kBytesPerWrite; queued_.pop_front())
+    writing_ += encode_command(queued_.front());
   asio::async_write(socket_, asio::buffer(writing_),
                     [this, self = shared_from_this()](boost::system::error_code error, size_t) {
                       if (error) return lose(Loss::closed);

@@ -37,7 +37,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   // Starts a process that takes `path` over, and connects to it.
   Status launch(const std::string& program, const std::string& path);
   // `done` is called with the answer, unless the link is closed first.
-  void send(const Command& command, Done done);
+  void send(Command command, Done done);
   // No callbacks run afterwards. The process keeps running.
   void close();
 
@@ -57,7 +57,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   Events events_;
   std::deque<std::function<void(std::string_view)>> expected_;  // one for each line to come
   std::string received_;
-  std::string queued_;
+  std::deque<Command> queued_;
   std::string writing_;
   std::string program_;
   pid_t launcher_ = 0;  // the child that forks the process, until it is reaped

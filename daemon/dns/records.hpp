@@ -33,6 +33,8 @@ struct ZoneChange {
   bool full = false;  // removes records not in `upsert`
   std::vector<Record> upsert;
   std::vector<std::string> remove;  // keys
+  // The next change continues this one. A full change removes nothing before its last part.
+  bool more = false;
 };
 
 // A task that sends queries.

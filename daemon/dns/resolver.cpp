@@ -29,6 +29,8 @@ constexpr std::chrono::seconds kCheckLimit{2};
 // The delay doubles while the process keeps failing before it has received the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
+// skep-dns answers no query while it applies a line.
+constexpr ptrdiff_t kRecordsPerLine = 500;
 
 // A call of attach() or check() that waits for its answer.
 struct PendingAnswer {
@@ -96,8 +98,7 @@ class ProcessResolver final : public Resolver {
   void drop_unknown() override {
     knows_all_ = true;
     if (!link_) return;
-    KeepOnly keep;
-    for (const ZoneChange& zone : names_.snapshot()) keep.zones.insert(zone.zone);
+    KeepOnly keep{names_.zones()};
     for (const auto& [id, task] : tasks_) keep.tasks.insert(id);
     send(std::move(keep));
   }
@@ -153,8 +154,8 @@ class ProcessResolver final : public Resolver {
   }
 
   // Without a link nothing is queued: the next one gets the whole state.
-  void send(const Command& command) {
-    if (link_) link_->send(command, log_failure);
+  void send(Command command) {
+    if (link_) link_->send(std::move(command), log_failure);
   }
 
   void send_attach(const Task& task) {
@@ -206,7 +207,16 @@ class ProcessResolver final : public Resolver {
   void replay() {
     for (ZoneChange& zone : names_.snapshot()) {
       zone.full = zone.full || knows_all_;
-      send(std::move(zone));
+      std::vector<Record> rest = std::exchange(zone.upsert, {});
+      do {
+        const auto first = rest.end() - std::min(std::ssize(rest), kRecordsPerLine);
+        ZoneChange part = zone;
+        part.upsert.assign(std::move_iterator(first), std::move_iterator(rest.end()));
+        rest.erase(first, rest.end());
+        part.more = !rest.empty();
+        send(std::move(part));
+        zone.full = false;
+      } while (!rest.empty());
     }
     for (const auto& [id, task] : tasks_) send_attach(task);
     if (knows_all_) drop_unknown();

@@ -57,6 +57,16 @@ TEST_CASE_METHOD(TwoNetworks, "a link's alias comes first, while the task sees w
   CHECK(forwards("store"));
 }
 
+TEST_CASE_METHOD(TwoNetworks, "a full change in parts removes old names only with its last part") {
+  const ZoneChange first{
+      .zone = "front", .full = true, .upsert = {record("10.0.1.3", {"new"})}, .more = true};
+  names.apply(std::get<ZoneChange>(decode_command(encode_command(first)).value()));
+  CHECK(ask("web").answers == Texts{"10.0.1.2"});
+  names.apply({.zone = "front"});
+  CHECK(forwards("web"));
+  CHECK(ask("new").answers == Texts{"10.0.1.3"});
+}
+
 // Moby's CVE-2024-29018.
 TEST_CASE_METHOD(TwoNetworks, "a confined task's queries go to no server but its own") {
   client.confined = true;
