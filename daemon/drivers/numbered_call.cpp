@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/numbered_call.hpp"
 
+#include <boost/asio/post.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <nlohmann/json.hpp>
 
 namespace skep::drivers {
@@ -9,40 +11,54 @@ namespace {
 
 // Leaves space for the members around the entries.
 constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
+// Other handlers run after this much text, which takes a few milliseconds to write.
+constexpr size_t kBytesPerTurn = 64 << 10;
 
 int64_t read_generation(const json& document) {
   return document.at("generation").get<int64_t>();
 }
 
-std::vector<std::string> pages_of(const SetName& set, NumberedChange<json> change) {
-  json page = {{"base_generation", change.base_generation}, {"generation", change.generation}};
-  if (!set.member.empty()) page[set.member] = set.id;
+// `entries` are JSON values with commas between them.
+std::string page_text(const json& members, const std::string& entries) {
+  std::string text = to_text(members);
+  if (!entries.empty()) text.insert(text.size() - 1, R"(,"upsert":[)" + entries + "]");
+  return text;
+}
+
+boost::asio::awaitable<std::vector<std::string>> pages_of(const SetName& set,
+                                                          NumberedChange<LazyDocument> change) {
+  const auto loop = co_await boost::asio::this_coro::executor;
+  json members = {{"base_generation", change.base_generation},
+                  {"generation", change.generation},
+                  {"more", true}};
+  if (!set.member.empty()) members[set.member] = set.id;
   std::vector<std::string> pages;
-  size_t bytes = 0;
-  for (json& entry : change.upsert) {
-    const size_t size = to_text(entry).size() + 1;
-    if (bytes > 0 && bytes + size > kPageBytesMax) {
-      page["more"] = true;
-      pages.push_back(to_text(page));
-      page.erase("upsert");
-      bytes = 0;
-    }
-    page["upsert"].push_back(std::move(entry));
-    bytes += size;
+  std::string entries;
+  size_t bytes_in_turn = 0;
+  for (LazyDocument& document : change.upsert) {
+    const std::string text = to_text(std::exchange(document, nullptr)());
+    if (!entries.empty() && entries.size() + text.size() > kPageBytesMax)
+      pages.push_back(page_text(members, std::exchange(entries, "")));
+    entries += (entries.empty() ? "" : ",") + text;
+    bytes_in_turn += text.size();
+    if (bytes_in_turn < kBytesPerTurn) continue;
+    bytes_in_turn = 0;
+    co_await boost::asio::post(loop, boost::asio::use_awaitable);
   }
-  page.erase("more");
-  if (!change.remove.empty()) page["remove"] = change.remove;
-  pages.push_back(to_text(page));
-  return pages;
+  members.erase("more");
+  if (!change.remove.empty()) members["remove"] = change.remove;
+  pages.push_back(page_text(members, entries));
+  co_return pages;
 }
 
 }  // namespace
 
 boost::asio::awaitable<Result<int64_t>> apply_documents(Plugin& plugin,
                                                         const host::Operation& operation,
-                                                        SetName set, NumberedChange<json> change) {
+                                                        SetName set,
+                                                        NumberedChange<LazyDocument> change) {
   const bool full = change.base_generation == 0;
-  std::vector<std::string> pages = pages_of(set, std::move(change));
+  std::vector<std::string> pages = co_await pages_of(set, std::move(change));
   if (!full && (pages.size() > 1 || pages.front().size() > SKEP_REQUEST_MAX)) {
     co_return fail(ErrorKind::precondition, "the difference is too large for one message");
   }

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <string>
 
 #include "daemon/drivers/numbered_change.hpp"
@@ -16,17 +17,22 @@ struct SetName {
   std::string id;
 };
 
+// Writes one entry as JSON.
+using LazyDocument = std::function<json()>;
+
 // Returns the generation in effect. Errors: the driver's, and those of numbered_change.hpp.
 boost::asio::awaitable<Result<int64_t>> apply_documents(Plugin& plugin,
                                                         const host::Operation& operation,
-                                                        SetName set, NumberedChange<json> change);
+                                                        SetName set,
+                                                        NumberedChange<LazyDocument> change);
 
-// Converts each entry of the change to JSON with `write`.
+// Each entry of the change will be converted to JSON with `write`.
 template <class Entry, class Write>
 auto as_documents(NumberedChange<Entry> change, Write write) {
-  NumberedChange<decltype(write(change.upsert.front()))> documents{
+  NumberedChange<LazyDocument> documents{
       change.base_generation, change.generation, {}, std::move(change.remove)};
-  for (const Entry& entry : change.upsert) documents.upsert.push_back(write(entry));
+  for (Entry& entry : change.upsert)
+    documents.upsert.push_back([write, own = std::move(entry)] { return write(own); });
   return documents;
 }
 
