@@ -81,6 +81,16 @@ void Beacon::build(net::Netlink& underlay, const Nodes& nodes) {
   built_ = true;
 }
 
+void Beacon::add(const std::vector<sdk::NamedAddress>& nodes) {
+  built_ = false;
+  const int vxlan = netlink_.link(device_).value_or(net::LinkInfo()).index;
+  for (const sdk::NamedAddress& node : nodes) {
+    if (const std::optional<sdk::Peer> peer = peer_of(node))
+      add_vxlan_entries(netlink_, vxlan, *peer);
+  }
+  built_ = true;
+}
+
 // Returns whether the VXLAN is there and up.
 bool Beacon::compare_link(net::Drift& drift) {
   if (!net::LinkSnapshot(netlink_).compare(link_spec(), "beacon " + device_, drift)) return false;

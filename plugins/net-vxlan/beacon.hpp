@@ -38,6 +38,9 @@ class Beacon {
   // Of the nodes with these ids, the addresses inside.
   std::map<std::string, std::string> addresses_of(const Nodes& nodes,
                                                   const std::vector<std::string>& ids) const;
+  // Adds or corrects the entries of these nodes. Requires: built().
+  void add(const std::vector<sdk::NamedAddress>& nodes);
+  bool built() const { return built_; }
   std::vector<sdk::Reached> probe(uint32_t mtu,
                                   const std::map<std::string, std::string>& addresses) const {
     return probe_nodes(file_.descriptor(), mtu, addresses);

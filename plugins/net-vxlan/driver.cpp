@@ -150,12 +150,14 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
     if (!id.empty()) endpoint(network_id, id);
-    return net::confirmed([&](net::Drift& drift) {
+    net::Drift found = net::confirmed([&](net::Drift& drift) {
       if (compare_beacon(network_id, drift)) return;
       if (network_id != kNodesSet) compare(known_network(network_id), id, drift);
       const std::scoped_lock lock(shape_);
       guard_->compare(drift);
     });
+    if (found.size() > kDriftListedMax) found.resize(kDriftListedMax);
+    return found;
   }
 
   sdk::NetworkList list() override {
@@ -181,6 +183,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
   int64_t nodes_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
     const std::scoped_lock lock(shape_);
+    const bool only_adds = keeps_addresses(change);
     const int64_t generation = guard_->apply(change);
     if (names_in_kernel().empty()) guard_->remove_unless_member();
     try {
@@ -197,7 +200,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     }
     for (const auto& [id, beacon] : beacons_) {
       try {
-        if (beacon->network() && guard_->nodes().known()) build_beacon(*beacon);
+        if (only_adds && beacon->built()) {
+          beacon->add(change.upsert);
+        } else if (beacon->network() && guard_->nodes().known()) {
+          build_beacon(*beacon);
+        }
       } catch (const Failure& failure) {
         // The networks must go on. The next probe builds it again, and reports a failure.
         log(SKEP_LOG_DEBUG, "beacon " + id + ": " + failure.what());
@@ -288,6 +295,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
  private:
   static constexpr uint32_t kEthernetMtu = 1500;
+  static constexpr size_t kDriftListedMax = 1'000;   // a flushed overlay must fit one reply
   static constexpr const char* kNodesSet = "nodes";  // see nodes_apply in skep/network.h
 
   struct Network {
@@ -358,6 +366,18 @@ class VxlanDriver final : public sdk::NetworkDriver {
     if (!beacons_.contains(request.network))
       beacons_.emplace(request.network, std::make_shared<Beacon>(path));
     return beacons_.at(request.network);
+  }
+
+  // Whether every address of the known nodes stays with this change.
+  bool keeps_addresses(const sdk::Apply<sdk::NamedAddress>& change) const {
+    const auto keeps = [&known = guard_->nodes().entries()](const sdk::NamedAddress& node) {
+      if (!known.contains(node.id)) return true;
+      const sdk::NamedAddress& was = known.at(node.id);
+      return was.address == node.address &&
+             (was.inner_address.empty() || was.inner_address == node.inner_address);
+    };
+    return change.base_generation != 0 && change.remove.empty() &&
+           std::ranges::all_of(change.upsert, keeps);
   }
 
   void build_beacon(Beacon& beacon) {

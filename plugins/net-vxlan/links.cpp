@@ -66,6 +66,40 @@ void add_vxlan(nl_sock* socket, const VxlanRequest& request) {
   require(rtnl_link_add(socket, link.get(), NLM_F_CREATE | NLM_F_EXCL), what);
 }
 
+// The kernel walks a table from its start for each buffer that it fills. It fills none above this size.
+constexpr size_t kDumpBufferBytes = 32 << 10;
+
+// libnl's cache isn't used: filling it takes quadratic time, 8 s for 60 000 peers.
+template <class Visit>
+void each_neighbour(nl_sock* socket, unsigned char family, Visit visit) {
+  struct Reading {
+    Visit& visit;
+    std::exception_ptr failure;  // must not pass through libnl
+  } reading{visit, nullptr};
+  const auto read = [](nl_msg* message, void* argument) -> int {
+    Reading& own = *static_cast<Reading*>(argument);
+    try {
+      rtnl_neigh* entry = nullptr;
+      require(rtnl_neigh_parse(nlmsg_hdr(message), &entry), "the list of peers");
+      const std::unique_ptr<rtnl_neigh, net::Freer<rtnl_neigh_put>> owner(entry);
+      own.visit(entry);
+    } catch (const std::exception&) {
+      own.failure = std::current_exception();
+    }
+    return NL_OK;
+  };
+  const std::unique_ptr<nl_cb, net::Freer<nl_cb_put>> reader(
+      net::checked(nl_cb_alloc(NL_CB_DEFAULT)));
+  nl_cb_set(reader.get(), NL_CB_VALID, NL_CB_CUSTOM, read, &reading);
+  nl_socket_set_msg_buf_size(socket, kDumpBufferBytes);
+  nl_socket_enable_msg_peek(socket);
+  ndmsg head{.ndm_family = family};
+  require(nl_send_simple(socket, RTM_GETNEIGH, NLM_F_DUMP, &head, sizeof head),
+          "the list of peers");
+  require(nl_recvmsgs(socket, reader.get()), "the list of peers");
+  if (reading.failure) std::rethrow_exception(reading.failure);
+}
+
 }  // namespace
 
 bool keep_only_tunnel(net::Netlink& home, const std::string& name, const sdk::Tunnel& tunnel) {
@@ -141,9 +175,7 @@ void add_peer(net::Netlink& netlink, int vxlan, const sdk::Peer& peer) {
 EntryTables read_entries(net::Netlink& netlink, int vxlan) {
   EntryTables found;
   netlink.request([&](nl_sock* socket) {
-    nl_cache* list = nullptr;
-    require(rtnl_neigh_alloc_cache_flags(socket, &list, NL_CACHE_AF_ITER), "the list of peers");
-    net::consume<rtnl_neigh>(list, [&](rtnl_neigh* entry) {
+    const auto add = [&](rtnl_neigh* entry) {
       if (!rtnl_neigh_get_lladdr(entry)) return;
       const std::string mac = net::text_of(rtnl_neigh_get_lladdr(entry));
       const int link = rtnl_neigh_get_ifindex(entry);
@@ -157,7 +189,9 @@ EntryTables read_entries(net::Netlink& netlink, int vxlan) {
       } else if (link == vxlan && rtnl_neigh_get_family(entry) == AF_INET) {
         found.neighbours[net::text_of(address)] = mac;
       }
-    });
+    };
+    each_neighbour(socket, AF_INET, add);
+    each_neighbour(socket, AF_BRIDGE, add);
   });
   return found;
 }

@@ -20,8 +20,8 @@ void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes
   for (const auto& [id, node] : nodes) {
     if (node.shared_port == 0) continue;
     port_ = node.shared_port;
-    addresses_ += node.address + ",";
-    if (!node.inner_address.empty()) addresses_ += node.inner_address + ",";
+    addresses_.insert(node.address);
+    if (!node.inner_address.empty()) addresses_.insert(node.inner_address);
   }
 }
 
@@ -38,8 +38,7 @@ std::string SharedPort::rules(const std::string& table) const {
   commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
   commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
   commands += receiving_chain(port_, "") + "}\n";
-  commands += "flush set " + table + " sharing\n";
-  return commands + "add element " + table + " sharing { " + addresses_ + " }\n";
+  return commands + "flush set " + table + " sharing\n";
 }
 
 }  // namespace skep::net_vxlan

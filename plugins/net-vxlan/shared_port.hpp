@@ -10,6 +10,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 
 #include "skep/cpp/network.hpp"
@@ -22,6 +23,8 @@ class SharedPort {
   void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
   // The overlays' port; 0 if no node shares it.
   int64_t port() const { return port_; }
+  // The elements of the set `sharing`, which rules() leaves empty.
+  const std::set<std::string>& addresses() const { return addresses_; }
   // The commands that add the rules to `table`, whose chains have been flushed. That table must
   // keep connection tracking away from both ports.
   std::string rules(const std::string& table) const;
@@ -29,8 +32,8 @@ class SharedPort {
   static std::string receiving_chain(int64_t port, const std::string& condition);
 
  private:
-  int64_t port_ = 0;       // 0: no node shares it
-  std::string addresses_;  // of the nodes that do, each with a comma
+  int64_t port_ = 0;                 // 0: no node shares it
+  std::set<std::string> addresses_;  // of the nodes that do
 };
 
 }  // namespace skep::net_vxlan

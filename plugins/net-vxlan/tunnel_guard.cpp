@@ -2,9 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tunnel_guard.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <fstream>
+#include <iterator>
+#include <sstream>
 #include <utility>
 
 #include "door.hpp"
@@ -46,7 +49,8 @@ void TunnelGuard::load(Ports ports) {
 void TunnelGuard::save() {
   std::string text;
   if (nodes_.entries().size() > 1 && !cluster_ports().empty()) {
-    text = commands_ + closing_commands(table_, "@ports") + "add rule " + table_ +
+    text = commands_ + element_commands("add", written_.addresses) +
+           closing_commands(table_, "@ports") + "add rule " + table_ +
            " departures meta skuid != 0 drop\n";
     if (text == saved_) return;
   }
@@ -79,7 +83,8 @@ void TunnelGuard::hold_ports() {
 
 void TunnelGuard::upgrade(int64_t port) {
   const std::string present = listing();
-  if (!written_.empty() || present.empty() || present.find("from_shared_port") != std::string::npos)
+  if (!written_.rules.empty() || present.empty() ||
+      present.find("from_shared_port") != std::string::npos)
     return;
   const std::string from_node = "ip saddr @nodes ip daddr @nodes " + not_from_bridge();
   nftables_.run("table " + table_ + " {\n" + SharedPort::receiving_chain(port - 1, from_node) +
@@ -100,7 +105,7 @@ void TunnelGuard::write() {
   // Flushing a table removes its rules and keeps its sets' elements.
   std::string commands = "add table " + table_ + "\nflush table " + table_ + "\n";
   // A table that was changed may have chains, policies and flags that survive a flush.
-  if (nodes_.known() && !written_.empty() && listing() != written_)
+  if (nodes_.known() && !written_.rules.empty() && contents() != written_)
     commands += "delete table " + table_ + "\n";
   commands += "table " + table_ + R"( {
     set nodes { type ipv4_addr; }
@@ -143,38 +148,86 @@ void TunnelGuard::write() {
   for (const auto& [port, kind] : ports_) ports.insert(port);
   for (const int64_t port : ports)
     commands += "add element " + table_ + " ports { " + std::to_string(port) + " }\n";
-  if (nodes_.known()) commands += node_commands();
+  if (nodes_.known()) commands += "flush set " + table_ + " nodes\n";
   commands += shared_port_.rules(table_);
   commands_ = commands;
   for (const auto& [port, reason] : unbound_)
     commands += closing_commands(table_, std::to_string(port));
-  nftables_.run(commands);
-  written_ = listing();
+  nftables_.run(commands + element_commands("add", wanted_addresses()));
+  written_ = contents();
+}
+
+void TunnelGuard::write_addresses() {
+  Addresses wanted = wanted_addresses();
+  const std::string commands = element_commands("delete", written_.addresses, wanted) +
+                               element_commands("add", wanted, written_.addresses);
+  try {
+    if (!commands.empty()) nftables_.run(commands);
+    written_.addresses = std::move(wanted);
+  } catch (const sdk::Failure&) {
+    write();  // Somebody has changed the table. A lasting error is thrown here.
+  }
+}
+
+TunnelGuard::Contents TunnelGuard::contents() {
+  Contents found{"", {{"nodes", {}}, {"sharing", {}}}};
+  std::istringstream words(listing());
+  std::string set;  // whose definition has begun last
+  for (std::string word; words >> word;) {
+    if (found.rules.ends_with(" set ")) set = word;
+    if (word != "elements" || !found.addresses.contains(set)) {
+      found.rules += word + " ";
+      continue;
+    }
+    words >> word >> word;  // = {
+    while (words >> word && word != "}")
+      found.addresses[set].insert(word.substr(0, word.find(',')));
+  }
+  return found;
+}
+
+TunnelGuard::Addresses TunnelGuard::wanted_addresses() const {
+  Addresses wanted;
+  wanted["nodes"] = nodes_.addresses();
+  wanted["sharing"] = shared_port_.addresses();
+  return wanted;
 }
 
 void TunnelGuard::compare(net::Drift& drift) {
-  const std::string present = listing();
-  if (present.empty() || (!written_.empty() && present != written_))
+  const Contents present = contents();
+  if (present.rules.empty() || (!written_.rules.empty() && present != written_))
     drift.push_back("nftables table " + table_ + " is missing or was changed");
   for (const auto& [port, reason] : unbound_) drift.push_back(reason);
 }
 
-// Nodes change rarely, so the kernel's set is replaced as a whole.
+// The rules depend on the ports alone. While those stay, a delta changes only the sets' elements.
 int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
+  const auto ports = [this] { return std::pair(cluster_ports(), shared_port_.port()); };
+  const auto ports_before = ports();
   const int64_t generation = nodes_.apply(nodes, none, later, later);
   shared_port_.set_nodes(nodes_.entries());
-  if (!ports_.empty() || !cluster_ports().empty() || exists()) write();
+  if (nodes.base_generation != 0 && !written_.rules.empty() && ports() == ports_before) {
+    write_addresses();
+  } else if (!ports_.empty() || !cluster_ports().empty() || exists()) {
+    write();
+  }
   return generation;
 }
 
-std::string TunnelGuard::node_commands() const {
-  std::string elements;
-  for (const std::string& address : nodes_.addresses()) elements += address + ",";
-  const std::string flush = "flush set " + table_ + " nodes\n";
-  return elements.empty() ? flush
-                          : flush + "add element " + table_ + " nodes { " + elements + " }\n";
+std::string TunnelGuard::element_commands(const std::string& verb, const Addresses& these,
+                                          const Addresses& except) const {
+  const std::set<std::string> none;
+  std::string commands;
+  for (const auto& [set, addresses] : these) {
+    std::ostringstream list;
+    std::ranges::set_difference(addresses, except.contains(set) ? except.at(set) : none,
+                                std::ostream_iterator<std::string>(list, ","));
+    if (list.tellp() > 0)
+      commands += verb + " element " + table_ + " " + set + " { " + list.str() + " }\n";
+  }
+  return commands;
 }
 
 void TunnelGuard::remove_unless_member() {
@@ -185,7 +238,7 @@ void TunnelGuard::remove_unless_member() {
     return;
   }
   if (exists()) nftables_.run("delete table " + table_);
-  written_.clear();
+  written_ = {};
   unbound_ = holders_.hold({});
 }
 

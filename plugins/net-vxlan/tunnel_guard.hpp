@@ -57,12 +57,24 @@ class TunnelGuard {
   void compare(net::Drift& drift);
 
  private:
+  using Addresses = std::map<std::string, std::set<std::string>>;  // by the name of their set
+  struct Contents {
+    std::string rules;  // empty: there is no table
+    Addresses addresses;
+    bool operator==(const Contents&) const = default;
+  };
+
+  Contents contents();
+  Addresses wanted_addresses() const;
   std::string listing() { return nftables_.list("table " + table_); }
   bool exists() { return !listing().empty(); }
   std::set<int64_t> cluster_ports() const;
   void hold_ports();
   void write();
-  std::string node_commands() const;
+  void write_addresses();
+  // The commands that "add" or "delete" the addresses of `these` that `except` lacks.
+  std::string element_commands(const std::string& verb, const Addresses& these,
+                               const Addresses& except = {}) const;
 
   const std::string table_;
   const std::string door_;  // what comes through that link is from a node with a key
@@ -73,9 +85,9 @@ class TunnelGuard {
   Claims<sdk::NamedAddress> nodes_;
   std::map<int64_t, PortHolders::Kind> ports_;  // of this node's tunnels
   std::map<int64_t, std::string> unbound_;      // the ports that it can't hold, with the reasons
-  std::string commands_;  // that made the table, without the rules for `unbound_`
+  std::string commands_;  // that made the table, without addresses and the rules for `unbound_`
   std::string saved_;     // what this process last wrote to the file
-  std::string written_;   // as the kernel listed it; empty before this process has written it
+  Contents written_;      // empty before this process has written it
 };
 
 }  // namespace skep::net_vxlan
