@@ -7,11 +7,22 @@
 
 #include <map>
 #include <set>
+#include <string>
+#include <tuple>
 #include <vector>
 
 #include "core/endpoints/entries.hpp"
 
 namespace skep::endpoints {
+
+// The tasks of one service, summed up, so that one task's change needs no look at the others.
+struct ServiceTasks {
+  std::set<model::TaskId> ids;
+  int serving = 0;
+  // Each with the number of tasks that have it.
+  std::map<std::string, int> former_names;  // of the serving tasks
+  std::map<model::PortConfig, int> own_ports;
+};
 
 // Returned pointers are valid until the next apply().
 class Table {
@@ -22,27 +33,47 @@ class Table {
   // Null if there is no entry of this kind with this key.
   template <class Kind>
   const Kind* find(model::IdBits key) const {
-    const auto found = entries_.find(key);
-    return found == entries_.end() ? nullptr : std::get_if<Kind>(&found->second);
+    const Map<Kind>& entries = std::get<Map<Kind>>(entries_);
+    const auto found = entries.find(key);
+    return found == entries.end() ? nullptr : &found->second;
   }
-  // The entries of one kind, in id order. Scans the whole table.
+  // The entries of one kind, in id order.
   template <class Kind>
   std::vector<const Kind*> all() const {
     std::vector<const Kind*> found;
-    for (const auto& [key, entry] : entries_) {
-      if (const Kind* one = std::get_if<Kind>(&entry)) found.push_back(one);
-    }
+    for (const auto& [key, entry] : std::get<Map<Kind>>(entries_)) found.push_back(&entry);
     return found;
+  }
+  // The number of entries of these kinds.
+  template <class... Kind>
+  size_t count() const {
+    return (std::get<Map<Kind>>(entries_).size() + ...);
   }
   // In order of id.
   std::vector<const TaskEntry*> tasks_of(model::ServiceId service) const;
-  bool empty() const { return entries_.empty(); }
+  // The services that have tasks here. Their own entries may be gone.
+  const std::map<model::ServiceId, ServiceTasks>& by_service() const { return by_service_; }
+  // Grows when a service's entry changes, or the set of its tasks' own ports.
+  uint64_t ports_version() const { return ports_version_; }
+  bool empty() const { return count<NodeEntry, NetworkEntry, ServiceEntry, TaskEntry>() == 0; }
 
  private:
-  std::vector<model::IdBits> missing_in(const Change& change) const;
+  template <class Kind>
+  using Map = std::map<model::IdBits, Kind>;
 
-  std::map<model::IdBits, Entry> entries_;
-  std::set<std::pair<model::ServiceId, model::TaskId>> tasks_by_service_;
+  template <class Kind>
+  void remove(Map<Kind>& entries, const Change& change, std::vector<Entry>& touched);
+  // Returns whether that changed the table.
+  template <class Kind>
+  bool upsert(const Kind& entry);
+  // Adds an entry to the sums if `sign` is 1, and takes it out if that is -1.
+  void tally(const TaskEntry& task, int sign);
+  void tally(const ServiceEntry&, int) { ++ports_version_; }
+  void tally(const auto&, int) {}
+
+  std::tuple<Map<NodeEntry>, Map<NetworkEntry>, Map<ServiceEntry>, Map<TaskEntry>> entries_;
+  std::map<model::ServiceId, ServiceTasks> by_service_;
+  uint64_t ports_version_ = 0;
 };
 
 }  // namespace skep::endpoints

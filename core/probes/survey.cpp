@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "core/endpoints/subsets.hpp"
+
 namespace skep::probes {
 namespace {
 
@@ -20,13 +22,8 @@ constexpr uint64_t kRoundsBeforeWithdrawing = 3;
 constexpr size_t kRechecksPerRound = 30;
 
 // Rumours spread fast only if the nodes' sweeps are unrelated.
-uint64_t place_in_sweep(model::NodeId self, model::NodeId other) {
-  uint64_t mixed = 0;
-  for (const uint64_t part : {self.bits.high, self.bits.low, other.bits.high, other.bits.low}) {
-    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
-    mixed ^= mixed >> 29;
-  }
-  return mixed;
+auto place_in_sweep(model::NodeId self) {
+  return [self](model::NodeId other) { return endpoints::rank_for(self, other.bits); };
 }
 
 }  // namespace
@@ -43,9 +40,19 @@ void Survey::set_nodes(model::NodeId self, std::set<model::NodeId> others) {
   if (std::exchange(self_, self) != self) answered_in_ = unanswered_rounds_ = 0;
   others_ = std::move(others);
   sweep_.assign(others_.begin(), others_.end());
-  std::ranges::stable_sort(sweep_, {},
-                           [self](model::NodeId id) { return place_in_sweep(self, id); });
+  std::ranges::stable_sort(sweep_, {}, place_in_sweep(self));
   std::erase_if(peers_, [this](const auto& one) { return !others_.contains(one.first); });
+}
+
+void Survey::add_node(model::NodeId id) {
+  if (!others_.insert(id).second) return;
+  const auto place = place_in_sweep(self_);
+  sweep_.insert(std::ranges::upper_bound(sweep_, place(id), {}, place), id);
+}
+
+void Survey::remove_node(model::NodeId id) {
+  if (others_.erase(id) > 0) std::erase(sweep_, id);
+  peers_.erase(id);
 }
 
 void Survey::set_managed(bool managed) {

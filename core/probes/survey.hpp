@@ -69,6 +69,9 @@ class Survey {
  public:
   // `others` are the nodes that answer probes. All that is known of any other node is forgotten.
   void set_nodes(model::NodeId self, std::set<model::NodeId> others);
+  // Adds one node to those others, or removes it.
+  void add_node(model::NodeId id);
+  void remove_node(model::NodeId id);
   // Whether this node has a session with a leader. At first it is taken to have one.
   void set_managed(bool managed);
   // This node's tasks that have ended or are unhealthy.

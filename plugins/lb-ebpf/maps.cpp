@@ -21,7 +21,7 @@ static_assert(sizeof(flow_key) == 20 && sizeof(flow_state) == 32 && sizeof(half_
 // An unused entry of these four costs 16 bytes.
 constexpr uint32_t kFrontendsMax = 32'768;
 constexpr uint32_t kPagesMax = 16'384;
-constexpr uint32_t kBackendsMax = 131'072;
+constexpr uint32_t kBackendsMax = 262'144;
 constexpr uint32_t kTargetsMax = 65'536;
 // Fragmented datagrams in transit at one time.
 constexpr uint32_t kFragmentsMax = 4'096;

@@ -4,6 +4,8 @@
 #include "daemon/agent/networks/cluster_network.hpp"
 
 #include <algorithm>
+#include <boost/asio/post.hpp>
+#include <boost/asio/use_awaitable.hpp>
 
 #include "core/model/allowed_clients.hpp"
 #include "daemon/base/log.hpp"
@@ -11,6 +13,11 @@
 namespace skep::agent {
 
 namespace asio = boost::asio;
+
+// This many records take skepd and skep-dns about 10 ms each.
+constexpr size_t kRecordsPerChange = 500;
+// And this many entries take the table as long.
+constexpr size_t kEntriesPerPart = 1'000;
 
 ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId id)
     : context_(context),
@@ -28,7 +35,8 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
       services_(
           table_, context_.db,
           [this](const auto& service) {
-            return context_.plane.localized(balanced_service(service, table_, taken_, way_));
+            return context_.plane.localized(
+                balanced_service(service, table_, taken_, way_, &subsets_.of(service.id)));
           },
           [this](auto change) {
             if (is_ingress()) {
@@ -54,7 +62,7 @@ std::string ClusterNetwork::scope() const {
 bool ClusterNetwork::wanted() const {
   if (!is_ingress()) return !holders_.empty();
   return feed_ == Feed::awaited ||
-         (feed_ == Feed::open && (!table_.empty() || !context_.host_ports.empty()));
+         (feed_ == Feed::open && (!table_.empty() || behind() || !context_.host_ports.empty()));
 }
 
 void ClusterNetwork::adopt(StoredNetwork stored) {
@@ -79,27 +87,70 @@ void ClusterNetwork::withdraw(const probes::Losses& losses) {
 }
 
 void ClusterNetwork::change_table(const endpoints::Change& change) {
-  const bool was_empty = table_.empty();
-  const std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, change, losses_);
+  start_round();
+  // Only as a whole does a full change tell what to remove.
+  const bool whole = change.upsert.size() + change.remove.size() <= kEntriesPerPart ||
+                     (change.full && (behind() || !table_.empty()));
+  if (whole) return behind() ? backlog_.push_back(change) : apply_last_part(change);
+  backlog_.push_back({.full = change.full});
+  size_t entries = 0;
+  const auto part = [&]() -> endpoints::Change& {
+    return entries++ % kEntriesPerPart == 0 ? backlog_.emplace_back() : backlog_.back();
+  };
+  for (const model::IdBits key : change.remove) part().remove.push_back(key);
+  for (const endpoints::Entry& entry : change.upsert) part().upsert.push_back(entry);
+}
+
+void ClusterNetwork::apply_part(const endpoints::Change& part, const probes::Losses& losses) {
+  if (table_.empty()) names_anew_ = true;
+  const uint64_t ports_version = table_.ports_version();
+  const std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, part, losses);
   for (const endpoints::Entry& one : touched) mark(one);
-  if (is_ingress()) mark_former_owners(touched);
+  subsets_.follow(table_, touched, context_.plane.self());
   if (!is_ingress()) {
-    dns::ZoneChange names = zone_change(table_, touched);
-    names.zone = stored_.id;
-    names.name = stored_.name;
-    names.full = was_empty;
-    context_.plane.resolver().change(std::move(names));
+    names_due_.merge(affected_records(table_, touched));
+  } else if (ports_version != table_.ports_version()) {
+    mark_former_owners();
+    ports_due_ = true;
   }
-  wake();
+}
+
+void ClusterNetwork::apply_last_part(const endpoints::Change& part) {
+  apply_part(part, losses_);
+  for (const model::ServiceId id : subsets_.settle(table_)) services_.mark(id.bits);
+  if (!is_ingress()) send_names();
+}
+
+asio::awaitable<void> ClusterNetwork::catch_up() {
+  while (behind() || !names_due_.empty()) {
+    co_await asio::post(context_.loop, asio::use_awaitable);
+    if (!behind()) {
+      send_names();
+      continue;
+    }
+    const endpoints::Change part = std::move(backlog_.front());
+    backlog_.pop_front();
+    behind() ? apply_part(part, probes::Losses()) : apply_last_part(part);
+  }
+}
+
+// catch_up() sends what doesn't fit.
+void ClusterNetwork::send_names() {
+  dns::ZoneChange names{stored_.id, stored_.name, std::exchange(names_anew_, false)};
+  for (size_t count = 0; count < kRecordsPerChange && !names_due_.empty(); ++count)
+    add_record(names, table_, names_due_.extract(names_due_.begin()).value());
+  names.more = !names_due_.empty();
+  context_.plane.resolver().change(std::move(names));
 }
 
 bool ClusterNetwork::follow_directory() {
-  wake();
+  start_round();
   if (!entry_) return false;
   const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(entry_->id.bits);
   return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
 }
 
+// Requires: the subsets aren't settled yet.
 void ClusterNetwork::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
@@ -109,34 +160,39 @@ void ClusterNetwork::mark(const endpoints::Entry& entry) {
     return;
   }
   peers_.mark(key);
-  services_.mark(task->service.bits);
   if (table_.find<endpoints::TaskEntry>(key)) {
     gone_.erase(task->id);
-  } else if (present_) {
+  } else if (present_ && subsets_.of(task->service).contains(task->id)) {
     gone_.insert(task->id);
   }
 }
 
 // A port that only old tasks serve is lost to a service that publishes it, and returns afterwards.
-void ClusterNetwork::mark_former_owners(const std::vector<endpoints::Entry>& touched) {
-  const auto has_ports = [](const endpoints::Entry& entry) {
-    const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
-    return !task || task->own_ports;
-  };
-  if (std::ranges::none_of(touched, has_ports)) return;
-  for (const auto* task : table_.all<endpoints::TaskEntry>()) {
-    if (task->own_ports) services_.mark(task->service.bits);
+void ClusterNetwork::mark_former_owners() {
+  for (const model::ServiceId id : std::exchange(former_owners_, {})) services_.mark(id.bits);
+  for (const auto& [id, tasks] : table_.by_service()) {
+    if (tasks.own_ports.empty()) continue;
+    former_owners_.insert(id);
+    services_.mark(id.bits);
   }
 }
 
 // While an update changes a port's mode, both kinds want the number. The task on this node gets it.
 void ClusterNetwork::mark_host_ports() {
-  taken_ = context_.host_ports.ports();
+  const std::set<model::Port> before = std::exchange(taken_, context_.host_ports.ports());
   const std::set<model::Port> closed = context_.reserved.closed();
   taken_.insert(closed.begin(), closed.end());
+  for (const auto* service : table_.all<endpoints::ServiceEntry>()) {
+    for (const model::PortConfig& port : published_ports(*service, table_)) {
+      if (before.contains(port.on_node()) != taken_.contains(port.on_node()))
+        services_.mark(service->id.bits);
+    }
+  }
   const model::Ipv4 own =
       way_ == Way::encrypted ? context_.plane.inner_address() : context_.plane.own_address();
-  services_.set_own(context_.host_ports.services(own, closed));
+  std::map<std::string, drivers::BalancedService> services;
+  for (const auto& one : context_.host_ports.services(own, closed)) services[one.service] = one;
+  services_.set_own(std::move(services));
 }
 
 // A balancer takes a container for the fabric's address, but users list the node's own.
@@ -169,6 +225,11 @@ void ClusterNetwork::release(model::TaskId task) {
 }
 
 void ClusterNetwork::wake() {
+  ports_due_ = true;
+  start_round();
+}
+
+void ClusterNetwork::start_round() {
   ++wakes_;
   woken_.notify();
 }
@@ -222,6 +283,7 @@ asio::awaitable<void> ClusterNetwork::run() {
 }
 
 asio::awaitable<Status> ClusterNetwork::reconcile() {
+  co_await catch_up();
   if (!wanted()) {
     if (present_) SKEP_CO_TRY(co_await remove());
     if (is_ingress()) co_await reserve_ports();
@@ -231,7 +293,7 @@ asio::awaitable<Status> ClusterNetwork::reconcile() {
   SKEP_CO_TRY(co_await context_.plane.prepare());
   if (context_.plane.directory().empty()) co_return Status();  // the node has left meanwhile
   if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
-  if (is_ingress()) co_await reserve_ports();
+  if (is_ingress() && (ports_due_ || !context_.reserved.settled())) co_await reserve_ports();
   const Status sent = co_await send();
   const bool in_force = sent || sent.error().kind == ErrorKind::internal;  // see send()
   if (in_force && is_ingress() && !reserves_udp_) SKEP_CO_TRY(co_await begin_reserving_udp());
@@ -247,6 +309,7 @@ asio::awaitable<Status> ClusterNetwork::begin_reserving_udp() {
 }
 
 asio::awaitable<void> ClusterNetwork::reserve_ports() {
+  ports_due_ = false;
   ports::WantedPorts all;
   if (wanted()) {
     all = context_.host_ports.to_reserve();
@@ -264,6 +327,7 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
     if (!saved) base::log_warning("agent", "storing the reserved ports: " + saved.error().message);
   }
   if (!yields_changed) co_return;
+  services_.mark_all();
   mark_host_ports();
   if (context_.options.description_changed) context_.options.description_changed();
 }
@@ -285,6 +349,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   if (is_ingress()) {
     mark_host_ports();
     context_.reserved.forget();
+    ports_due_ = true;
   }
   present_ = true;
   // An already stored network needs no write, so it keeps working when the disk is full.

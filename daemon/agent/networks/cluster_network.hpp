@@ -4,11 +4,14 @@
 // round creates what is missing and sends what has changed, peers before backends. A round that
 // fails is repeated with a growing delay.
 //
+// A large change reaches the table in parts, at the start of a round. The drivers see it as a whole.
+//
 // After skepd restarts, the topic is unknown until the managers respond. Nothing is sent until
 // then, so the kernel and the resolver keep their current state. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <set>
 #include <string>
@@ -70,6 +73,8 @@ class ClusterNetwork {
 
   // Whether the managers have described the network since startup.
   bool described() const { return entry_.has_value(); }
+  // Whether table() still lacks some of what take() got.
+  bool behind() const { return !backlog_.empty(); }
   // Whether changes are on their way to the drivers.
   bool busy() const { return wakes_served_ < wakes_; }
   // Waits for the end of a round. The network may be gone afterwards.
@@ -105,13 +110,22 @@ class ClusterNetwork {
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
   void allow_inner_address(std::vector<std::string>& allow) const;
-  void mark_former_owners(const std::vector<endpoints::Entry>& touched);
+  void mark_former_owners();
+  void apply_part(const endpoints::Change& part, const probes::Losses& losses);
+  void apply_last_part(const endpoints::Change& part);
+  boost::asio::awaitable<void> catch_up();
+  void send_names();
+  void start_round();
 
   const NetworkContext& context_;
   StoredNetwork stored_;
   std::optional<endpoints::NetworkEntry> entry_;  // kept when the directory drops it
   Feed feed_ = Feed::awaited;
   endpoints::Table table_;
+  std::deque<endpoints::Change> backlog_;  // the parts that the table still lacks
+  endpoints::Subsets subsets_;
+  std::set<model::IdBits> names_due_;         // records that the resolver still lacks
+  std::set<model::ServiceId> former_owners_;  // their old tasks have ports of their own
   probes::Losses losses_;
   probes::Withdrawals withdrawals_;
   std::set<model::TaskId> holders_;
@@ -121,6 +135,8 @@ class ClusterNetwork {
   std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut
   Way way_ = Way::clear;          // of the last create, which may be behind `entry_`
+  bool names_anew_ = false;       // the next change of names is a full one
+  bool ports_due_ = true;         // the ports to reserve may have changed
   bool present_ = false;
   bool created_ = false;       // by this skepd, in the running drivers
   bool reserves_udp_ = false;  // what the balancer has in the kernel knows the reserving sockets

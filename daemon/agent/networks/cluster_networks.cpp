@@ -155,7 +155,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     bool moved = plane_.follow_address() || (inner && inner != plane_.inner_address());
     for (auto& [id, network] : networks_) moved = network.follow_directory() || moved;
     if (moved) resend();
-    probes_.take_directory();
+    probes_.take_directory(&change);
   }
   if (!plane_.configured()) return;
   for (const endpoints::Change& change : news.changes) {
@@ -265,6 +265,7 @@ std::vector<model::PortConfig> ClusterNetworks::ports_of(const model::Task& task
 }
 
 bool ClusterNetworks::awaits_ports() const {
+  if (ingress_ && networks_.at(ingress_).behind()) return true;
   return !informed_ &&
          std::ranges::any_of(networks_, [](const auto& one) { return one.second.is_ingress(); });
 }

@@ -63,6 +63,7 @@ class ClusterNetworks {
   // The published ports that lead to this task.
   std::vector<model::PortConfig> ports_of(const model::Task& task) const;
   // True if ports were published before this start and the managers haven't sent them yet.
+  // Also while a large change of them is being applied.
   bool awaits_ports() const;
   const ReservedPorts& reserved() const { return reserved_; }
   // The ports that services publish on all nodes.

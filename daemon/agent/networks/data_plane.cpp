@@ -108,8 +108,19 @@ void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
   self_ = self;
   informed_ = true;
   key_due_ = true;
+  // A node that goes down or returns stays the same for the driver.
+  const auto tunnel_of = [](const endpoints::NodeEntry& node) {
+    return std::tie(node.address, node.shares_port, node.inner_address, node.public_key);
+  };
+  std::set<model::NodeId> same;
+  for (const endpoints::Entry& entry : change.upsert) {
+    const auto* node = std::get_if<endpoints::NodeEntry>(&entry);
+    const auto* known = directory_.find<endpoints::NodeEntry>(endpoints::key_of(entry));
+    if (node && known && tunnel_of(*node) == tunnel_of(*known)) same.insert(node->id);
+  }
   for (const endpoints::Entry& entry : directory_.apply(change)) {
-    if (const auto* node = std::get_if<endpoints::NodeEntry>(&entry)) nodes_.mark(node->id.bits);
+    const auto* node = std::get_if<endpoints::NodeEntry>(&entry);
+    if (node && !same.contains(node->id)) nodes_.mark(node->id.bits);
   }
   std::set<uint16_t> ports;
   for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {

@@ -22,6 +22,8 @@ constexpr std::chrono::milliseconds kConfirmPause{100};
 // Time allowed for a network to send its pending changes to the drivers.
 constexpr std::chrono::seconds kSettleLimit{2};
 constexpr std::chrono::seconds kReportLimit{10};
+// An audit reads every entry back from the kernel. The period is for this many, and grows with more.
+constexpr size_t kEntriesPerAuditPeriod = 1'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;
 
@@ -69,7 +71,7 @@ NetworkAudit::NetworkAudit(asio::any_io_executor loop, const AgentOptions& optio
 
 asio::awaitable<void> NetworkAudit::run() {
   while (true) {
-    if (requests_ == requests_served_) co_await requested_.changed_within(options_.audit_period);
+    if (requests_ == requests_served_) co_await requested_.changed_within(period());
     const uint64_t requests = requests_;
     if (requests == requests_served_ && idle() && drift().open == 0) continue;
     if (tasks_.bridge().take_restored()) warn_of_repair(co_await tasks_.repair_bridge());
@@ -138,6 +140,15 @@ ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {
 
 bool NetworkAudit::has_wanted_network() const {
   return std::ranges::any_of(cluster_.all(), [](const auto& one) { return one.second.wanted(); });
+}
+
+std::chrono::milliseconds NetworkAudit::period() const {
+  size_t entries = cluster_.plane().directory().count<endpoints::NodeEntry>();
+  for (const auto& [id, network] : cluster_.all()) {
+    const size_t tasks = network.table().count<endpoints::TaskEntry>();
+    entries += network.is_ingress() ? std::min(tasks, endpoints::kNetworkBackendsMax) : tasks;
+  }
+  return options_.audit_period * std::max<size_t>(1, entries / kEntriesPerAuditPeriod);
 }
 
 bool NetworkAudit::idle() {

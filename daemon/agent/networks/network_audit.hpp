@@ -43,6 +43,7 @@ class NetworkAudit {
   ClusterNetwork* wanted(model::NetworkId id);
   bool has_wanted_network() const;
   bool idle();
+  std::chrono::milliseconds period() const;
 
   const AgentOptions& options_;
   TaskNetworks& tasks_;

@@ -9,6 +9,7 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <utility>
@@ -37,15 +38,16 @@ class NumberedSet {
     if (!all_marked_) marked_.insert(key);
   }
   void mark_all() { all_marked_ = true; }
-  // Sets the entries that have no source in the table. The next send() carries the full set.
-  void set_own(std::vector<Entry> entries) {
+  // Sets the entries that have no source in the table, by key. The next send() carries them all.
+  void set_own(std::map<std::string, Entry> entries) {
+    for (const auto& [key, entry] : own_) own_marked_.insert(key);
     own_ = std::move(entries);
-    mark_all();
+    for (const auto& [key, entry] : own_) own_marked_.insert(key);
   }
 
   // Does nothing when nothing is marked. Errors: the driver's.
   boost::asio::awaitable<Status> send() {
-    if (!all_marked_ && marked_.empty()) co_return Status();
+    if (!all_marked_ && marked_.empty() && own_marked_.empty()) co_return Status();
     Status sent = co_await send_marked();
     if (!sent && sent.error().kind == ErrorKind::precondition) {
       mark_all();
@@ -74,12 +76,16 @@ class NumberedSet {
       return entry.has_value();
     };
     const std::set<model::IdBits> keys = std::exchange(marked_, {});
+    const std::set<std::string> own_keys = std::exchange(own_marked_, {});
     if (std::exchange(all_marked_, false)) {
-      change.upsert = own_;
+      for (const auto& [key, entry] : own_) change.upsert.push_back(entry);
       for (const Source* source : table_.all<Source>()) add(source);
       return change;
     }
     change.base_generation = in_force_;
+    for (const std::string& key : own_keys) {
+      own_.contains(key) ? change.upsert.push_back(own_.at(key)) : change.remove.push_back(key);
+    }
     for (const model::IdBits key : keys) {
       if (!add(table_.find<Source>(key))) change.remove.push_back(model::id_text(key));
     }
@@ -90,7 +96,8 @@ class NumberedSet {
   AgentDb& db_;
   Translate translate_;
   Apply apply_;
-  std::vector<Entry> own_;
+  std::map<std::string, Entry> own_;
+  std::set<std::string> own_marked_;
   int64_t in_force_ = 0;
   bool all_marked_ = true;
   std::set<model::IdBits> marked_;

@@ -19,11 +19,10 @@ using endpoints::TaskEntry;
 
 dns::Record service_record(const ServiceEntry& service, const endpoints::Table& table) {
   std::vector<std::string> names = service.names;
-  bool served = false;
-  for (const TaskEntry* task : table.tasks_of(service.id)) {
-    if (!task->serves) continue;
-    served = true;
-    for (const std::string& name : task->former_names) {
+  const auto tasks = table.by_service().find(service.id);
+  const bool served = tasks != table.by_service().end() && tasks->second.serving > 0;
+  if (served) {
+    for (const auto& [name, count] : tasks->second.former_names) {
       if (std::ranges::count(names, name) == 0) names.push_back(name);
     }
   }
@@ -149,20 +148,20 @@ std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry
 std::vector<model::PortConfig> published_ports(const ServiceEntry& service,
                                                const endpoints::Table& table) {
   std::map<model::Port, model::PortConfig> removed;
-  for (const TaskEntry* task : table.tasks_of(service.id)) {
-    if (!task->own_ports) continue;
-    for (const model::PortConfig& port : *task->own_ports) {
-      if (port.published != 0) removed.emplace(published_as(port), port);
-    }
+  if (!table.by_service().contains(service.id)) return service.ports;
+  for (const auto& [port, count] : table.by_service().at(service.id).own_ports) {
+    if (port.published != 0) removed.emplace(published_as(port), port);
   }
-  if (removed.empty()) return service.ports;
   const auto taken = [&](const std::vector<model::PortConfig>& ports) {
     for (const model::PortConfig& port : ports) removed.erase(published_as(port));
   };
+  taken(service.ports);
+  if (removed.empty()) return service.ports;
   for (const ServiceEntry* any : table.all<ServiceEntry>()) taken(any->ports);
   // Old tasks of two services may have had the same port. The lower id keeps it.
-  for (const TaskEntry* task : table.all<TaskEntry>()) {
-    if (task->own_ports && task->service < service.id) taken(*task->own_ports);
+  for (const auto& [id, tasks] : table.by_service()) {
+    if (id == service.id) break;
+    for (const auto& [port, count] : tasks.own_ports) removed.erase(published_as(port));
   }
   std::vector<model::PortConfig> ports = service.ports;
   for (const auto& [number, port] : removed) ports.push_back(port);
@@ -182,7 +181,7 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table) {
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use,
-                                                         Way way) {
+                                                         Way way, const endpoints::Subset* subset) {
   drivers::BalancedService balanced{service.id.str()};
   if (service.virtual_ip) balanced.vips = {service.virtual_ip.str()};
   const std::vector<model::PortConfig> ports = published_ports(service, table);
@@ -192,22 +191,28 @@ std::optional<drivers::BalancedService> balanced_service(const endpoints::Servic
     (closed ? balanced.closed_ports : balanced.ports).push_back(balanced_port(port, port.target));
   }
   balanced.allow = model::allowed_ipv4(service.allowed_clients);
-  std::vector<const TaskEntry*> tasks = table.tasks_of(service.id);
+  std::vector<const TaskEntry*> tasks;
+  if (subset) {
+    for (const auto& [id, member] : *subset) tasks.push_back(table.find<TaskEntry>(id.bits));
+  } else {
+    tasks = table.tasks_of(service.id);
+  }
   std::erase_if(tasks, [way](const TaskEntry* task) {
     return way == Way::encrypted && !task->node.inner_address;
   });
   const bool served = std::ranges::any_of(tasks, [](const auto* task) { return task->serves; });
   for (const TaskEntry* task : tasks) {
+    const bool displaced = subset && subset->at(task->id).displaced;
     balanced.backends.push_back({task->id.str(), task->address.str(), mac_of(task->address),
                                  node_address_of(*task, way).str(),
-                                 served ? !task->serves : !task->starting});
+                                 displaced || (served ? !task->serves : !task->starting)});
   }
   add_own_targets(service, ports, tasks, balanced.backends);
   return balanced;
 }
 
-dns::ZoneChange zone_change(const endpoints::Table& table,
-                            const std::vector<endpoints::Entry>& touched) {
+std::set<model::IdBits> affected_records(const endpoints::Table& table,
+                                         const std::vector<endpoints::Entry>& touched) {
   std::set<model::IdBits> keys;
   for (const endpoints::Entry& entry : touched) {
     keys.insert(endpoints::key_of(entry));
@@ -218,14 +223,21 @@ dns::ZoneChange zone_change(const endpoints::Table& table,
       keys.insert(task->service.bits);
     }
   }
-  dns::ZoneChange change;
-  for (const model::IdBits key : keys) {
-    if (std::optional<dns::Record> record = record_of(table, key)) {
-      change.upsert.push_back(std::move(*record));
-    } else {
-      change.remove.push_back(model::id_text(key));
-    }
+  return keys;
+}
+
+void add_record(dns::ZoneChange& change, const endpoints::Table& table, model::IdBits key) {
+  if (std::optional<dns::Record> record = record_of(table, key)) {
+    change.upsert.push_back(std::move(*record));
+  } else {
+    change.remove.push_back(model::id_text(key));
   }
+}
+
+dns::ZoneChange zone_change(const endpoints::Table& table,
+                            const std::vector<endpoints::Entry>& touched) {
+  dns::ZoneChange change;
+  for (const model::IdBits key : affected_records(table, touched)) add_record(change, table, key);
   return change;
 }
 

@@ -8,7 +8,7 @@
 #include <set>
 #include <vector>
 
-#include "core/endpoints/table.hpp"
+#include "core/endpoints/subsets.hpp"
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
@@ -39,13 +39,19 @@ ports::WantedPorts wanted_ports(const endpoints::Table& table);
 // Closes `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
 // draining backend: it keeps its connections and gets no new ones. While no task serves, those that
 // are starting stand in. Each task gets a port's connections at the target in its own spec.
+// The backends are the tasks of `subset`, or all if that is null.
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use,
-                                                         Way way = Way::clear);
+                                                         Way way = Way::clear,
+                                                         const endpoints::Subset* subset = nullptr);
 
-// The records affected by the entries that Table::apply() returned.
-// The rules: docs/networks.md#names
+// The keys of the records affected by the entries that Table::apply() returned.
+std::set<model::IdBits> affected_records(const endpoints::Table& table,
+                                         const std::vector<endpoints::Entry>& touched);
+// Adds the record with this key, or its removal. The rules: docs/networks.md#names
+void add_record(dns::ZoneChange& change, const endpoints::Table& table, model::IdBits key);
+// All affected records in one change.
 dns::ZoneChange zone_change(const endpoints::Table& table,
                             const std::vector<endpoints::Entry>& touched);
 

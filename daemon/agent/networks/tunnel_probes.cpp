@@ -60,15 +60,15 @@ void TunnelProbes::set_managed(bool managed) {
   wake();
 }
 
-void TunnelProbes::take_directory() {
+void TunnelProbes::take_directory(const endpoints::Change* change) {
   informed_ = true;
   awaits_directory_ = false;
-  for (Lane& lane : lanes_) follow_directory(lane);
+  for (Lane& lane : lanes_) follow_directory(lane, change);
   wake();
   advanced_.notify();
 }
 
-void TunnelProbes::follow_directory(Lane& lane) const {
+void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change) const {
   const DataPlane& plane = context_.plane;
   drivers::Tunnel tunnel{0, 0, plane.own_address().str()};
   lane.mtu_needed = 0;
@@ -80,22 +80,42 @@ void TunnelProbes::follow_directory(Lane& lane) const {
   const auto address_of = [&lane](const endpoints::NodeEntry& node) {
     return lane.encrypted ? node.inner_address : node.address;
   };
-  const auto nodes = plane.directory().all<endpoints::NodeEntry>();
+  const size_t nodes = plane.directory().count<endpoints::NodeEntry>();
   const auto* self = plane.directory().find<endpoints::NodeEntry>(plane.self().bits);
+  const auto own_address = [&lane] { return lane.wanted ? lane.wanted->address : ""; };
+  const std::string address_before = own_address();
   lane.wanted.reset();
-  lane.peers.clear();
-  if (lane.mtu_needed != 0 && nodes.size() > 1 && self != nullptr && address_of(*self)) {
+  if (lane.mtu_needed != 0 && nodes > 1 && self != nullptr && address_of(*self)) {
     lane.wanted = drivers::ReachRequest{kBeacons[lane.encrypted], "", tunnel};
     lane.wanted->address = address_of(*self).str();
     if (lane.encrypted)
       lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
-    for (const endpoints::NodeEntry* node : nodes) {
-      // Its own address also leaves out this machine's earlier memberships.
-      const bool probed = lane.encrypted ? node->probed_encrypted : node->probed_clear;
-      if (probed && address_of(*node) != address_of(*self)) lane.peers.insert(node->id);
-    }
   }
+  // Its own address also leaves out this machine's earlier memberships.
+  const auto is_peer = [&](const endpoints::NodeEntry* node) {
+    return lane.wanted && node && (lane.encrypted ? node->probed_encrypted : node->probed_clear) &&
+           address_of(*node) != address_of(*self);
+  };
   const bool able = lane.failed_calls < kFailedProbeCallsMax;
+  if (change && !change->full && own_address() == address_before) {
+    std::vector<model::IdBits> keys = change->remove;
+    for (const endpoints::Entry& entry : change->upsert) keys.push_back(endpoints::key_of(entry));
+    for (const model::IdBits key : keys) {
+      const model::NodeId id{key};
+      if (is_peer(plane.directory().find<endpoints::NodeEntry>(key))) {
+        lane.peers.insert(id);
+        if (able) lane.survey.add_node(id);
+      } else {
+        lane.peers.erase(id);
+        lane.survey.remove_node(id);
+      }
+    }
+    return;
+  }
+  lane.peers.clear();
+  for (const auto* node : plane.directory().all<endpoints::NodeEntry>()) {
+    if (is_peer(node)) lane.peers.insert(node->id);
+  }
   lane.survey.set_nodes(plane.self(), able ? lane.peers : std::set<model::NodeId>());
 }
 

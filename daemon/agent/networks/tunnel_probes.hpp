@@ -36,8 +36,8 @@ class TunnelProbes {
   void start(async::CoroutineGroup& background);
   // `lost` returns this node's tasks that have ended or are unhealthy.
   void watch_tasks(std::function<std::set<model::TaskId>()> lost) { lost_ = std::move(lost); }
-  // Call it when the directory or this node's address has changed.
-  void take_directory();
+  // Call it with each change of the directory, and without one when this node's address has changed.
+  void take_directory(const endpoints::Change* change = nullptr);
   // Whether this node has a session with a leader.
   void set_managed(bool managed);
 
@@ -71,7 +71,7 @@ class TunnelProbes {
     std::string trouble{};
   };
 
-  void follow_directory(Lane& lane) const;
+  void follow_directory(Lane& lane, const endpoints::Change* change = nullptr) const;
   boost::asio::awaitable<void> run(Lane& lane);
   boost::asio::awaitable<Status> run_round(Lane& lane);
   boost::asio::awaitable<Status> keep_note(Lane& lane);

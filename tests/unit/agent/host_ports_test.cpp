@@ -41,6 +41,21 @@ TEST_CASE_METHOD(NetworkedNode, "a host-mode port outlasts a restart, and closes
   CHECK(world.last(task).host_ports.empty());
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a host-mode port that closes resends no published service") {
+  skep::testing::need_root();
+  model::TaskSpec spec = *task.spec;
+  spec.host_ports = {in_host_mode(5353)};
+  task.spec = std::make_shared<const model::TaskSpec>(spec);
+  publish(8080);
+  world.listen_wait_max = std::chrono::milliseconds(1);
+  start();
+  const auto& scope = balancer.scopes["ingress"];
+  REQUIRE(scope.entries.size() == 2);
+  world.runtime.end(World::id(task), 1);
+  REQUIRE(world.until([&] { return scope.entries.size() == 1; }));
+  CHECK(scope.last.upsert.empty());
+}
+
 // A local user could bind a port in each of these moments, and then got its clients.
 struct NodeWithPort : NetworkedNode {
   NodeWithPort() {

@@ -609,5 +609,23 @@ TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accu
   CHECK(world.agent->tunnel_trouble().empty());
 }
 
+TEST_CASE_METHOD(NetworkedNode, "a large change is applied in parts, and in order with the next") {
+  skep::testing::need_root();
+  start();
+  endpoints::Change large{net};
+  for (uint32_t number = 1; number <= 3'000; ++number) {
+    remote.id.bits = {77, number};
+    ++remote.address.bits;
+    large.upsert.emplace_back(remote);
+  }
+  tell(large);
+  tell({net, false, {}, {remote.id.bits}});
+  CHECK(resolver.lookup("tasks.web").size() == 1);
+  REQUIRE(world.until([&] { return backends().size() > 1; }));
+  CHECK(backends().size() <= 1'025);
+  CHECK(peers().entries.size() == 3'000);
+  CHECK(resolver.lookup("tasks.web").size() == 3'000);
+}
+
 }  // namespace
 }  // namespace skep::agent::test

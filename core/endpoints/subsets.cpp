@@ -1,0 +1,103 @@
+// Tasks are ranked in groups, so a few serving tasks are found at once among many that don't serve.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/endpoints/subsets.hpp"
+
+#include <algorithm>
+
+namespace skep::endpoints {
+namespace {
+
+// Displaced tasks fill a subset up to this size, which fits one message to a balancer.
+constexpr size_t kSubsetWithDisplacedMax = 4'096;
+
+size_t subset_limit_for(const Table& table) {
+  size_t limit = kSubsetMax;
+  if (table.count<TaskEntry>() <= kNetworkBackendsMax) return limit;
+  for (; limit > kSubsetMin; limit /= 2) {
+    size_t backends = 0;
+    for (const auto& [id, tasks] : table.by_service())
+      backends += std::min(limit, tasks.ids.size());
+    if (backends <= kNetworkBackendsMax) break;
+  }
+  return limit;
+}
+
+}  // namespace
+
+uint64_t rank_for(model::NodeId self, model::IdBits other) {
+  uint64_t mixed = 0;
+  for (const uint64_t part : {self.bits.high, self.bits.low, other.high, other.low}) {
+    mixed = (mixed ^ part) * 0x9e3779b97f4a7c15;
+    mixed ^= mixed >> 29;
+  }
+  return mixed;
+}
+
+void Subsets::follow(const Table& table, const std::vector<Entry>& touched, model::NodeId self) {
+  if (std::exchange(self_, self) != self && !services_.empty()) {
+    for (auto& [id, service] : services_) {
+      service.ranked = {};
+      unsettled_.insert(id);
+    }
+    for (const TaskEntry* task : table.all<TaskEntry>()) place(table, *task);
+  }
+  for (const Entry& entry : touched) {
+    const auto* task = std::get_if<TaskEntry>(&entry);
+    if (task && place(table, *task)) unsettled_.insert(task->service);
+  }
+}
+
+std::set<model::ServiceId> Subsets::settle(const Table& table) {
+  std::set<model::ServiceId> changed = std::exchange(unsettled_, {});
+  const size_t limit = subset_limit_for(table);
+  if (std::exchange(limit_, limit) != limit) {
+    for (const auto& [id, service] : services_) changed.insert(id);
+  }
+  for (const model::ServiceId id : changed) {
+    choose(table, services_.at(id));
+    if (!table.by_service().contains(id)) services_.erase(id);
+  }
+  return changed;
+}
+
+const Subset& Subsets::of(model::ServiceId service) const {
+  static const Subset none;
+  return services_.contains(service) ? services_.at(service).subset : none;
+}
+
+bool Subsets::place(const Table& table, const TaskEntry& task) {
+  Service& service = services_[task.service];
+  const uint64_t rank = rank_for(self_, task.id.bits);
+  for (auto& group : service.ranked) group.erase({rank, task.id});
+  if (const auto* now = table.find<TaskEntry>(task.id.bits)) {
+    const Group state = now->serves ? serving : now->starting ? starting : idle;
+    service.ranked[now->node.id == self_ ? own : state].emplace(rank, task.id);
+  }
+  return task.node.id == self_ || rank <= service.rank_max || service.subset.contains(task.id);
+}
+
+// Idle tasks are listed too: one that is stopping may have connections from before a restart.
+void Subsets::choose(const Table& table, Service& service) const {
+  Subset next;
+  for (const auto& [rank, id] : service.ranked[own]) next.try_emplace(id);
+  service.rank_max = UINT64_MAX;
+  for (const Group group : {serving, starting, idle}) {
+    size_t taken = 0;
+    for (const auto& [rank, id] : service.ranked[group]) {
+      if (rank > service.rank_max || ++taken > limit_) break;
+      next[id].used = group == serving || (group == starting && service.ranked[serving].empty());
+      if (group == serving && taken == limit_) service.rank_max = rank;
+    }
+  }
+  for (const auto& [id, member] : service.subset) {
+    if (!member.used) continue;
+    if (const auto stays = next.find(id); stays != next.end()) {
+      stays->second.used = true;
+    } else if (next.size() < kSubsetWithDisplacedMax && table.find<TaskEntry>(id.bits)) {
+      next[id] = {.displaced = true, .used = true};
+    }
+  }
+  service.subset = std::move(next);
+}
+
+}  // namespace skep::endpoints
