@@ -88,7 +88,7 @@ void Node::kill_containerd() {
   containerd_ = -1;
 }
 
-void Node::start_agent() {
+void Node::start_agent(const std::string& balancer) {
   const std::string name = fs::path(folder).filename().string();
   const nlohmann::json address = {{"address", folder + "/c.sock"}};
   std::vector<drivers::PluginConfig> configs(2);
@@ -97,6 +97,14 @@ void Node::start_agent() {
   configs[0].config = address.dump();
   configs[1].name = "net-bridge";
   configs[1].path = SKEP_TEST_NETWORK;
+  drivers::DriverSetOptions choice;
+  if (!balancer.empty()) {
+    choice.lb = {balancer};
+    for (const std::string& plugin : {std::string("net-vxlan"), balancer}) {
+      configs.emplace_back().name = plugin;
+      configs.back().path = fs::path(SKEP_TEST_NETWORK).replace_filename(plugin + ".so");
+    }
+  }
   for (drivers::PluginConfig& config : configs) {
     config.isolation = drivers::Isolation::in_process;
     config.shipped = true;
@@ -107,10 +115,21 @@ void Node::start_agent() {
   place.node = name;
   fs::create_directories(place.run_dir);
   fs::create_directories(place.data_dir);
-  drivers = run(drivers::DriverSet::load(configs, place));
+  drivers = run(drivers::DriverSet::load(configs, place, choice));
   for (const drivers::DriverState& state : drivers->states()) {
     INFO(state.name << ": " << (state.refused ? state.refused->message : "in use"));
     REQUIRE_FALSE(state.refused.has_value());
+  }
+  NetworkDrivers networks{*drivers->network("net-bridge").value()};
+  if (!balancer.empty()) {
+    const fs::path programs = fs::read_symlink("/proc/self/exe").parent_path();
+    resolver = dns::make_resolver(loop.get_executor(), {programs / "skep-dns", place.run_dir});
+    reservations = ports::make_reservations({programs / "skep-ports", place.run_dir});
+    networks.overlay = drivers->network("net-vxlan").value();
+    networks.resolver = resolver.get();
+    networks.balancer = [this] { return drivers->lb(); };
+    networks.balancers = drivers->balancers();
+    networks.reservations = reservations.get();
   }
   AgentOptions options;
   options.data_dir = place.data_dir;
@@ -120,8 +139,7 @@ void Node::start_agent() {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
-  agent = std::make_unique<Agent>(loop.get_executor(), *drivers->runtime().value(),
-                                  NetworkDrivers{*drivers->network("net-bridge").value()},
+  agent = std::make_unique<Agent>(loop.get_executor(), *drivers->runtime().value(), networks,
                                   std::vector<NamedVolumeDriver>(), options,
                                   [this](std::vector<TaskReport> news) {
                                     for (TaskReport& report : news) reports.push_back(report);

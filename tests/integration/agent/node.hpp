@@ -32,7 +32,8 @@ class Node {
 
   void start_containerd();
   void kill_containerd();
-  void start_agent();
+  // With the name of a balancer, the node also has overlays, published ports and a resolver.
+  void start_agent(const std::string& balancer = "");
   void stop_agent();
   bool until(const std::function<bool()>& fact);
   template <class T>
@@ -59,6 +60,8 @@ class Node {
   std::string folder;
   boost::asio::io_context loop{1};
   std::unique_ptr<drivers::DriverSet> drivers;
+  std::unique_ptr<dns::Resolver> resolver;
+  std::unique_ptr<ports::Reservations> reservations;
   std::unique_ptr<Agent> agent;
   std::vector<TaskReport> reports;
 
