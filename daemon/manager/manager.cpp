@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/manager.hpp"
 
+#include <algorithm>
 #include <set>
 
 #include "core/raft/forced_group.hpp"
@@ -147,6 +148,14 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
       }
     }
     return blocked.contains(node) || queue_->store().get(model::RemovedNodeId{node.bits});
+  };
+  server.is_manager_address = [this](const std::string& address) {
+    // A listener on all IPv6 addresses sees IPv4 ones with this prefix.
+    const std::string host = address.starts_with("::ffff:") ? address.substr(7) : address;
+    return std::ranges::any_of(roster_->managers(), [&](const PeerAddress& manager) {
+      return manager.address.starts_with(host + ":") ||
+             manager.address.starts_with("[" + host + "]");
+    });
   };
   server.log = [](std::string_view line) { base::log_info("transport", line); };
   server_ = std::make_unique<transport::RpcServer>(loop.get_executor(), std::move(server));

@@ -9,6 +9,7 @@ skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity 
 # All that uses sockets. A library of its own, so that a simulator can link another RpcClient and RpcServer.
 skep_library(skep_rpc
   SOURCES address.cpp connection.cpp connection_slots.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
+    tls_socket.cpp
   LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads
   PRIVATE_LINK skep_async)
 skep_library(skep_transport SOURCES join.cpp topic_pages.cpp tunnel.cpp LINK skep_rpc PRIVATE_LINK skep_async)

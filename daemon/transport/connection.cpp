@@ -1,21 +1,14 @@
 // The read chain, the write chain, and their shutdown.
 //
-// OpenSSL allows one read and one write at a time on a stream, both on one thread. Each chain
-// therefore starts an operation only after its previous one has completed.
-//
-// A write is encrypted here and goes straight to the socket. Asio's TLS stream would send each record
-// of 16 KiB by itself, and the trips through the network stack would cost more than the encryption.
+// Each chain starts an operation only after its previous one has completed. The read chain waits
+// until the socket is readable, so an idle connection needs no buffer.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection.hpp"
-
-#include <openssl/err.h>
-#include <openssl/ssl.h>
 
 #include <algorithm>
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/post.hpp>
 #include <boost/asio/redirect_error.hpp>
-#include <boost/asio/ssl/error.hpp>
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
@@ -25,49 +18,15 @@ namespace {
 
 constexpr size_t kWriteBytes = 64 * 1024;  // small frames are joined up to this
 
-// Makes a BIO append to the std::string that is its data.
-const BIO_METHOD* make_appending_method() {
-  BIO_METHOD* method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "string");
-  SKEP_ASSERT(method != nullptr, "there is memory for a BIO method");
-  BIO_meth_set_write(method, [](BIO* bio, const char* bytes, int count) {
-    static_cast<std::string*>(BIO_get_data(bio))->append(bytes, static_cast<size_t>(count));
-    return count;
-  });
-  BIO_meth_set_ctrl(method,
-                    [](BIO*, int order, long, void*) -> long { return order == BIO_CTRL_FLUSH; });
-  return method;
-}
-
-// The TLS records for `plain`, or nullopt if the session has failed. They must be sent next.
-std::optional<std::string> encrypt_records(SSL* session, std::string_view plain) {
-  static const BIO_METHOD* const appending = make_appending_method();
-  BIO* const ours = BIO_new(appending);
-  if (ours == nullptr) return std::nullopt;
-  std::string records;
-  records.reserve(plain.size() + plain.size() / 512 + 32);  // a record adds 22 bytes
-  BIO_set_data(ours, &records);
-  BIO* const asios = SSL_get_wbio(session);
-  BIO_up_ref(asios);
-  SSL_set0_wbio(session, ours);
-  size_t count = 0;
-  while (!plain.empty() && SSL_write_ex(session, plain.data(), plain.size(), &count) == 1) {
-    plain.remove_prefix(count);
-  }
-  SSL_set0_wbio(session, asios);  // frees ours
-  if (plain.empty()) return records;
-  ERR_clear_error();
-  return std::nullopt;
-}
-
 }  // namespace
 
-Connection::Connection(std::unique_ptr<TlsStream> stream, Limits limits)
-    : stream_(std::move(stream)),
+Connection::Connection(std::unique_ptr<TlsSocket> socket, Limits limits)
+    : socket_(std::move(socket)),
       limits_(limits),
       reader_(limits.frame_bytes_max),
-      stall_(stream_->get_executor()),
-      drained_(stream_->get_executor()),
-      linger_(stream_->get_executor()) {
+      stall_(socket_->tcp().get_executor()),
+      drained_(socket_->tcp().get_executor()),
+      linger_(socket_->tcp().get_executor()) {
   // Never expires: `cancel` is how waiters are woken.
   drained_.expires_at(asio::steady_timer::time_point::max());
 }
@@ -79,27 +38,24 @@ void Connection::start(OnFrame on_frame, OnClosed on_closed) {
 }
 
 void Connection::read(std::shared_ptr<Listener> listener) {
-  stream_->async_read_some(asio::buffer(chunk_),
-                           [self = shared_from_this(), listener = std::move(listener)](
-                               const boost::system::error_code& code, size_t size) mutable {
-                             self->take(std::move(listener), code, size);
-                           });
+  socket_->tcp().async_wait(asio::socket_base::wait_read,
+                            [self = shared_from_this(), listener = std::move(listener)](
+                                const boost::system::error_code& code) mutable {
+                              self->take(std::move(listener), code);
+                            });
 }
 
-void Connection::take(std::shared_ptr<Listener> listener, const boost::system::error_code& code,
-                      size_t size) {
+void Connection::take(std::shared_ptr<Listener> listener, boost::system::error_code code) {
   if (closed()) return;
-  if (code) {
-    Error reason = tls_error(code);
-    if (code == asio::error::eof || code == asio::ssl::error::stream_truncated) {
-      reason.message = reader_.in_frame() ? "the connection was cut in the middle of a frame"
-                                          : "the peer closed the connection";
-    }
-    close(reason);
-    return;
+  if (!code) code = socket_->receive([this](std::string_view bytes) { reader_.feed(bytes); });
+  if (!code) return resume(std::move(listener));
+  deliver(*listener);
+  Error reason = tls_error(code);
+  if (code == asio::error::eof) {
+    reason.message = reader_.in_frame() ? "the connection was cut in the middle of a frame"
+                                        : "the peer closed the connection";
   }
-  reader_.feed(std::string_view(chunk_.data(), size));
-  resume(std::move(listener));
+  close(reason);
 }
 
 // Delivers the buffered frames, then waits: for more input or, if paused, for the next write.
@@ -147,7 +103,7 @@ void Connection::send(const rpc::Frame& frame) {
 void Connection::schedule_write() {
   if (write_scheduled_ || !writing_.empty()) return;
   write_scheduled_ = true;
-  asio::post(stream_->get_executor(), [self = shared_from_this()] {
+  asio::post(socket_->tcp().get_executor(), [self = shared_from_this()] {
     self->write_scheduled_ = false;
     if (!self->closed()) self->write();
   });
@@ -183,9 +139,9 @@ void Connection::write() {
     }
     queue_.pop_front();
   }
-  std::optional<std::string> records = encrypt_records(stream_->native_handle(), writing_);
+  std::optional<std::string> records = socket_->encrypt(writing_);
   if (!records) {
-    asio::post(stream_->get_executor(),
+    asio::post(socket_->tcp().get_executor(),
                [self = shared_from_this()] { self->wrote(asio::error::broken_pipe); });
     return;
   }
@@ -197,7 +153,7 @@ void Connection::write() {
     if (code || number != self->writes_ || self->writing_.empty()) return;
     self->abort(Error{ErrorKind::unavailable, "the peer hasn't read anything for 20 seconds"});
   });
-  asio::async_write(stream_->next_layer(), asio::buffer(writing_),
+  asio::async_write(socket_->tcp(), asio::buffer(writing_),
                     [self = shared_from_this()](const boost::system::error_code& code, size_t) {
                       self->wrote(code);
                     });
@@ -207,12 +163,13 @@ void Connection::wrote(const boost::system::error_code& code) {
   stall_.cancel();
   queued_bytes_ -= std::min(queued_bytes_, writing_.size());
   writing_.clear();
+  writing_.shrink_to_fit();
   drained_.cancel();
   if (closed()) {
     if (!saying_goodbye_ || code) return shut();
     if (!queue_.empty()) return write();
     boost::system::error_code ignored;  // the peer may be gone already; the linger ends it anyway
-    stream_->next_layer().shutdown(asio::ip::tcp::socket::shutdown_send, ignored);
+    socket_->tcp().shutdown(asio::ip::tcp::socket::shutdown_send, ignored);
     drain();
     return;
   }
@@ -259,12 +216,12 @@ void Connection::close_with_goodbye(const Error& reason) {
 
 // Closing a socket with unread bytes resets it, and a reset can discard the Goodbye in flight.
 void Connection::drain() {
-  stream_->next_layer().async_read_some(
-      asio::buffer(chunk_),
-      [self = shared_from_this()](const boost::system::error_code& code, size_t) {
-        if (code) return self->shut();
-        self->drain();
-      });
+  socket_->tcp().async_wait(asio::socket_base::wait_read,
+                            [self = shared_from_this()](const boost::system::error_code& code) {
+                              if (code || self->socket_->receive([](std::string_view) {}))
+                                return self->shut();
+                              self->drain();
+                            });
 }
 
 void Connection::end(const Error& reason) {
@@ -273,16 +230,15 @@ void Connection::end(const Error& reason) {
   const std::shared_ptr<Listener> listener = listener_.lock();
   if (!listener) return;  // never started
   // Posted, because this may run inside either callback, and the callbacks keep our owner alive.
-  asio::post(stream_->get_executor(),
+  asio::post(socket_->tcp().get_executor(),
              [self = shared_from_this(), listener] { listener->on_closed(*self->reason_); });
 }
 
 void Connection::shut() {
-  boost::system::error_code ignored;  // it is closed either way
   stall_.cancel();
   linger_.cancel();
   drained_.cancel();
-  stream_->next_layer().close(ignored);
+  socket_->close();
 }
 
 }  // namespace skep::transport

@@ -16,7 +16,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <array>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <chrono>
@@ -28,7 +27,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/transport/frame_reader.hpp"
-#include "daemon/transport/tls.hpp"
+#include "daemon/transport/tls_socket.hpp"
 
 namespace skep::transport {
 
@@ -49,7 +48,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   };
 
   // Requires a completed handshake.
-  Connection(std::unique_ptr<TlsStream> stream, Limits limits);
+  Connection(std::unique_ptr<TlsSocket> socket, Limits limits);
 
   void start(OnFrame on_frame, OnClosed on_closed);
   void send(const rpc::Frame& frame);
@@ -72,7 +71,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   };
 
   void read(std::shared_ptr<Listener> listener);
-  void take(std::shared_ptr<Listener> listener, const boost::system::error_code& code, size_t size);
+  void take(std::shared_ptr<Listener> listener, boost::system::error_code code);
   void resume(std::shared_ptr<Listener> listener);
   bool paused() const { return limits_.back_pressure && queued_bytes_ > 0; }
   void deliver(const Listener& listener);
@@ -83,10 +82,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void shut();
   void drain();
 
-  std::unique_ptr<TlsStream> stream_;
+  std::unique_ptr<TlsSocket> socket_;
   Limits limits_;
   FrameReader reader_;
-  std::array<char, 32 * 1024> chunk_;
   std::deque<std::string> queue_;
   size_t queued_bytes_ = 0;
   std::string writing_;  // empty: no write in flight

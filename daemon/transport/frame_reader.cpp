@@ -42,7 +42,7 @@ Result<std::optional<rpc::Frame>> FrameReader::next() {
 void FrameReader::compact() {
   if (consumed_ == buffer_.size()) {
     buffer_.clear();
-    if (buffer_.capacity() > kCompactBytes) buffer_.shrink_to_fit();
+    buffer_.shrink_to_fit();  // a leader has thousands of idle readers
     consumed_ = 0;
   } else if (consumed_ > kCompactBytes) {
     buffer_.erase(0, consumed_);

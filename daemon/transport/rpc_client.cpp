@@ -25,9 +25,11 @@ using asio::ip::tcp;
 // A dial in progress, so that the timer can abort it at any step.
 struct Dial {
   Dial(const asio::any_io_executor& loop, asio::ssl::context& context)
-      : resolver(loop), stream(std::make_unique<TlsStream>(loop, context)), timer(loop) {}
+      : resolver(loop),
+        socket(std::make_unique<TlsSocket>(tcp::socket(loop), context)),
+        timer(loop) {}
   tcp::resolver resolver;
-  std::unique_ptr<TlsStream> stream;
+  std::unique_ptr<TlsSocket> socket;
   asio::steady_timer timer;
   bool late = false;
 };
@@ -48,7 +50,7 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where, model:
         where.host, std::to_string(where.port), asio::redirect_error(asio::use_awaitable, code));
     for (const auto& entry : found) endpoints.push_back(entry.endpoint());
   }
-  tcp::socket& socket = dial->stream->next_layer();
+  tcp::socket& socket = dial->socket->tcp();
   for (const tcp::endpoint& endpoint : endpoints) {
     if (dial->late) break;
     socket.close(code);
@@ -61,14 +63,14 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where, model:
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
   if (code) co_return fail(dial_error(where, code.message(), ErrorKind::unavailable));
   SKEP_CO_TRY(watch_for_loss(socket));
-  co_await dial->stream->async_handshake(asio::ssl::stream_base::client,
-                                         asio::redirect_error(asio::use_awaitable, code));
+  const Status shaken = co_await dial->socket->handshake();
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
-  if (code) {
-    const Error error = handshake_error(*dial->stream, code);
-    const std::string what = error.kind == ErrorKind::unavailable
-                                 ? "it is not a skep manager (" + error.message + ")"
-                                 : error.message;
+  if (!shaken) {
+    const Error& error = shaken.error();
+    const std::string what =
+        error.kind == ErrorKind::unavailable
+            ? "it is not a skep manager, or is too busy (" + error.message + ")"
+            : error.message;
     co_return fail(dial_error(where, what, error.kind));
   }
   co_return Status{};
@@ -100,7 +102,7 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
     std::optional<Result<std::string>> outcome;
   };
 
-  State(asio::any_io_executor loop, ClientOptions options, std::unique_ptr<TlsStream> stream,
+  State(asio::any_io_executor loop, ClientOptions options, std::unique_ptr<TlsSocket> socket,
         std::optional<PeerIdentity> server);
   void start();
   asio::awaitable<Result<std::string>> ask(Method method, std::string payload, OnItem on_item,
@@ -129,9 +131,9 @@ class RpcClient::State : public std::enable_shared_from_this<State> {
 };
 
 RpcClient::State::State(asio::any_io_executor loop, ClientOptions options,
-                        std::unique_ptr<TlsStream> stream, std::optional<PeerIdentity> peer)
+                        std::unique_ptr<TlsSocket> socket, std::optional<PeerIdentity> peer)
     : connection(std::make_shared<Connection>(
-          std::move(stream),
+          std::move(socket),
           Connection::Limits{options.root_pem.empty() ? kAnonymousFrameBytesMax : kFrameBytesMax})),
       server(std::move(peer)),
       loop_(std::move(loop)),
@@ -318,24 +320,23 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
   const auto dial = std::make_shared<Dial>(loop, *context);
   dial->timer.expires_after(options.connect_timeout);
   dial->timer.async_wait([dial](const boost::system::error_code& code) {
-    if (code || !dial->stream) return;
+    if (code || !dial->socket) return;
     dial->late = true;
     dial->resolver.cancel();
-    boost::system::error_code ignored;  // it is closed either way
-    dial->stream->next_layer().close(ignored);
+    dial->socket->close();
   });
   const Status reached = co_await reach(dial, where, options.source);
   dial->timer.cancel();
-  std::unique_ptr<TlsStream> stream = std::move(dial->stream);
+  std::unique_ptr<TlsSocket> socket = std::move(dial->socket);
   if (!reached) co_return fail(reached.error());
   std::optional<PeerIdentity> server;
   if (!options.root_pem.empty()) {
-    Result<std::optional<PeerIdentity>> shown = peer_identity(*stream);
+    Result<std::optional<PeerIdentity>> shown = socket->peer_identity();
     if (!shown) co_return fail(dial_error(where, shown.error().message, ErrorKind::precondition));
     server = std::move(*shown);
     SKEP_CO_TRY(check_server(server, options, where));
   }
-  const auto state = std::make_shared<State>(std::move(loop), std::move(options), std::move(stream),
+  const auto state = std::make_shared<State>(std::move(loop), std::move(options), std::move(socket),
                                              std::move(server));
   state->start();
   co_return std::unique_ptr<RpcClient>(new RpcClient(state));

@@ -10,11 +10,14 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
+#include <map>
 #include <set>
 
+#include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
+#include "daemon/transport/handshake_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
 
 namespace skep::transport {
@@ -22,6 +25,10 @@ namespace {
 
 using asio::ip::tcp;
 constexpr std::chrono::milliseconds kAcceptPause{100};
+// In one iteration of the loop. A full backlog would drop the managers' connections too.
+constexpr int kAcceptsMax = 128;
+// A client's second message may come in pieces. One that needs more steps loses its precedence.
+constexpr int kHandshakeStepsMax = 4;
 constexpr Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
                                                  .queue_bytes_max = 128 * 1024,
                                                  .back_pressure = true};
@@ -69,6 +76,8 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
         loop_(std::move(loop)),
         acceptor_(loop_),
         handshake_slots_(context->options.handshakes),
+        manager_handshake_slots_(context->options.handshakes),
+        turns_(std::make_shared<HandshakeTurns>(loop_)),
         anonymous_slots_(std::make_shared<ConnectionSlots>(context->options.anonymous)),
         member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 
@@ -81,20 +90,21 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<ServerContext> context;
 
  private:
-  // The stream of a handshake in progress, so that its timer or stop() can abort it.
+  // A handshake in progress, so that its timer or stop() can abort it.
   struct Handshake {
-    explicit Handshake(const asio::any_io_executor& loop) : timer(loop) {}
+    explicit Handshake(const asio::any_io_executor& loop) : timer(loop), turn(loop) {}
     void abort() {
-      boost::system::error_code ignored;  // it is closed either way
-      if (stream) stream->next_layer().close(ignored);
+      if (socket) socket->close();
+      turn.notify();
     }
-    std::unique_ptr<TlsStream> stream;
+    std::unique_ptr<TlsSocket> socket;
     asio::steady_timer timer;
+    async::Signal turn;
   };
 
   asio::awaitable<void> accept();
   asio::awaitable<void> welcome(tcp::socket socket);
-  void enter(std::unique_ptr<TlsStream> stream, Caller caller, const std::string& source);
+  void enter(std::unique_ptr<TlsSocket> secured, Caller caller, const std::string& source);
   void close_all(const std::string& why);
   void log(const std::string& sentence) const { context->anonymous_log.write(sentence); }
 
@@ -104,10 +114,12 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   uint16_t port_ = 0;
   bool stopped_ = false;
   ConnectionSlots handshake_slots_;
+  ConnectionSlots manager_handshake_slots_;
+  std::shared_ptr<HandshakeTurns> turns_;
   std::shared_ptr<ConnectionSlots> anonymous_slots_;
   std::shared_ptr<ConnectionSlots> member_slots_;
   std::set<std::shared_ptr<Handshake>> handshakes_;
-  std::set<std::shared_ptr<ServerPeer>> peers_;
+  std::multimap<model::NodeId, std::shared_ptr<ServerPeer>> peers_;  // anonymous ones have no id
 };
 
 Status RpcServer::State::listen(const std::string& address) {
@@ -125,6 +137,7 @@ Status RpcServer::State::listen(const std::string& address) {
   }
   if (!code) acceptor_.bind(endpoint, code);
   if (!code) acceptor_.listen(asio::socket_base::max_listen_connections, code);
+  if (!code) acceptor_.non_blocking(true, code);
   if (!code) port_ = acceptor_.local_endpoint(code).port();
   if (code) {
     return fail(ErrorKind::precondition, "can't listen on " + address + ": " + code.message());
@@ -155,20 +168,28 @@ asio::awaitable<void> RpcServer::State::accept() {
       co_await pause.async_wait(asio::redirect_error(asio::use_awaitable, code));
       continue;
     }
-    async::spawn(loop_, welcome(std::move(socket)), shared_from_this());
+    // A lasting error comes again from async_accept.
+    for (int count = 1; !code; ++count) {
+      async::spawn(loop_, welcome(std::move(socket)), shared_from_this());
+      if (count == kAcceptsMax) break;
+      socket = acceptor_.accept(code);
+    }
   }
 }
 
 asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   boost::system::error_code code;
   const tcp::endpoint remote = socket.remote_endpoint(code);
-  if (code) co_return;  // already disconnected
+  if (code || stopped_) co_return;
   Caller caller;
   caller.remote_address = remote.address().to_string();
   const std::string source = source_of(remote.address());
   const auto handshake = std::make_shared<Handshake>(loop_);
+  const auto& is_manager_address = context->options.is_manager_address;
+  const bool manager = is_manager_address && is_manager_address(caller.remote_address);
+  ConnectionSlots& slots = manager ? manager_handshake_slots_ : handshake_slots_;
   const std::optional<ConnectionSlots::Id> slot =
-      handshake_slots_.acquire(source, base::mono_time(), [handshake] { handshake->abort(); });
+      slots.acquire(source, base::mono_time(), [handshake] { handshake->abort(); });
   if (!slot) {
     log("connection from " + caller.remote_address + " refused: too many handshakes in progress");
     co_return;
@@ -176,25 +197,27 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   const Status watched = watch_for_loss(socket);
   if (!watched) log(caller.remote_address + ": " + watched.error().message);
 
-  handshake->stream = std::make_unique<TlsStream>(std::move(socket), *tls_);
+  handshake->socket = std::make_unique<TlsSocket>(std::move(socket), *tls_);
   handshakes_.insert(handshake);
   handshake->timer.expires_after(context->options.handshake_timeout);
   handshake->timer.async_wait([handshake](const boost::system::error_code& late) {
     if (!late) handshake->abort();
   });
-  co_await handshake->stream->async_handshake(asio::ssl::stream_base::server,
-                                              asio::redirect_error(asio::use_awaitable, code));
+  TlsSocket::BeforeStep take_turn = [&, step = 0]() mutable {
+    ++step;
+    return turns_->wait({manager, step > 1 && step <= kHandshakeStepsMax, *slot}, handshake->turn);
+  };
+  const Status shaken = co_await handshake->socket->handshake(std::move(take_turn));
   handshake->timer.cancel();
   handshakes_.erase(handshake);
-  handshake_slots_.release(*slot);
-  std::unique_ptr<TlsStream> stream = std::move(handshake->stream);
+  slots.release(*slot);
+  std::unique_ptr<TlsSocket> secured = std::move(handshake->socket);
   if (stopped_) co_return;
-  if (code) {
-    log("handshake with " + caller.remote_address +
-        " failed: " + handshake_error(*stream, code).message);
+  if (!shaken) {
+    log("handshake with " + caller.remote_address + " failed: " + shaken.error().message);
     co_return;
   }
-  Result<std::optional<PeerIdentity>> identity = peer_identity(*stream);
+  Result<std::optional<PeerIdentity>> identity = secured->peer_identity();
   if (!identity) {
     log("connection from " + caller.remote_address + " refused: " + identity.error().message);
     co_return;
@@ -205,19 +228,18 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     log("connection from " + caller.remote_address + " refused: a certificate of another cluster");
     co_return;
   }
-  enter(std::move(stream), std::move(caller), source);
+  enter(std::move(secured), std::move(caller), source);
 }
 
-void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
+void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
                              const std::string& source) {
   const bool anonymous = !caller.identity;
   if (anonymous) {
     boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds
-    stream->next_layer().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes),
-                                    ignored);
+    secured->tcp().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes), ignored);
   }
   const auto connection = std::make_shared<CountedConnection>(
-      std::move(stream), anonymous ? kAnonymousLimits : Connection::Limits());
+      std::move(secured), anonymous ? kAnonymousLimits : Connection::Limits());
   if (anonymous && !connection->acquire_slot(anonymous_slots_, source)) {
     log("connection from " + caller.remote_address + " refused: too many without a certificate");
     return;
@@ -233,8 +255,9 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
                               " refused: too many are open");
     return;
   }
+  const model::NodeId node = anonymous ? model::NodeId() : caller.identity->node;
   const auto peer = std::make_shared<ServerPeer>(context, connection, std::move(caller), loop_);
-  peers_.insert(peer);
+  const auto entry = peers_.emplace(node, peer);
   const auto life = std::make_shared<asio::steady_timer>(loop_);
   if (anonymous) {
     life->expires_after(context->options.anonymous_life);
@@ -245,16 +268,15 @@ void RpcServer::State::enter(std::unique_ptr<TlsStream> stream, Caller caller,
                         "a connection without a certificate has reached its time limit"});
     });
   }
-  peer->start([self = shared_from_this(), weak = std::weak_ptr(peer), life] {
+  peer->start([self = shared_from_this(), entry, life] {
     life->cancel();
-    self->peers_.erase(weak.lock());
+    self->peers_.erase(entry);
   });
 }
 
 void RpcServer::State::disconnect(model::NodeId node, const std::string& why) {
-  for (const std::shared_ptr<ServerPeer>& peer : peers_) {
-    const std::optional<PeerIdentity>& identity = peer->caller().identity;
-    if (identity && identity->node == node) peer->close(Error{ErrorKind::unauthenticated, why});
+  for (auto [entry, end] = peers_.equal_range(node); entry != end; ++entry) {
+    entry->second->close(Error{ErrorKind::unauthenticated, why});
   }
 }
 
@@ -268,9 +290,11 @@ void RpcServer::State::stop() {
 
 void RpcServer::State::close_all(const std::string& why) {
   for (const std::shared_ptr<Handshake>& handshake : handshakes_) handshake->abort();
-  for (const std::shared_ptr<ServerPeer>& peer : peers_) {
-    peer->close(Error{ErrorKind::unavailable, why});
-  }
+  std::vector<std::shared_ptr<ServerPeer>> all;
+  for (const auto& [node, peer] : peers_) all.push_back(peer);
+  const auto close = [why](const auto& peer) { peer->close(Error{ErrorKind::unavailable, why}); };
+  if (!stopped_) return async::in_steps(loop_, std::move(all), close);
+  for (const auto& peer : all) close(peer);  // no request may reach the owner of a stopped server
 }
 
 RpcServer::RpcServer(asio::any_io_executor loop, ServerOptions options)

@@ -30,14 +30,17 @@ struct ServerOptions {
   // Returns true if the node was removed and its certificate must be rejected. Called for every
   // request.
   std::function<bool(model::NodeId)> removed;
+  // Returns true if a manager has this IP address. Handshakes from there have slots of their own,
+  // and go first.
+  std::function<bool(const std::string&)> is_manager_address;
   Log log;
   // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
-  // members may share an address. Members give up on a handshake before it counts as stale.
+  // members may share an address.
   SlotLimits handshakes = {.total = 512, .per_source = 256, .stale_after = std::chrono::seconds(2)};
   // By address. A joining node gives up on a call after five seconds.
   SlotLimits anonymous = {.total = 256, .per_source = 128, .stale_after = std::chrono::seconds(5)};
-  // By node. A manager needs a few connections to each other manager.
-  SlotLimits members = {.total = 16'384, .per_source = 256, .guaranteed = 8, .stale_after = {}};
+  // By node. Each has one for its session, and may have one for tunnels. A manager needs a few connections to each other manager.
+  SlotLimits members = {.total = 32'768, .per_source = 256, .guaranteed = 8, .stale_after = {}};
   // A worker needs two or three, and each can hold 20 MiB of frames.
   size_t connections_per_worker = 8;
   std::chrono::milliseconds handshake_timeout{10'000};

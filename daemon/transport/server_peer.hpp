@@ -43,7 +43,6 @@ class ServerPeer : public std::enable_shared_from_this<ServerPeer> {
   // `on_gone` is called once, when the connection has ended.
   void start(std::function<void()> on_gone);
   void close(const Error& reason) { connection_->close_with_goodbye(reason); }
-  const Caller& caller() const { return caller_; }
 
  private:
   struct Call;

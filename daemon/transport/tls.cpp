@@ -59,16 +59,15 @@ Result<TlsContext> server_context(const NodeCredentials& credentials) {
 }
 
 Result<TlsContext> client_context(const std::string& root_pem, const NodeCredentials* credentials) {
-  return make_context(asio::ssl::context::tls_client, root_pem, credentials);
-}
-
-Result<std::optional<PeerIdentity>> peer_identity(TlsStream& stream) {
-  X509* certificate = SSL_get1_peer_certificate(stream.native_handle());
-  if (certificate == nullptr) return std::optional<PeerIdentity>();
-  Result<PeerIdentity> who = identity_of(certificate);
-  X509_free(certificate);
-  if (!who) return fail(who.error());
-  return std::optional<PeerIdentity>(std::move(*who));
+  SKEP_TRY_ASSIGN(TlsContext context,
+                  make_context(asio::ssl::context::tls_client, root_pem, credentials));
+  // Some systems prefer P-384, which triples the cost of a handshake. The server still chooses.
+  // From 3.5 on, OpenSSL's own first choice is a post-quantum one, which must stay.
+  if (OpenSSL_version_num() < 0x30500000 &&
+      SSL_CTX_set1_groups_list(context->native_handle(), "P-256:X25519:P-384:P-521") != 1) {
+    ERR_clear_error();  // one of them is disabled, so the system's list stays
+  }
+  return context;
 }
 
 Result<std::string> peer_digest(TlsStream& stream) {
@@ -121,23 +120,6 @@ Error tls_error(const boost::system::error_code& code) {
       error.kind = ErrorKind::precondition;
       error.message = "the peer's certificate doesn't belong to this cluster";
       return error;
-  }
-  return error;
-}
-
-Error handshake_error(TlsStream& stream, const boost::system::error_code& code) {
-  Error error = tls_error(code);
-  switch (SSL_get_verify_result(stream.native_handle())) {
-    case X509_V_ERR_CERT_HAS_EXPIRED:
-      error.message = "the peer's certificate has expired according to this machine's clock";
-      break;
-    case X509_V_ERR_CERT_NOT_YET_VALID:
-      error.message =
-          "the peer's certificate isn't valid yet according to this machine's clock, which may be "
-          "behind";
-      break;
-    default:
-      break;
   }
   return error;
 }

@@ -5,7 +5,9 @@
 #include <boost/asio/write.hpp>
 #include <list>
 
+#include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/transport/handshake_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
 #include "tests/unit/transport/world.hpp"
 
@@ -133,6 +135,43 @@ TEST_CASE("idle handshakes don't keep members out, and members may share an addr
     for (int i = 0; i < 8; ++i) flood.connect_from(address);
   }
   for (uint64_t id = 2; id < 10; ++id) CHECK(flood.serves_worker(id));
+}
+
+TEST_CASE("a manager gets through when nodes hold all slots for handshakes") {
+  std::string manager = "192.0.2.1";
+  Flood flood([&](ServerOptions& options) {
+    options.handshakes = {2, 2, 1, 1h};
+    options.is_manager_address = [&](const std::string& address) { return address == manager; };
+  });
+  for (const char* address : {"127.0.0.2", "127.0.0.3"}) flood.connect_from(address);
+  CHECK_FALSE(flood.serves(flood.world.node(2, model::NodeRole::manager)));
+  manager = "127.0.0.1";
+  CHECK(flood.serves(flood.world.node(2, model::NodeRole::manager)));
+}
+
+TEST_CASE("a busy server takes managers first, then begun handshakes, then the newest") {
+  asio::io_context loop;
+  const auto turns = std::make_shared<HandshakeTurns>(loop.get_executor());
+  std::list<async::Signal> signals;
+  std::vector<uint64_t> order;
+  for (uint64_t n = 1; n <= 100; ++n) {
+    async::Signal& wake = signals.emplace_back(loop.get_executor());
+    asio::co_spawn(loop, turns->wait({n == 50, n == 60, n}, wake),
+                   [&, n](const std::exception_ptr&) { order.push_back(n); });
+  }
+  loop.run();
+  REQUIRE(order.size() == 100);
+  const auto waited = order.begin() + HandshakeTurns::kStepsPerIteration;
+  CHECK(std::vector(waited, waited + 4) == std::vector<uint64_t>{50, 60, 100, 99});
+}
+
+TEST_CASE("work on many peers leaves the loop to others between its steps") {
+  asio::io_context loop;
+  size_t done = 0;
+  async::in_steps(loop.get_executor(), std::vector<size_t>(1000, 1), [&](size_t n) { done += n; });
+  asio::post(loop, [&] { CHECK(done == 2 * async::kItemsPerStep); });
+  loop.run();
+  CHECK(done == 1000);
 }
 
 TEST_CASE("idle anonymous connections don't keep a joining node out") {
