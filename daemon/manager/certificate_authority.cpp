@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/certificate_authority.hpp"
 
+#include "core/dispatcher/timing.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
@@ -79,6 +80,11 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
     co_return fail(ErrorKind::invalid,
                    "invalid join token: it is neither the worker's nor the manager's token of "
                    "this cluster, or it was rotated");
+  }
+  if (queue_.store().totals().nodes >= dispatcher::kNodesMax) {
+    co_return fail(ErrorKind::exhausted, "a cluster can have at most " +
+                                             std::to_string(dispatcher::kNodesMax) +
+                                             " nodes: remove one with `skep node rm` first");
   }
   if (*role == model::NodeRole::manager) {
     const model::FeatureLevel reads{request.feature_level()};

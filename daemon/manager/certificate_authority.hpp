@@ -40,7 +40,8 @@ class CertificateAuthority {
 
  private:
   // For all joiners together. Each costs a round trip to the quorum, a signature and a write.
-  static constexpr transport::Rate kJoinRate{.per_second = 20, .burst = 40};
+  static constexpr transport::Rate kJoinRate{.per_second = 100, .burst = 40};
+  static constexpr transport::Rate kUnknownTokenRate{.per_second = 20, .burst = 40};
 
   Status take_join_permit(const std::string& token);
   Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
@@ -53,7 +54,7 @@ class CertificateAuthority {
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;
   transport::PermitBucket valid_tokens_{kJoinRate};
-  transport::PermitBucket unknown_tokens_{kJoinRate};
+  transport::PermitBucket unknown_tokens_{kUnknownTokenRate};
   Alive alive_;
 };
 

@@ -1,5 +1,6 @@
-// The rate limit on joining, and who can use it up.
+// The limits on joining, and who can use them up.
 // SPDX-License-Identifier: Apache-2.0
+#include "core/dispatcher/timing.hpp"
 #include "tests/unit/manager/manager_fixture.hpp"
 
 namespace skep::manager {
@@ -23,6 +24,21 @@ TEST_CASE_METHOD(ManagerFixture, "joiners with a valid token are rate limited to
   rpc::IssueCertificateRequest request;
   request.set_token(worker_token);
   CHECK(is_rate_limited([&] { return call(client, Method::issue_certificate, request); }));
+}
+
+TEST_CASE_METHOD(ManagerFixture, "a full cluster refuses a join and names the limit") {
+  REQUIRE(run(manager->queue().submit([](store::Draft& draft) {
+    for (uint64_t n = 2; n < dispatcher::kNodesMax; ++n) draft.put(model::Node{.id = id(n)});
+    return Status{};
+  })));
+  const Client client = connect(std::nullopt);
+  rpc::IssueCertificateRequest request;
+  request.set_token(worker_token);
+  request.set_csr_pem(transport::make_request()->csr_pem);
+  CHECK(call(client, Method::issue_certificate, request));
+  const Result<std::string> refused = call(client, Method::issue_certificate, request);
+  REQUIRE(failed_with(ErrorKind::exhausted, refused));
+  CHECK_THAT(refused.error().message, Catch::Contains("at most 15000 nodes"));
 }
 
 }  // namespace skep::manager
