@@ -202,7 +202,9 @@ bool Members::Loop::ready_to_vote(RaftId member) const {
 
 asio::awaitable<bool> Members::Loop::promote_learners() {
   raft::Configuration wanted = queue_.member().raft().configuration();
-  if (wanted.learners.empty() || wanted.is_joint()) {
+  // This runs at every tick while a learner catches up, so it walks the nodes only after that.
+  const auto is_ready = [this](RaftId learner) { return ready_to_vote(learner); };
+  if (std::ranges::none_of(wanted.learners, is_ready) || wanted.is_joint()) {
     ready_since_.reset();
     co_return false;
   }
