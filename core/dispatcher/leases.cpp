@@ -1,4 +1,4 @@
-// Leases by node and by expiry. They are checked ten times a second, so a check must not scan.
+// Leases by node and by expiry. They are checked ten times per heartbeat, so a check must not scan.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 
@@ -7,7 +7,7 @@
 namespace skep::dispatcher {
 
 Instant Leases::attentive_time(Instant now) {
-  lag_ += std::max(now - last_call_ - beat_ / kChecksPerBeat, Instant(0));
+  lag_ += std::max(now - last_call_ - timing_.beat / kChecksPerBeat, Instant(0));
   last_call_ = now;
   return now - lag_;
 }
@@ -17,8 +17,21 @@ void Leases::set_expiry(model::NodeId node, Instant expiry) {
   by_expiry_.emplace(expiry, node);
 }
 
+Instant Leases::next_expiry() const {
+  const Instant end = by_expiry_.begin()->first;
+  return std::clamp(crowded_until_, end, end + timing_.spread * kSpreadsOverdueMax);
+}
+
+void Leases::admit(model::NodeId node, Instant now) {
+  const Instant time = attentive_time(now);
+  crowded_until_ = std::min(std::max(crowded_until_, time) + kCrowdGap,
+                            time + timing_.spread * kSpreadsAfterCrowd);
+  forget(node);
+  renew(node, now);
+}
+
 void Leases::renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep) {
-  const Instant until = attentive_time(now) + std::max(beat_ * kBeatsPerLease, keep);
+  const Instant until = attentive_time(now) + std::max(timing_.lease(), keep);
   // A heartbeat that was in flight must not shorten the lease granted by an `away`.
   if (extended_.erase(node) != 0 || until > expires_[node]) set_expiry(node, until);
 }
@@ -32,13 +45,13 @@ void Leases::forget(model::NodeId node) {
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
   std::vector<model::NodeId> silent;
   for (const auto& [expiry, node] : by_expiry_) {
-    if (expiry > time + beat_) break;
+    if (expiry > time + timing_.beat) break;
     if (!extended_.contains(node)) silent.push_back(node);
   }
   const size_t count = silent.size() + extended_.size();
   if (count < 2 || 2 * count <= expires_.size()) return {};
   for (const model::NodeId node : silent) {
-    set_expiry(node, expires_[node] + beat_ * kBeatsOfSuspicion);
+    set_expiry(node, expires_[node] + timing_.beat * kBeatsOfSuspicion);
     extended_.insert(node);
   }
   std::ranges::sort(silent);
@@ -47,10 +60,10 @@ std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
 
 Expiry Leases::expire(Instant now) {
   const Instant time = attentive_time(now);
-  const auto one_is_due = [&] { return !by_expiry_.empty() && by_expiry_.begin()->first <= time; };
+  const auto one_is_due = [&] { return !by_expiry_.empty() && next_expiry() <= time; };
   Expiry result;
   if (one_is_due()) result.extended = extend_if_most_are_silent(time);
-  while (one_is_due()) {
+  while (one_is_due() && result.expired.size() < kExpiriesMax) {
     result.expired.push_back(by_expiry_.begin()->second);
     forget(result.expired.back());
   }
@@ -60,7 +73,7 @@ Expiry Leases::expire(Instant now) {
 
 std::optional<Instant> Leases::next_check() const {
   if (by_expiry_.empty()) return std::nullopt;
-  return std::min(by_expiry_.begin()->first + lag_, last_call_ + beat_ / kChecksPerBeat);
+  return std::min(next_expiry() + lag_, last_call_ + timing_.beat / kChecksPerBeat);
 }
 
 }  // namespace skep::dispatcher

@@ -9,12 +9,13 @@
 //     busy event loop), during which it read no heartbeats. Leases don't run down during lag.
 //   - If most nodes fall silent together, its own link is the likelier cause. Their leases are
 //     extended, once.
+//   - While a crowd of nodes opens sessions, a silent one may be waiting for its turn. No lease
+//     expires until the crowd has passed. A cluster without a spread (timing.hpp) has no crowds.
 //
 // The rules: docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <algorithm>
 #include <chrono>
 #include <map>
 #include <optional>
@@ -22,6 +23,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/dispatcher/timing.hpp"
 #include "core/model/ids.hpp"
 
 namespace skep::dispatcher {
@@ -29,26 +31,19 @@ namespace skep::dispatcher {
 // A point on the monotonic clock, supplied by the daemon.
 using Instant = std::chrono::nanoseconds;
 
-// Lease length in heartbeats, so two may be lost.
-inline constexpr int kBeatsPerLease = 3;
 // How often the leader checks its own lag. Lag shorter than one such period goes unnoticed.
 inline constexpr int kChecksPerBeat = 10;
 // The extension when most nodes are silent. With the lease it makes Docker's usual 13 s.
 inline constexpr int kBeatsOfSuspicion = 10;
-
-// A node gives up on a leader that doesn't answer a heartbeat within one period, or within this.
-inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
-// It then takes at most this long to dial a manager that knows the next leader.
-inline constexpr std::chrono::milliseconds kSearchMax{1'500};
-// The allowance for the handshakes with that manager and with the leader.
-inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
-
-// The least that a new leader grants each node. A node may have had an answer from the old leader
-// just now: it waits for its next heartbeat, then for the answer, and then searches.
-constexpr std::chrono::nanoseconds first_lease(std::chrono::nanoseconds beat) {
-  return beat + std::max<std::chrono::nanoseconds>(beat, kBeatDeadlineMin) + kSearchMax +
-         kHandshakeAllowance;
-}
+// Sessions that begin closer together than this, on average, are a crowd.
+inline constexpr std::chrono::milliseconds kCrowdGap{50};
+// A crowd has passed at most this many spreads after its last session. A refused node has dialled
+// again by then.
+inline constexpr int kSpreadsAfterCrowd = 2;
+// The longest that crowds delay an expiry, so that nodes that keep reconnecting can't hide a death.
+inline constexpr int kSpreadsOverdueMax = 20;
+// In one check. If more are due, so is the next check.
+inline constexpr size_t kExpiriesMax = 128;
 
 // The result of one check. Both lists are in id order.
 struct Expiry {
@@ -58,11 +53,12 @@ struct Expiry {
 
 class Leases {
  public:
-  explicit Leases(std::chrono::nanoseconds beat) { set_beat(beat); }
+  // Applies to leases granted from now on. No lease gets shorter, so a node that still beats at a
+  // longer period has the time to learn the new one.
+  void set_timing(Timing timing) { timing_ = timing; }
 
-  // Sets the heartbeat period for leases granted from now on.
-  void set_beat(std::chrono::nanoseconds beat) { beat_ = beat; }
-
+  // Replaces the lease of a node that has opened a session with one of the normal length.
+  void admit(model::NodeId node, Instant now);
   // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
   // daemon that announces downtime for an upgrade).
   void renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep = {});
@@ -76,10 +72,13 @@ class Leases {
  private:
   // Measures lag, and returns `now` without all lag so far. Expiry times are on that scale.
   Instant attentive_time(Instant now);
+  // When the earliest lease ends, or later because of a crowd. Requires: there is a lease.
+  Instant next_expiry() const;
   void set_expiry(model::NodeId node, Instant expiry);
   std::vector<model::NodeId> extend_if_most_are_silent(Instant time);
 
-  std::chrono::nanoseconds beat_{};
+  Timing timing_;
+  Instant crowded_until_{};
   std::chrono::nanoseconds lag_{};
   Instant last_call_{};
   std::map<model::NodeId, Instant> expires_;

@@ -5,6 +5,10 @@
 //
 // A Link lives as long as one connection. A link's coroutines know only that link. The first to hit
 // an error closes it with the reason, the others then fail and exit, and so does the attempt.
+//
+// In a large cluster the managers name a spread (core/dispatcher/timing.hpp). Pauses and timeouts
+// grow by it. The node then also tries the leader again before it asks a follower: a busy leader
+// refuses handshakes, and each redirect costs one more.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
@@ -15,7 +19,7 @@
 #include <random>
 #include <utility>
 
-#include "core/dispatcher/leases.hpp"
+#include "core/dispatcher/timing.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
@@ -39,6 +43,10 @@ constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted 
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
 constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
+// Reports may wait behind those of all other nodes. Heartbeats show meanwhile that the leader lives.
+constexpr int kSpreadsPerStatus = 12;
+constexpr int kSpreadsPerFirstItem = 3;
+constexpr int kLeaderRetries = 2;              // with a spread
 constexpr milliseconds kReopenPause{100};      // before asking for the full state again
 constexpr milliseconds kStableSession{2'000};  // a session this long was healthy
 constexpr uint32_t kBeatMinMs = 50;
@@ -92,6 +100,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     async::Signal reopen;
     async::Signal renewal_wake;
     base::MonoTime began = base::mono_time();
+    base::MonoTime renewed = began;    // when the last answered heartbeat was sent
     model::NodeTrust told;             // the trust last reported to this manager
     model::NodeDescription described;  // the last one that this manager was sent
     std::optional<Error> reason;       // why this side closed it
@@ -132,6 +141,16 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     return base::mono_time() + milliseconds(draw(random));
   }
   void dial_first(const std::string& address) { turns[address] = -++last_turn; }
+  void dial_leader(const std::string& address) {
+    dial_first(address);
+    presumed_leader = address;
+    leader_retries = spread.count() > 0 ? kLeaderRetries : 0;
+  }
+  void take_timing(Link& link, uint32_t beat_ms, uint32_t spread_ms) {
+    if (beat_ms > 0) link.beat = milliseconds(std::clamp(beat_ms, kBeatMinMs, kBeatMaxMs));
+    spread = milliseconds(std::min(spread_ms, kBeatMaxMs));
+  }
+  milliseconds status_deadline() const { return kStatusDeadline + spread * kSpreadsPerStatus; }
   asio::awaitable<Error> serve(LinkPtr link);
   asio::awaitable<void> session_stream(LinkPtr link);
   asio::awaitable<void> assignments(LinkPtr link);
@@ -184,6 +203,9 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
   std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
   int64_t last_turn = 0;
+  milliseconds spread{};        // as a manager last said
+  std::string presumed_leader;  // its address
+  int leader_retries = 0;       // left, if it takes no connection
   base::MonoTime next_dial;
   bool started = false;
   bool stopped = false;
@@ -201,7 +223,7 @@ asio::awaitable<void> AgentSession::State::run() {
       co_await pause_wake.changed_within(next_dial - now);
     } else {
       redirected = std::exchange(hurry, false);
-      next_dial = draw_time(longest_pause() / 2, longest_pause());
+      next_dial = draw_time((longest_pause() + spread) / 2, longest_pause() + spread);
       begin_attempt();
     }
   }
@@ -239,7 +261,7 @@ transport::ClientOptions AgentSession::State::client_options() const {
 
 asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   transport::ClientOptions dial = client_options();
-  dial.connect_timeout = options.connect_timeout;
+  dial.connect_timeout = options.connect_timeout + spread;
   const model::NodeRole role = options.credentials.identity.role;
   Result<std::unique_ptr<RpcClient>> client =
       co_await async::catching(RpcClient::connect(loop, address, std::move(dial)));
@@ -277,14 +299,24 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
   const bool stood = link && link == current;
   if (stood) {
     current.reset();
+    leader_retries = 0;
     next_dial = base::MonoTime::max();
     if (base::mono_time() - link->began > kStableSession) pause = options.pause_min;
   }
-  if (link && link->redial) {
+  if (!link && address == presumed_leader && leader_retries > 0) {
+    --leader_retries;
     dial_first(address);
+  }
+  if (link && link->redial) {
+    dial_leader(address);
     next_dial = base::mono_time();
+  } else if (stood && spread.count() > 0) {
+    // If all nodes have lost their sessions, they dial as evenly as they sent heartbeats. If only
+    // this one has, it is back before its lease ends.
+    dial_first(address);
+    next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {
-    next_dial = std::min(next_dial, draw_time(options.pause_min / 2, pause));
+    next_dial = std::min(next_dial, draw_time(options.pause_min / 2, pause + spread));
     pause = std::min(pause * 2, longest_pause());
   }
   pause_wake.notify();
@@ -292,7 +324,7 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
 
 asio::awaitable<Error> AgentSession::State::serve(LinkPtr link) {
   spawn(session_stream(link));
-  link->first.expires_after(kFirstItem);
+  link->first.expires_after(kFirstItem + spread * kSpreadsPerFirstItem);
   link->first.async_wait([link](const boost::system::error_code& code) {
     if (code || !link->session.empty()) return;
     link->close(Error{ErrorKind::deadline, "the manager did not answer in time"});
@@ -322,12 +354,10 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
   rpc::SessionItem item;
   if (!item.ParseFromString(payload)) return fail(ErrorKind::invalid, "a bad session message");
   SKEP_TRY(check_generation(link, {item.generation()}));
+  take_timing(*link, item.heartbeat_ms(), item.spread_ms());
   if (item.elsewhere()) return follow_redirect(link, item);
   if (link->session.empty() && item.session().empty()) {
     return fail(ErrorKind::invalid, "the session's first message has no session");
-  }
-  if (item.heartbeat_ms() > 0) {
-    link->beat = milliseconds(std::clamp(item.heartbeat_ms(), kBeatMinMs, kBeatMaxMs));
   }
   SKEP_TRY(take_managers(item));
   std::optional<model::Node> node;
@@ -460,7 +490,7 @@ Status AgentSession::State::follow_redirect(const LinkPtr& link, const rpc::Sess
   const Error why{ErrorKind::unavailable, "the manager at " + link->address + " is not the leader"};
   if (!item.managers().empty()) {
     const std::string& leader = options.managers.front().address;
-    dial_first(leader);
+    dial_leader(leader);
     // Back off if two managers keep redirecting to each other.
     hurry = !redirected && !attempts.contains(leader);
   }
@@ -549,7 +579,7 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
     request.set_session(link->session);
     const model::NodeTrust now_trusted = trust();
     if (now_trusted != link->told) codec::encode(now_trusted, request.mutable_trust());
-    const base::MonoTime next = base::mono_time() + link->beat;
+    const base::MonoTime sent = base::mono_time();
     std::string payload = request.SerializeAsString();
     const milliseconds deadline = std::max(link->beat, dispatcher::kBeatDeadlineMin);
     const Result<std::string> answer =
@@ -564,9 +594,9 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
       link->close(Error{ErrorKind::invalid, "a bad reply to a heartbeat"});
       co_return;
     }
-    if (reply.heartbeat_ms() > 0) {
-      link->beat = milliseconds(std::clamp(reply.heartbeat_ms(), kBeatMinMs, kBeatMaxMs));
-    }
+    link->renewed = sent;
+    take_timing(*link, reply.heartbeat_ms(), reply.spread_ms());
+    const base::MonoTime next = sent + link->beat;
     const base::MonoTime now = base::mono_time();
     if (link->open() && next > now && trust() == link->told)
       co_await link->beat_wake.changed_within(next - now);
@@ -592,7 +622,7 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     }
     std::string payload = request.SerializeAsString();
     const Result<std::string> answer =
-        co_await link->client->call(Method::status, std::move(payload), kStatusDeadline);
+        co_await link->client->call(Method::status, std::move(payload), status_deadline());
     if (answer) {
       queue.committed();
       continue;
@@ -620,7 +650,7 @@ asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
   codec::encode(link->described, request.mutable_description());
   std::string payload = request.SerializeAsString();
   const Result<std::string> answer =
-      co_await link->client->call(Method::status, std::move(payload), kStatusDeadline);
+      co_await link->client->call(Method::status, std::move(payload), status_deadline());
   rpc::StatusReply reply;
   if (!answer) {
     link->close(answer.error());

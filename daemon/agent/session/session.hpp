@@ -5,7 +5,8 @@
 // reason, the session dials the next manager after a random delay, so that ten thousand nodes don't
 // reconnect at once. The delay's upper bound doubles from 100 ms to 1 s, or less with several
 // managers. One that doesn't answer is waited for, but the next is dialled meanwhile. So a leader is
-// found within dispatcher::kSearchMax, whichever minority of the managers is gone.
+// found within dispatcher::kSearchMax, whichever minority of the managers is gone. In a large
+// cluster all these times are longer (core/dispatcher/timing.hpp).
 //
 // Guarantees: `on_assignments` receives only full states. Deltas are applied here, and a gap
 // triggers a new request. A report is resent, across reconnects, until a manager commits it or a

@@ -18,6 +18,7 @@
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
 #include "core/planner/volume_requests.hpp"
+#include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
 #include "daemon/manager/dispatch/assignment_streams.hpp"
@@ -119,25 +120,16 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
       warnings_([](std::string_view line) { base::log_warning("manager", line); }),
       alive_(std::move(alive)) {}
 
-asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
-                                            transport::ItemSink& sink) {
+asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session, std::string address,
+                                          std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
                      read_description(request.description()));
   SKEP_CO_TRY_ASSIGN(const model::NodeTrust trust, codec::decode(request.trust()));
-  if (!queue_.leading()) {
-    SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
-    co_return fail(ErrorKind::unavailable, "this manager is not the leader");
-  }
-  const model::NodeId node = caller.identity->node;
-  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));
-  auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
-  const auto row_stream = std::make_shared<int>();
-  session->row_stream = row_stream;
+  const model::NodeId node = session->node;
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
   // The manager's own node connects over loopback, so use its advertised address.
-  std::string address = caller.remote_address;
   if (node == local_.id) {
     address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
   }
@@ -150,10 +142,22 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
   if (!known && known.error().kind == ErrorKind::not_found) {
     known = fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
   }
-  if (!known) {
-    if (find_session(node) == session) sessions_.erase(node);
-    co_return known;
+  if (!known && find_session(node) == session) sessions_.erase(node);
+  co_return known;
+}
+
+asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::string payload,
+                                            transport::ItemSink& sink) {
+  if (!queue_.leading()) {
+    SKEP_CO_TRY(co_await sink.send(items_.redirect(caller.identity->node)));
+    co_return fail(ErrorKind::unavailable, "this manager is not the leader");
   }
+  const model::NodeId node = caller.identity->node;
+  SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));
+  auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
+  const auto row_stream = std::make_shared<int>();
+  session->row_stream = row_stream;
+  SKEP_CO_TRY(co_await admit(session, caller.remote_address, std::move(payload)));
   while (!session->ended) {
     std::string item = items_.next(*session, sessions_.size());
     SKEP_CO_TRY(co_await sink.send(std::move(item)));
@@ -198,10 +202,9 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
     if (alive.expired()) co_return manager_stopping();
   }
   rpc::HeartbeatReply reply;
-  const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  const auto beat =
-      std::chrono::duration_cast<std::chrono::milliseconds>(cluster->spec.heartbeat_period);
-  reply.set_heartbeat_ms(static_cast<uint32_t>(beat.count()));
+  const dispatcher::Timing timing = timing_of(queue_.store());
+  reply.set_heartbeat_ms(static_cast<uint32_t>(timing.beat / std::chrono::milliseconds(1)));
+  reply.set_spread_ms(static_cast<uint32_t>(timing.spread.count()));
   co_return reply.SerializeAsString();
 }
 
@@ -353,21 +356,27 @@ void Dispatcher::end_session(model::NodeId node, std::string why) {
   if (const auto entry = sessions_.extract(node)) entry.mapped()->end(std::move(why));
 }
 
+void Dispatcher::tell_all(void (Session::*tell)()) {
+  std::vector<std::shared_ptr<Session>> all;
+  for (const auto& [node, session] : sessions_) all.push_back(session);
+  async::in_steps(loop_.get_executor(), std::move(all), std::mem_fn(tell));
+}
+
 void Dispatcher::stop(const std::string& why) {
-  for (const auto& [node, session] : std::exchange(sessions_, {})) session->end(why);
+  for (const auto& [node, session] : sessions_) session->ended = why;
+  tell_all(&Session::wake);
+  sessions_.clear();
   image_keys_.reset();
   detector_.stop();
 }
 
 void Dispatcher::on_applied(const store::Applied& applied) {
+  detector_.update_timing();
   for (const store::RowChange& change : applied.changes) {
     if (queue_.leading()) log(change);
     if (std::holds_alternative<store::Replaced<model::Service>>(change)) image_keys_.reset();
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-      if (cluster->after) detector_.set_heartbeat_period(cluster->after->spec.heartbeat_period);
-      if (changes_trust(*cluster)) {
-        for (const auto& [id, session] : sessions_) session->node_changed();
-      }
+      if (changes_trust(*cluster)) tell_all(&Session::node_changed);
     }
     if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
       on_node_changed(*node);
@@ -402,7 +411,7 @@ void Dispatcher::on_node_changed(const store::Replaced<model::Node>& change) {
 }
 
 void Dispatcher::on_managers_changed() {
-  for (const auto& [node, session] : sessions_) session->managers_changed();
+  tell_all(&Session::managers_changed);
 }
 
 }  // namespace skep::manager

@@ -75,6 +75,11 @@ class Dispatcher {
   void on_managers_changed();
 
  private:
+  // Makes `session` the node's only one, and commits what its request says about the node.
+  asio::awaitable<Status> admit(std::shared_ptr<Session> session, std::string address,
+                                std::string payload);
+  // Calls that method of every session, over several iterations of the loop if they are many.
+  void tell_all(void (Session::*tell)());
   Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
                                               const std::string& session);
   // Waits until the node may write that many bytes. Errors: unavailable.

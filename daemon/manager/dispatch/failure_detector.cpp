@@ -10,17 +10,20 @@
 
 namespace skep::manager {
 
+dispatcher::Timing timing_of(const store::View& view) {
+  const store::Row<model::Cluster> cluster = view.cluster();
+  return cluster ? dispatcher::timing_of(*cluster, view.totals().nodes) : dispatcher::Timing();
+}
+
 FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired on_expired,
                                  Alive alive)
     : queue_(queue), on_expired_(std::move(on_expired)), timer_(loop), alive_(std::move(alive)) {}
 
 void FailureDetector::start() {
-  const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (!cluster) return;  // and no node
-  leases_.set_beat(cluster->spec.heartbeat_period);
+  update_timing();
   // Every live node gets the time to find this leader, and a restarting daemon gets the extension
   // it was granted.
-  const std::chrono::nanoseconds first = dispatcher::first_lease(cluster->spec.heartbeat_period);
+  const std::chrono::nanoseconds first = timing_of(queue_.store()).first_lease();
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
     const std::chrono::nanoseconds away = node->status.away_until - queue_.now();
@@ -30,13 +33,12 @@ void FailureDetector::start() {
 }
 
 void FailureDetector::stop() {
-  leases_ = dispatcher::Leases(model::ClusterSpec{}.heartbeat_period);
+  leases_ = dispatcher::Leases();
   timer_.cancel();
 }
 
 void FailureDetector::grant(model::NodeId node) {
-  leases_.forget(node);  // drop any long lease granted by `away`
-  leases_.renew(node, base::mono_now());
+  leases_.admit(node, base::mono_now());
   arm_timer();
 }
 

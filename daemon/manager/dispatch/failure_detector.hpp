@@ -19,6 +19,9 @@ namespace skep::manager {
 // The longest time a node may ask to be considered alive without heartbeats.
 inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 
+// The timing for the cluster as it is now. The default one if there is no cluster yet.
+dispatcher::Timing timing_of(const store::View& view);
+
 class FailureDetector {
  public:
   using OnExpired = std::function<void(model::NodeId)>;
@@ -39,7 +42,8 @@ class FailureDetector {
   // leader would send the node older assignments than it has.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
   void forget(model::NodeId node) { leases_.forget(node); }
-  void set_heartbeat_period(std::chrono::nanoseconds period) { leases_.set_beat(period); }
+  // Call when the cluster's row or the number of nodes may have changed.
+  void update_timing() { leases_.set_timing(timing_of(queue_.store())); }
   // How often renew() was called, and how often a lease ran out.
   uint64_t renewals() const { return renewals_; }
   uint64_t expiries() const { return expiries_; }
@@ -52,7 +56,7 @@ class FailureDetector {
 
   Queue& queue_;
   OnExpired on_expired_;
-  dispatcher::Leases leases_{model::ClusterSpec{}.heartbeat_period};
+  dispatcher::Leases leases_;
   asio::steady_timer timer_;
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;

@@ -35,6 +35,9 @@ struct Session {
   }
   void end(std::string why) {
     ended = std::move(why);
+    wake();
+  }
+  void wake() {
     row_signal.notify();
     task_signal.notify();
   }

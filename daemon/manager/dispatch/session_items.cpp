@@ -8,6 +8,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/manager/dispatch/failure_detector.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -19,7 +20,7 @@ constexpr std::chrono::milliseconds kRenewalSpreadMax{120'000};
 
 }  // namespace
 
-std::string SessionItems::next(Session& session, size_t session_count) const {
+std::string SessionItems::next(Session& session, size_t session_count) {
   session.row_dirty = false;
   rpc::SessionItem item;
   item.set_session(session.id);
@@ -31,11 +32,11 @@ std::string SessionItems::next(Session& session, size_t session_count) const {
   if (const store::Row<model::Node> node = queue_.store().node(session.node)) {
     codec::encode(*node, item.mutable_node());
   }
-  const store::Row<model::Cluster> cluster = queue_.store().cluster();
-  if (std::exchange(session.first_item, false) && cluster) {
-    const auto beat =
-        std::chrono::duration_cast<std::chrono::milliseconds>(cluster->spec.heartbeat_period);
-    item.set_heartbeat_ms(static_cast<uint32_t>(beat.count()));
+  const dispatcher::Timing timing = timing_of(queue_.store());
+  item.set_spread_ms(static_cast<uint32_t>(timing.spread.count()));
+  // Later periods go with the answers to heartbeats, which also grant the lease for them.
+  if (std::exchange(session.first_item, false)) {
+    item.set_heartbeat_ms(static_cast<uint32_t>(timing.beat / std::chrono::milliseconds(1)));
   }
   if (std::exchange(session.managers_dirty, false)) add_managers(&item, session.node);
   add_trust(&item, session, session_count);
@@ -45,6 +46,7 @@ std::string SessionItems::next(Session& session, size_t session_count) const {
 std::string SessionItems::redirect(model::NodeId node) const {
   rpc::SessionItem item;
   item.set_elsewhere(true);
+  item.set_spread_ms(static_cast<uint32_t>(timing_of(queue_.store()).spread.count()));
   item.set_generation(queue_.member().identity().generation.value);
   if (roster_.leader()) add_managers(&item, node);
   return item.SerializeAsString();
@@ -67,19 +69,19 @@ void SessionItems::add_managers(rpc::SessionItem* item, model::NodeId node) cons
 
 // All nodes learn of a new root at once. Their renewals are spread out so that handshakes and
 // signing don't stall everything else.
-void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) const {
+void SessionItems::add_trust(rpc::SessionItem* item, Session& session, size_t session_count) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) return;
   const std::string roots = identity::trusted_roots(*cluster);
   const std::string& wanted = identity::wanted_root(*cluster);
   if (session.sent_roots == roots && session.told_wanted == wanted) return;
-  const Result<model::Issuer> issuer = transport::issuer_info(wanted);
-  if (!issuer) {
-    base::log_error("manager", "the cluster's root can't be read: " + issuer.error().message);
+  if (std::exchange(parsed_root_, wanted) != wanted) issuer_ = transport::issuer_info(wanted);
+  if (!issuer_) {
+    base::log_error("manager", "the cluster's root can't be read: " + issuer_.error().message);
     return;
   }
   item->set_roots_pem(roots);
-  codec::encode(*issuer, item->mutable_wanted_issuer());
+  codec::encode(*issuer_, item->mutable_wanted_issuer());
   const std::chrono::milliseconds within = kRenewalSpread * session_count;
   item->set_renew_within_ms(static_cast<uint32_t>(std::min(within, kRenewalSpreadMax).count()));
   session.sent_roots = roots;

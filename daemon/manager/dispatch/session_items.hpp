@@ -30,17 +30,20 @@ class SessionItems {
       : queue_(queue), roster_(roster), local_(std::move(local)) {}
 
   // The session's next item. With more sessions, renewals are spread over a longer time.
-  std::string next(Session& session, size_t session_count) const;
+  std::string next(Session& session, size_t session_count);
   // The only item that a follower sends: it points `node` to the leader.
   std::string redirect(model::NodeId node) const;
 
  private:
   void add_managers(rpc::SessionItem* item, model::NodeId node) const;
-  void add_trust(rpc::SessionItem* item, Session& session, size_t session_count) const;
+  void add_trust(rpc::SessionItem* item, Session& session, size_t session_count);
 
   const Queue& queue_;
   const Roster& roster_;
   LocalNode local_;
+  // The wanted root and its issuer. Parsing it for each session would cost as much as a handshake.
+  std::string parsed_root_;
+  Result<model::Issuer> issuer_;
 };
 
 }  // namespace skep::manager

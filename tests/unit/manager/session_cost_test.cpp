@@ -59,7 +59,7 @@ TEST_CASE("listing the managers for a session doesn't slow down with the number 
 }
 
 TEST_CASE("finding the next lease to expire doesn't slow down with the number of nodes") {
-  dispatcher::Leases leases(std::chrono::seconds(1));
+  dispatcher::Leases leases;
   leases.renew(Managers::node_id(1), {});
   const auto find = [&] { REQUIRE(leases.next_check()); };
   const int64_t with_one = fastest_run_ns(find);

@@ -32,7 +32,7 @@ struct LeaseHolder {
     }
   }
 
-  dispatcher::Leases leases{1s};
+  dispatcher::Leases leases;
   Instant now{};
   std::set<uint64_t> beating;
   Deaths deaths;
@@ -105,4 +105,63 @@ TEST_CASE("a node that announces downtime keeps its lease that long") {
   leader.beating.erase(1);
   leader.run_until(70s);
   CHECK(leader.deaths == Deaths{{1, 60s}});
+}
+
+TEST_CASE("the lease grows with the number of nodes, once all managers know of that") {
+  model::Cluster cluster;
+  CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 3s);
+  cluster.feature_level = model::FeatureLevel::scale;
+  CHECK(dispatcher::timing_of(cluster, 200).first_lease() == 4s);
+  CHECK(dispatcher::timing_of(cluster, 1'200).lease() == 3s);
+  CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 30s);
+  CHECK(dispatcher::timing_of(cluster, 10'000).first_lease() == 62s);
+  cluster.spec.heartbeat_period = 20s;
+  CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 60s);
+}
+
+// A node before 1.0 sleeps for the old period once more after it has heard the new one.
+TEST_CASE("a shorter period doesn't shorten a lease that was granted") {
+  LeaseHolder leader(3);
+  leader.leases.set_timing({10s, 10s});
+  leader.run_until(1s);
+  leader.leases.set_timing({});
+  leader.run_until(11s);
+  leader.beating.erase(0);
+  leader.run_until(40s);
+  CHECK(leader.deaths == Deaths{{0, 30s}});
+}
+
+TEST_CASE("no lease expires while a crowd of nodes opens sessions") {
+  LeaseHolder leader(3);
+  leader.leases.set_timing({1s, 1s});
+  leader.beating.erase(2);
+  const auto death_with_sessions = [&](Instant gap, Instant last) {
+    for (; leader.now <= last; leader.run_until(leader.now + gap)) {
+      leader.leases.admit({{1, 0}}, leader.now);
+    }
+    leader.run_until(60s);
+    return leader.deaths.at(2);
+  };
+  SECTION("it expires once the crowd has passed") {
+    CHECK(death_with_sessions(10ms, 10s) == 12s);
+  }
+  SECTION("an endless crowd doesn't hide a death") {
+    CHECK(death_with_sessions(10ms, 50s) == 23s);
+  }
+  SECTION("a few sessions are no crowd") {
+    CHECK(death_with_sessions(400ms, 10s) == 3s);
+  }
+  SECTION("a small cluster doesn't wait") {
+    leader.leases.set_timing({});
+    CHECK(death_with_sessions(10ms, 10s) == 3s);
+  }
+}
+
+TEST_CASE("many leases that end together expire over several checks") {
+  LeaseHolder leader(300);
+  leader.beating.clear();
+  leader.run_until(13s + 10ms);
+  CHECK(leader.deaths.size() == dispatcher::kExpiriesMax);
+  leader.run_until(13s + 30ms);
+  CHECK(leader.deaths.size() == 300);
 }

@@ -48,6 +48,7 @@ struct Stage {
   int beats = 0;
   int streams = 0;
   uint32_t away_ms = 0;
+  uint32_t spread_ms = 0;
   std::string hostname;
   std::map<std::string, int> states;  // task id bytes -> last state reported
 
@@ -98,7 +99,9 @@ struct Stage {
     server->handle(Method::heartbeat,
                    [this](Caller, std::string) -> asio::awaitable<Result<std::string>> {
                      ++beats;
-                     co_return rpc::HeartbeatReply().SerializeAsString();
+                     rpc::HeartbeatReply reply;
+                     reply.set_spread_ms(spread_ms);
+                     co_return reply.SerializeAsString();
                    });
     server->handle(Method::status,
                    [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
@@ -232,6 +235,21 @@ TEST_CASE("managers that don't answer don't delay the search for the leader") {
   stage.serve();
   stage.world.until([&] { return stage.connections.size() == 3; });
   CHECK(session->connected());
+}
+
+TEST_CASE("in a large cluster a node that loses its session tries the same manager first") {
+  Stage stage;
+  stage.spread_ms = 500;
+  stage.silent.emplace_back(stage.world.loop,
+                            asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
+  stage.serve();
+  const auto session = stage.session();
+  stage.world.until([&] { return stage.beats >= 2; });
+  stage.server.reset();
+  stage.serve();
+  stage.world.until([&] { return stage.sessions == 2; });
+  stage.silent[0].non_blocking(true);
+  CHECK_THROWS(stage.silent[0].accept());  // nobody has dialled it
 }
 
 // Regression: a manager with a new address led, and looked for itself at the old one.
