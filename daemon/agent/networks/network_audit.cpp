@@ -24,6 +24,8 @@ constexpr std::chrono::seconds kSettleLimit{2};
 constexpr std::chrono::seconds kReportLimit{10};
 // An audit reads every entry back from the kernel. The period is for this many, and grows with more.
 constexpr size_t kEntriesPerAuditPeriod = 1'000;
+// The digest of this many tasks holds the loop for a quarter of a second.
+constexpr size_t kComparedTasksMax = 100'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;
 
@@ -103,6 +105,14 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
     report.findings = {{"", "the node's drivers didn't answer in time", Finding::State::unchecked}};
   }
   if (!cluster_.plane().configured() || !cluster_.informed()) co_return report;
+  size_t tasks = 0;
+  for (const auto& [id, network] : cluster_.all())
+    tasks += network.table().count<endpoints::TaskEntry>();
+  if (tasks > kComparedTasksMax) {
+    report.findings.push_back(
+        {"", "it knows too many tasks to compare them with the store", Finding::State::unchecked});
+    co_return report;
+  }
   report.views[endpoints::kDirectory] = netcheck::digest_of(cluster_.plane().directory());
   for (const auto& [id, network] : cluster_.all()) {
     report.views[id] = netcheck::digest_of(network.table_as_sent());

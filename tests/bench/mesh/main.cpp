@@ -176,7 +176,8 @@ TEST_CASE_METHOD(LargeCluster, "a node of a large cluster serves ports, virtual 
                           [&](std::exception_ptr, netcheck::NodeReport found) { report = found; });
   });
   REQUIRE(node.until([&] { return report.has_value(); }));
-  for (const netcheck::Finding& one : report->findings) FAIL_CHECK(one.network << ": " << one.text);
+  for (const netcheck::Finding& one : report->findings)
+    CHECK(one.text == "it knows too many tasks to compare them with the store");
   check_requests();
   std::puts(Node::shell("grep -E 'VmRSS|VmHWM' /proc/$PPID/status").c_str());
 }
