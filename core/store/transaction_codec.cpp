@@ -3,6 +3,7 @@
 #include "core/store/transaction_codec.hpp"
 
 #include <limits>
+#include <optional>
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
@@ -45,6 +46,7 @@ const google::protobuf::FieldDescriptor* field_of() {
   return found;
 }
 
+// Overwrites all of `to`, which may hold the previous change.
 struct Encoder {
   proto::Change* to;
 
@@ -101,12 +103,12 @@ Result<Change> decode_erase(const proto::Erase& from) {
 Result<Change> decode_change(const proto::Change& from) {
   if (from.has_spec()) return decode_spec(from.spec());
   if (from.has_erase()) return decode_erase(from.erase());
-  Result<Change> row =
-      fail(ErrorKind::unimplemented, "this version does not know the kind of change");
+  std::optional<Result<Change>> row;
   each_noun([&]<class T>() {
     if (from.change_case() == field_of<T>()->number()) row = decode_row<T>(from);
   });
-  return row;
+  if (row) return std::move(*row);
+  return fail(ErrorKind::unimplemented, "this version does not know the kind of change");
 }
 
 void encode_answer(const AnsweredRequest& from, proto::AnsweredRequest* to) {
@@ -154,20 +156,32 @@ size_t encoded_bytes(const AnsweredRequest& request) {
   return field_bytes(message.ByteSizeLong());
 }
 
+// Protobuf reads concatenated messages as one. So the changes are written one by one, through a
+// single message that stays in the processor's cache.
 std::string encode(const Transaction& transaction) {
-  proto::Entry entry;
-  entry.set_wall_time_ns(transaction.time.unix_ns);
-  for (const Change& change : transaction.changes) {
-    std::visit(Encoder{entry.add_change()}, change);
-  }
-  for (const auto& request : transaction.answered) encode_answer(*request, entry.add_answered());
   std::string bytes;
-  SKEP_ASSERT(entry.SerializeToString(&bytes), "a transaction stays below protobuf's 2 GiB");
+  proto::Entry part;
+  const auto append = [&] {
+    SKEP_ASSERT(part.AppendToString(&bytes), "a row stays below protobuf's 2 GiB");
+  };
+  part.set_wall_time_ns(transaction.time.unix_ns);
+  append();
+  part.Clear();
+  Encoder encoder{part.add_change()};
+  for (const Change& change : transaction.changes) {
+    std::visit(encoder, change);
+    append();
+  }
+  part.Clear();
+  for (const auto& request : transaction.answered) encode_answer(*request, part.add_answered());
+  append();
+  bytes.shrink_to_fit();  // the log keeps this string
   return bytes;
 }
 
 Result<Transaction> decode_transaction(std::string_view bytes) {
-  proto::Entry entry;
+  google::protobuf::Arena arena;
+  proto::Entry& entry = *google::protobuf::Arena::CreateMessage<proto::Entry>(&arena);
   if (bytes.size() > static_cast<size_t>(std::numeric_limits<int>::max()) ||
       !entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return fail(ErrorKind::invalid, "transaction: " + std::to_string(bytes.size()) +

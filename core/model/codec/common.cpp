@@ -5,10 +5,8 @@
 namespace skep::codec {
 namespace {
 
-void append_word(uint64_t word, std::string* to) {
-  for (int shift = 56; shift >= 0; shift -= 8) {
-    to->push_back(static_cast<char>((word >> shift) & 0xff));
-  }
+void write_word(uint64_t word, char* to) {
+  for (int shift = 56; shift >= 0; shift -= 8) *to++ = static_cast<char>(word >> shift);
 }
 
 uint64_t read_word(std::string_view from) {
@@ -24,10 +22,9 @@ tl::unexpected<Error> bad_field(std::string_view field, std::string why) {
 }
 
 std::string id_bytes(model::IdBits bits) {
-  std::string bytes;
-  bytes.reserve(kIdBytes);
-  append_word(bits.high, &bytes);
-  append_word(bits.low, &bytes);
+  std::string bytes(kIdBytes, '\0');
+  write_word(bits.high, &bytes[0]);
+  write_word(bits.low, &bytes[8]);
   return bytes;
 }
 

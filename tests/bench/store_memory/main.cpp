@@ -1,6 +1,6 @@
 // Measures resident bytes per task with N running tasks of a hundred services on a thousand nodes.
 // Also measures a snapshot's cost to the apply thread and to later writes, and the time to encode,
-// decode and load it.
+// decode and load it, and to encode and decode an entry.
 // Usage: bench_store_memory [TASKS]
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
@@ -12,6 +12,7 @@
 #include "core/store/draft.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/store.hpp"
+#include "core/store/transaction_codec.hpp"
 
 namespace {
 
@@ -97,6 +98,23 @@ double worst_write(store::Store& store, uint64_t tasks) {
   return worst;
 }
 
+void measure_entry() {
+  store::Transaction entry{kNow, {}, {}};
+  for (uint64_t i = 1; i <= kBatch; ++i) entry.changes.emplace_back(store::upsert(task(i)));
+  double encoding = 1e9;
+  double decoding = 1e9;
+  for (int round = 0; round < 50; ++round) {
+    auto start = std::chrono::steady_clock::now();
+    const std::string bytes = store::encode(entry);
+    encoding = std::min(encoding, ms_since(start));
+    start = std::chrono::steady_clock::now();
+    if (!store::decode_transaction(bytes)) std::abort();
+    decoding = std::min(decoding, ms_since(start));
+  }
+  std::printf("an entry of a thousand tasks, at best: encode %.2f ms, decode %.2f ms\n", encoding,
+              decoding);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -112,6 +130,7 @@ int main(int argc, char** argv) {
       "resident: %zu MiB, %.0f bytes per task (a row alone: %zu)\n", (filled - before) >> 20,
       static_cast<double>(filled - before) / static_cast<double>(tasks), sizeof(model::Task));
 
+  measure_entry();
   std::printf("a hundred writes before a snapshot: at worst %.2f ms\n", worst_write(store, tasks));
   start = std::chrono::steady_clock::now();
   const store::State copy = store.dump();
