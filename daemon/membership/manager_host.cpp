@@ -125,6 +125,14 @@ asio::awaitable<void> ManagerHost::hand_over(std::chrono::milliseconds limit) {
   }
 }
 
+// Freeing a million rows would stall the node's other work.
+void ManagerHost::close() {
+  if (!manager_) return;
+  std::shared_ptr<const store::View> rows = manager_->queue().store().snapshot();
+  manager_.reset();
+  freeing_ = std::jthread([gone = std::move(rows)] {});
+}
+
 // The log is kept until the node is told that it is a worker; RoleKeeper removes it then.
 void ManagerHost::supersede(raft::Generation present) {
   superseded_ = true;

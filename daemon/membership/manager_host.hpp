@@ -13,6 +13,7 @@
 #include <filesystem>
 #include <memory>
 #include <string>
+#include <thread>
 
 #include "daemon/manager/manager.hpp"
 #include "daemon/membership/address_book.hpp"
@@ -61,7 +62,7 @@ class ManagerHost {
   // If this manager leads, transfers leadership and waits up to `limit` for that to finish.
   asio::awaitable<void> hand_over(std::chrono::milliseconds limit);
   // Destroys the Manager, if there is one. The log stays.
-  void close() { manager_.reset(); }
+  void close();
 
   // A new cluster of generation `present` was forced without this manager: closes it.
   void supersede(raft::Generation present);
@@ -97,6 +98,7 @@ class ManagerHost {
   uint64_t starts_ = 0;
   bool superseded_ = false;
   bool events_muted_ = false;
+  std::jthread freeing_;                       // frees the rows of the last Manager
   std::unique_ptr<manager::Manager> manager_;  // last: its callbacks use the members above
 };
 
