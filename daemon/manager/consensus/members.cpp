@@ -22,6 +22,8 @@ using raft::RaftId;
 constexpr std::chrono::milliseconds kPollPeriod{500};
 // Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
+// Added for each task that it has to fetch. A link of 1 MB/s is enough.
+constexpr std::chrono::microseconds kJoinLimitPerTask{500};
 constexpr std::chrono::milliseconds kAfterFailure{200};
 // Keeps leadership from cycling endlessly when all disks are full.
 constexpr std::chrono::seconds kHandOverPause{60};
@@ -173,7 +175,8 @@ asio::awaitable<bool> Members::Loop::take_in(const model::Node& node, RaftId mem
   if (ready_to_vote(member)) co_return false;
   const std::string name = "node " + node.id.str();
   const auto [began, first] = since_.emplace(member, base::mono_now());
-  if (base::mono_now() - began->second > kJoinLimit) {
+  const auto tasks = static_cast<int64_t>(queue_.store().task_count());
+  if (base::mono_now() - began->second > kJoinLimit + tasks * kJoinLimitPerTask) {
     since_.erase(began);
     base::log_warning("manager", name + " did not finish joining the managers in time");
     if (wanted.is_learner(member)) {
@@ -195,8 +198,7 @@ bool Members::Loop::ready_to_vote(RaftId member) const {
   const raft::Raft& raft = queue_.member().raft();
   if (!raft.configuration().is_learner(member) || !answers(member)) return false;
   return std::ranges::any_of(queue_.member().progress(), [&](const raft::MemberProgress& one) {
-    return one.id == member && one.active && one.match &&
-           one.match.value + raft::kCaughtUpEntries >= raft.last_index().value;
+    return one.id == member && one.active && one.match && queue_.member().caught_up(one);
   });
 }
 

@@ -17,6 +17,10 @@ namespace {
 // A flush that takes longer than this is reported.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
+// A turn of delivery ends with the entry that reaches this size. That is 3 000 erased rows at most.
+constexpr size_t kTurnBytes = 64 << 10;
+// Receiving one message takes many rounds of the loop. Without a pause, each would wait for a turn.
+constexpr std::chrono::milliseconds kTurnPause{1};
 
 raft::Tick now_tick() {
   return {static_cast<uint64_t>(base::mono_now() / kTick)};
@@ -54,6 +58,9 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
                  }),
       tick_timer_(loop),
       silence_timer_(loop),
+      pause_timer_(loop),
+      clock_(now_tick()),
+      tick_(clock_),
       told_(raft_.snapshot_index()),
       refusal_log_([](std::string_view line) { base::log_warning("raft", line); }) {}
 
@@ -63,6 +70,7 @@ RaftMember::~RaftMember() {
 
 void RaftMember::start() {
   step(raft::TimePassed{});
+  started_ = true;
 }
 
 void RaftMember::stop() {
@@ -70,8 +78,11 @@ void RaftMember::stop() {
   alive_.reset();
   tick_timer_.cancel();
   silence_timer_.cancel();
+  pause_timer_.cancel();
   const Error why{ErrorKind::cancelled, "the daemon is stopping"};
-  for (auto& [id, read] : std::exchange(reads_, {})) answer(std::move(read.answer), fail(why));
+  for (auto& [id, read] : std::exchange(reads_, {})) answer(std::move(read), fail(why));
+  for (auto& [index, read] : std::exchange(confirmed_reads_, {}))
+    answer(std::move(read), fail(why));
   for (auto& [id, waiting] : std::exchange(changes_, {})) answer(std::move(waiting), fail(why));
 }
 
@@ -116,7 +127,7 @@ asio::awaitable<Status> RaftMember::read() {
       return;
     }
     const raft::ReadId id{++last_read_};
-    reads_[id] = Read{std::nullopt, std::move(answered)};
+    reads_[id] = std::move(answered);
     step(raft::ReadRequest{id});
   };
   co_return co_await asio::async_initiate<const asio::use_awaitable_t<>, void(Status)>(
@@ -135,13 +146,23 @@ asio::awaitable<Result<bool>> RaftMember::set_unlock_key(std::optional<storage::
 }
 
 std::vector<raft::MemberProgress> RaftMember::progress() const {
-  return raft_.progress(now_tick());
+  return raft_.progress(tick_at(now_tick()));
 }
 
-bool RaftMember::sending_snapshot() const {
-  const std::vector<raft::MemberProgress> members = progress();
-  return std::any_of(members.begin(), members.end(), [](const raft::MemberProgress& member) {
-    return member.active && member.state == raft::ProgressState::snapshot;
+bool RaftMember::caught_up(const raft::MemberProgress& member) const {
+  const raft::Log& log = raft_.log();
+  if (member.match.value + raft::kCaughtUpEntries < log.last_index().value) return false;
+  if (!log.reaches_back_to(member.match.next())) return false;
+  size_t bytes = 0;
+  for (raft::Index i = member.match.next(); i <= log.last_index(); i = i.next()) {
+    bytes += log.at(i).bytes->size();
+  }
+  return bytes <= raft::kInFlightBytesMax;
+}
+
+bool RaftMember::follower_catching_up() const {
+  return std::ranges::any_of(progress(), [this](const raft::MemberProgress& member) {
+    return member.active && !caught_up(member);
   });
 }
 
@@ -162,9 +183,22 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
       at, std::move(write), [this, at, keep_entries, alive = std::weak_ptr(alive_)](Status status) {
         if (alive.expired()) return;
         saving_ = false;
-        if (status) return step(raft::SnapshotTaken{at.index, keep_entries});
-        base::log_error("manager", "saving a snapshot: " + status.error().message);
+        if (!status) {
+          return base::log_error("manager", "saving a snapshot: " + status.error().message);
+        }
+        // The copy shares the entries' bytes, so the loop isn't the one to free them.
+        raft::Log before = raft_.log();
+        step(raft::SnapshotTaken{at.index, keep_entries});
+        asio::post(reader_, [gone = std::move(before)] {});
       });
+}
+
+// A late loop has not read its messages, so the others' silence proves nothing. Raft is told that a
+// short stall took one heartbeat. A longer one counts in full: the others have moved on by then.
+raft::Tick RaftMember::tick_at(raft::Tick clock) const {
+  const uint64_t passed = clock.value - clock_.value;
+  if (passed > raft::kElectionTicksMax) return {tick_.value + passed};
+  return {tick_.value + std::min(passed, raft::kHeartbeatTicks)};
 }
 
 void RaftMember::step(raft::Input input) {
@@ -174,7 +208,10 @@ void RaftMember::step(raft::Input input) {
   while (!inputs_.empty() && !stopped_) {
     raft::Input next = std::move(inputs_.front());
     inputs_.pop_front();
-    carry_out(raft_.step(std::move(next), now_tick()));
+    const raft::Tick clock = now_tick();
+    tick_ = tick_at(clock);
+    clock_ = clock;
+    carry_out(raft_.step(std::move(next), tick_));
   }
   stepping_ = false;
   if (stopped_) return;
@@ -196,23 +233,14 @@ void RaftMember::carry_out(raft::Output output) {
   if (output.load_snapshot) load_snapshot(std::move(*output.load_snapshot));
   for (raft::Committed& committed : output.committed) committed_.push_back(std::move(committed));
   tell_entries();
-  for (const raft::Dropped& dropped : output.dropped) {
-    const auto change = changes_.find(dropped.proposal);
-    if (change == changes_.end()) {
-      events_.dropped(dropped);
-      continue;
-    }
-    answer(std::move(change->second), fail(dropped.why));
-    changes_.erase(change);
-  }
+  for (const raft::Dropped& dropped : output.dropped) tell_dropped(dropped);
   for (const raft::ReadResult& result : output.reads) {
-    const auto read = reads_.find(result.read);
-    if (read == reads_.end()) continue;
+    const auto read = reads_.extract(result.read);
+    if (!read) continue;
     if (result.index) {
-      read->second.index = *result.index;
+      confirmed_reads_.emplace(*result.index, std::move(read.mapped()));
     } else {
-      answer(std::move(read->second.answer), fail(result.index.error()));
-      reads_.erase(read);
+      answer(std::move(read.mapped()), fail(result.index.error()));
     }
   }
   tell_reads();
@@ -303,7 +331,10 @@ void RaftMember::store_chunk(raft::StoreChunk chunk) {
 // If a snapshot can't be read back, the disk has lost acknowledged data.
 void RaftMember::load_snapshot(raft::SnapshotPointer at) {
   loading_ = at;
-  committed_.clear();  // the snapshot covers them
+  for (const raft::Committed& covered : std::exchange(committed_, {})) {
+    if (!covered.proposal) continue;
+    tell_dropped({*covered.proposal, {ErrorKind::unknown_outcome, "no longer the leader"}});
+  }
   persister_.load_snapshot(
       at, [this, at, alive = std::weak_ptr(alive_)](Result<storage::Snapshot> snapshot) {
         if (alive.expired() || loading_ != at) return;  // a newer one is on its way
@@ -333,9 +364,11 @@ void RaftMember::take_up(raft::SnapshotPointer at, Result<std::function<void()>>
 }
 
 void RaftMember::tell_entries() {
-  while (!committed_.empty() && !loading_ && !stopped_ && !unreadable_) {
+  size_t bytes = 0;
+  while (!committed_.empty() && !paused_ && !loading_ && !stopped_ && !unreadable_) {
     const raft::Committed committed = std::move(committed_.front());
     committed_.pop_front();
+    bytes += committed.entry.bytes->size();
     const raft::Index before = std::exchange(told_, committed.entry.index);
     if (committed.proposal && committed.entry.kind == raft::EntryKind::configuration) {
       const auto change = changes_.find(*committed.proposal);
@@ -349,18 +382,30 @@ void RaftMember::tell_entries() {
       told_ = before;  // reads must not treat this as fresh
       return step(raft::PersistFailed{{}, applied.error().message});
     }
+    if (started_ && bytes >= kTurnBytes) pause_entries();
   }
 }
 
+void RaftMember::pause_entries() {
+  paused_ = true;
+  pause_timer_.expires_after(kTurnPause);
+  pause_timer_.async_wait(
+      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
+        if (error || alive.expired()) return;
+        paused_ = false;
+        step(raft::TimePassed{});
+      });
+}
+
+void RaftMember::tell_dropped(const raft::Dropped& dropped) {
+  const auto change = changes_.extract(dropped.proposal);
+  if (!change) return events_.dropped(dropped);
+  answer(std::move(change.mapped()), fail(dropped.why));
+}
+
 void RaftMember::tell_reads() {
-  for (auto it = reads_.begin(); it != reads_.end();) {
-    Read& read = it->second;
-    if (!read.index || *read.index > told_) {
-      ++it;
-      continue;
-    }
-    answer(std::move(read.answer), {});
-    it = reads_.erase(it);
+  while (!confirmed_reads_.empty() && confirmed_reads_.begin()->first <= told_) {
+    answer(std::move(confirmed_reads_.extract(confirmed_reads_.begin()).mapped()), {});
   }
 }
 

@@ -4,7 +4,8 @@
 // Steps never nest: input that arrives during a step (an immediate response, a listener's proposal)
 // waits until it ends. A step's outputs are handled in the order that raft requires: issue disk
 // writes, send messages, load any received snapshot, then deliver entries. While a snapshot is
-// loading from disk, later entries wait.
+// loading from disk, later entries wait. A long run of entries is delivered in turns, and the loop
+// does other work between them.
 //
 // It knows nothing about the cluster: entries are bytes, and the listener routes messages.
 // Everything runs on the daemon's loop, including listeners, which must not destroy the member.
@@ -62,7 +63,8 @@ class RaftMember {
   RaftMember(const RaftMember&) = delete;
   RaftMember& operator=(const RaftMember&) = delete;
 
-  // Starts the member and synchronously delivers the stored state. Call once.
+  // Starts the member and delivers the stored entries in one turn, so that the caller never acts on
+  // an older state than it has seen before. Call once.
   void start();
   // Stops all events and disk writes. Waiting reads and changes fail with `cancelled`.
   void stop();
@@ -83,9 +85,10 @@ class RaftMember {
   // Requires: no save is in progress.
   void take_snapshot(raft::Index applied, uint64_t keep_entries,
                      storage::Persister::SnapshotWrite write);
-  // Whether a reachable member is receiving the last snapshot. A new one would restart the
-  // transfer.
-  bool sending_snapshot() const;
+  // Whether the member lacks only a few entries, which it can get without a snapshot.
+  bool caught_up(const raft::MemberProgress& member) const;
+  // Whether a reachable member has not caught up. A new snapshot would make it start over.
+  bool follower_catching_up() const;
 
   // See Persister. Errors: the disk's.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
@@ -98,6 +101,8 @@ class RaftMember {
   bool saving_snapshot() const { return saving_; }
   // Whether a received snapshot is loading. Later entries are committed but not yet delivered.
   bool loading_snapshot() const { return loading_.has_value(); }
+  // Whether everything that raft has handed out has been delivered.
+  bool delivered_all() const { return told_ == raft_.handed_out(); }
 
   const raft::Raft& raft() const { return raft_; }
   // Every member's progress. Empty except on the leader.
@@ -105,14 +110,11 @@ class RaftMember {
 
  private:
   using Answer = std::function<void(Status)>;
-  struct Read {
-    std::optional<raft::Index> index;  // once known, the index to wait for
-    Answer answer;
-  };
 
   RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore> log,
              storage::Identity identity, raft::Raft raft, Events events);
 
+  raft::Tick tick_at(raft::Tick clock) const;
   void step(raft::Input input);
   void carry_out(raft::Output output);
   void log_role(const raft::RoleChange& change);
@@ -125,6 +127,8 @@ class RaftMember {
   void load_snapshot(raft::SnapshotPointer at);
   void take_up(raft::SnapshotPointer at, Result<std::function<void()>> loaded);
   void tell_entries();
+  void tell_dropped(const raft::Dropped& dropped);
+  void pause_entries();
   void tell_reads();
   void answer(Answer answer, Status status);
   void arm_tick();
@@ -136,17 +140,23 @@ class RaftMember {
   Events events_;
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
   storage::Persister persister_;
-  std::deque<raft::Input> inputs_;         // received during a step
-  std::deque<raft::Committed> committed_;  // held back while a snapshot loads
-  std::map<raft::ReadId, Read> reads_;
+  std::deque<raft::Input> inputs_;                      // received during a step
+  std::deque<raft::Committed> committed_;               // not delivered yet
+  std::map<raft::ReadId, Answer> reads_;                // waiting for their index
+  std::multimap<raft::Index, Answer> confirmed_reads_;  // waiting for that entry
   std::map<raft::ProposalId, Answer> changes_;
   asio::steady_timer tick_timer_;
   asio::steady_timer silence_timer_;  // runs while a persist is in flight
+  asio::steady_timer pause_timer_;    // runs between two turns of entries
+  raft::Tick clock_;                  // the real time of the last step
+  raft::Tick tick_;                   // the time that raft was given then
   bool disk_silent_ = false;
   std::optional<raft::SnapshotPointer> loading_;  // being read from disk for delivery
   raft::Index told_;                              // the last entry delivered, or the snapshot's
   uint64_t last_proposal_ = 0;
   uint64_t last_read_ = 0;
+  bool started_ = false;
+  bool paused_ = false;
   bool stepping_ = false;
   bool ticking_ = false;
   bool saving_ = false;
@@ -155,8 +165,8 @@ class RaftMember {
   std::optional<Error> read_only_;
   std::optional<raft::RoleChange> logged_role_;
   transport::LimitedLog refusal_log_;
-  // Loads received snapshots. Declared last, so it is joined before the other members are
-  // destroyed.
+  // Loads received snapshots and frees large things. Declared last, so it is joined before the
+  // other members are destroyed.
   asio::thread_pool reader_{1};
 };
 

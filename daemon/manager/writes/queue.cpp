@@ -15,13 +15,10 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/manager/consensus/raft_senders.hpp"
+#include "daemon/manager/consensus/snapshot_need.hpp"
 
 namespace skep::manager {
 namespace {
-
-// While a follower is receiving the last snapshot, the next one is deferred until the log reaches
-// this multiple of its usual length.
-constexpr uint64_t kHeldBackIntervals = 4;
 
 // Checks that raft would accept every part of a multi-part decision. Runs before the first part is
 // proposed, because tasks committed without their spec would be unrecoverable.
@@ -394,9 +391,9 @@ void Queue::note_broken() {
   });
 }
 
-// A manager elected while loading a snapshot has a complete log but an incomplete store.
+// A manager elected while it catches up has a complete log but an incomplete store.
 void Queue::maybe_lead() {
-  if (leading_ || member_->loading_snapshot() || !raft().leader_is_ready()) return;
+  if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
   leading_ = true;
   planner_.invalidate();
   planner_due_ = true;
@@ -409,14 +406,11 @@ void Queue::maybe_snapshot() {
   if (!cluster || stopped_ || member_->saving_snapshot() || member_->loading_snapshot()) return;
   const uint64_t applied = store_.applied_index();
   const uint64_t since_last = applied - std::min(applied, raft().snapshot_index().value);
-  const uint64_t intervals =
-      std::max(since_last / std::max<uint64_t>(cluster->spec.snapshot_interval, 1),
-               bytes_since_snapshot_ / kSnapshotIntervalBytes);
+  const SnapshotNeed need = snapshot_need({since_last, bytes_since_snapshot_},
+                                          cluster->spec.snapshot_interval, store_.task_count());
   const bool due = snapshot_due_ && applied >= snapshot_due_->value && since_last > 0;
-  if (!due && intervals == 0) return;
-  // Otherwise a slow follower would keep getting new snapshots and never finish one. The delay is
-  // capped because an unbounded log is worse.
-  if (intervals < kHeldBackIntervals && member_->sending_snapshot()) return;
+  if (!due && need == SnapshotNeed::none) return;
+  if (need != SnapshotNeed::overdue && member_->follower_catching_up()) return;
   // Copying the state is quick. The disk thread does the encoding.
   const auto state = std::make_shared<const store::State>(store_.dump());
   member_->take_snapshot({applied}, due ? 0 : cluster->spec.log_entries_for_slow_followers,

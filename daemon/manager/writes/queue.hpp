@@ -51,10 +51,6 @@ inline constexpr size_t kWaitingMax = 50'000;
 // What one turn takes from each lane, in changed tasks. Other rows count as several.
 inline constexpr size_t kLaneWeightMax = 1000;
 
-// The log is held in memory, so a snapshot is taken after this many bytes of entries, even if the
-// cluster's snapshot interval (a number of entries) has not been reached.
-inline constexpr uint64_t kSnapshotIntervalBytes = 64 << 20;
-
 class Queue {
  public:
   // Validates and modifies the draft, or returns an error and leaves it unchanged. May be called

@@ -4,6 +4,7 @@
 #include "daemon/manager/consensus/members.hpp"
 
 #include "core/store/state_codec.hpp"
+#include "daemon/manager/consensus/snapshot_need.hpp"
 #include "tests/unit/manager/managers.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -189,7 +190,7 @@ TEST_CASE("a few large entries cause a snapshot, and most of them leave memory")
   CHECK(managers.disk(1).snapshots == 1);
 }
 
-// Guard: sending_snapshot in maybe_snapshot, and its bound for the last part.
+// Guard: follower_catching_up in maybe_snapshot, and its bound for the last part.
 TEST_CASE("no new snapshot is taken while a follower is receiving the last one, up to a bound") {
   Managers managers(3, 20);
   take_in(managers, 2);
@@ -205,14 +206,14 @@ TEST_CASE("no new snapshot is taken while a follower is receiving the last one, 
     return std::holds_alternative<raft::SnapshotChunk>(message.body);
   };
   managers.put_manager(3);
-  managers.run_until([&] { return managers.queue(1).member().sending_snapshot(); });
+  managers.run_until([&] { return managers.queue(1).member().follower_catching_up(); });
   const uint64_t sent = index();
   // If the machine stalls for an election timeout, the third manager counts as unreachable and
   // isn't waited for.
   bool is_there = true;
   while (applied() < sent + 70) {
     write();
-    is_there = is_there && managers.queue(1).member().sending_snapshot();
+    is_there = is_there && managers.queue(1).member().follower_catching_up();
   }
   if (!is_there)
     skep::testing::skip("this machine stood still, so the third manager counted as away");
