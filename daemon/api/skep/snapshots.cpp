@@ -17,7 +17,7 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 constexpr size_t kPieceBytes = 256 << 10;
-constexpr uint64_t kRestoreMax = 1 << 30;  // bytes; a million tasks take about half of it
+constexpr uint64_t kRestoreMax = uint64_t{4} << 30;  // bytes; a million tasks and their history fit
 
 Result<Json> parse_object(std::string_view text) {
   Json json = text.empty() ? Json::object() : Json::parse(text, nullptr, false);
