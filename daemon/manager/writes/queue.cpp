@@ -47,8 +47,10 @@ size_t weight_of(const store::RowChange& change, const store::Store& store) {
   constexpr size_t kOtherRow = 4;
   if (std::holds_alternative<store::Replaced<model::Task>>(change)) return 1;
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
-  if (node == nullptr || !node->before) return kOtherRow;
-  size_t weight = kOtherRow;  // each of its tasks may be stopped and replaced
+  if (node == nullptr) return kOtherRow;
+  // It may get a task of each global service, and each of its tasks may be stopped and replaced.
+  size_t weight = kOtherRow + store.totals().global_services;
+  if (!node->before) return weight;
   store.each_task_of_node(node->before->id,
                           [&](const auto& task) { weight += task->ended() ? 0 : 2; });
   return weight;

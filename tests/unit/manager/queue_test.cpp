@@ -264,6 +264,32 @@ TEST_CASE("a client's request overtakes a full lane of the nodes' requests") {
   bench.run_until([&] { return bench.queue->writes_waiting() == 0; });
 }
 
+TEST_CASE("nodes that arrive together get their global tasks over several turns") {
+  Disk disk;
+  Bench bench(disk);
+  bench.found();
+  REQUIRE(bench.ask({[&](store::Draft& draft) -> Status {
+    model::ServiceSpec spec;
+    spec.task.container.image = "httpd:2.4.34";
+    spec.mode = model::Global{};
+    for (int i = 0; i < 100; ++i) {
+      spec.name = "global" + std::to_string(i);
+      SKEP_TRY(planner::create_service(draft, spec, bench.ids));
+    }
+    return {};
+  }})[0]);
+  const manager::Queue::Request arrive = [&](store::Draft& draft) {
+    const model::NodeId id{bench.ids.next()};
+    planner::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active, {});
+    return planner::node_ready(draft, id, {}, "10.77.0.2");
+  };
+  std::set<uint64_t> entries;
+  bench.ask(std::vector(30, arrive));
+  bench.queue->store().each_node([&](const auto& node) { entries.insert(node->meta.version); });
+  CHECK(bench.queue->store().task_count() == 3100);
+  CHECK(entries.size() > 3);
+}
+
 TEST_CASE("a restart finds everything that was acknowledged") {
   Disk disk;
   {
