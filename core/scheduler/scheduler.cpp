@@ -113,6 +113,7 @@ class GroupPass {
         settle(task, {}, fit.error().message);
         continue;
       }
+      budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
       if (!sharers) sharers = shared.group_of(draft_, volumes_shared_by(draft_, *task));
       if (!sharers->home && !sharers->services.empty()) {

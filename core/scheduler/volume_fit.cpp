@@ -18,6 +18,8 @@ using model::VolumeAttachment;
 using model::VolumeUse;
 
 constexpr size_t kOwnersMax = 256;  // of a shared volume; the oldest is forgotten
+// They are listed in the volume's row, which must fit into a raft entry.
+constexpr size_t kVolumeUsersMax = 2000;
 
 tl::unexpected<Error> wait_because(const std::string& volume, const std::string& why) {
   return fail(ErrorKind::busy, "volume " + volume + " " + why);
@@ -29,6 +31,12 @@ VolumeUse use_of(const model::Mount& mount) {
 
 bool in_one_slot(const Task& one, const Task& other) {
   return one.service == other.service && one.slot == other.slot;
+}
+
+size_t count_users(const ClusterVolume& volume) {
+  size_t users = 0;
+  for (const VolumeAttachment& there : volume.attachments) users += there.users.size();
+  return users;
 }
 
 Status check_usable(const ClusterVolume& volume, VolumeUse use) {
@@ -48,6 +56,17 @@ Status check_usable(const ClusterVolume& volume, VolumeUse use) {
   return {};
 }
 
+// A slot that has had the volume may exceed the limit, or it could never be updated.
+Status check_user_limit(const store::View& view, const Task& task, const ClusterVolume& volume) {
+  bool allowed = count_users(volume) < kVolumeUsersMax;
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    allowed |= std::ranges::count(other->volumes, volume.id, &model::TaskVolume::id) > 0;
+  });
+  if (allowed) return {};
+  return wait_because(volume.spec.name,
+                      "has reached its limit of " + std::to_string(kVolumeUsersMax) + " tasks");
+}
+
 // Takes into account the users of one attachment.
 Status narrow(const store::View& view, const Task& task, VolumeUse use, const ClusterVolume& volume,
               const VolumeAttachment& there, VolumeFit& fit) {
@@ -59,9 +78,9 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
     must_end |= conflicts;
     const auto hold = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
     if (hold && conflicts) return wait_because(spec.name, "is held for " + hold->purpose);
+    if (!conflicts && !spec.is_for_one_node()) continue;
     const store::Row<Task> other = store::live_task(view, user);
     if (!other || in_one_slot(task, *other)) continue;
-    if (!conflicts && !spec.is_for_one_node()) continue;
     const std::string in_use =
         "is in use by " + other->service_name + "." + other->slot.str() + " on " + there.hostname;
     if (conflicts) {
@@ -90,9 +109,11 @@ Result<VolumeFit> with_volume(const store::View& view, const Task& task, uint32_
                               const ClusterVolume& volume, VolumeFit fit) {
   const VolumeUse use = use_of(view.spec_of(task)->task.container.mounts[mount]);
   SKEP_TRY(check_usable(volume, use));
+  SKEP_TRY(check_user_limit(view, task, volume));
   for (const VolumeAttachment& there : volume.attachments)
     SKEP_TRY(narrow(view, task, use, volume, there, fit));
   fit.volumes.push_back({volume.id, volume.spec.name, mount});
+  fit.users += count_users(volume);
   fit.drivers.insert(volume.spec.driver);
   return fit;
 }
@@ -145,11 +166,9 @@ Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t
         std::ranges::count(fit.volumes, volume->id, &model::TaskVolume::id) > 0) {
       return;
     }
-    size_t users = 0;
-    for (const VolumeAttachment& there : volume->attachments) users += there.users.size();
     const bool is_own = std::ranges::count(volume->owners, owner) > 0 &&
                         volume->spec.availability != model::NodeAvailability::drain;
-    ranked.emplace(!is_own, users, !volume->owners.empty(), volume->spec.name);
+    ranked.emplace(!is_own, count_users(*volume), !volume->owners.empty(), volume->spec.name);
   });
   std::string example;
   for (const auto& [is_new, users, has_data, name] : ranked) {

@@ -23,6 +23,7 @@ struct VolumeFit {
   model::NodeId only;              // none: any node
   std::string why_only;            // a sentence, if a volume is the reason
   model::NodeId preferred;         // has one of the volumes already
+  size_t users = 0;                // of the volumes; a placement reads and copies them all
 
   bool is_empty() const { return volumes.empty() && barred.empty(); }
 };
