@@ -7,12 +7,12 @@
 #include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
-#include "core/update/conditions.hpp"
 
 namespace skep::planner {
 
 void Dependencies::reset(const store::View& view) {
   waiting_.clear();
+  awaited_.clear();
   due_ = {};
   view.each_service([&](const auto& service) { follow_service(view, {nullptr, service}); });
 }
@@ -21,11 +21,20 @@ void Dependencies::follow(const store::View& view, const store::RowChange& chang
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     follow_service(view, *service);
   } else if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-    wake((task->after ? task->after : task->before)->service_name);
+    follow_task(task->after ? *task->after : *task->before);
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     if (node->before && node->after && !model::fit_may_differ(*node->before, *node->after)) return;
     while (!waiting_.empty()) wake(waiting_.begin()->first);
+    if (awaited_.empty() || !node->before) return;
+    view.each_task_of_node(node->before->id, [this](const auto& its) { follow_task(*its); });
   }
+}
+
+void Dependencies::follow_task(const model::Task& task) {
+  const auto awaited = awaited_.find(task.service);
+  if (awaited == awaited_.end()) return;
+  awaited->second.slot_changed(task.slot);
+  wake(task.service_name);
 }
 
 void Dependencies::follow_service(const store::View& view,
@@ -33,10 +42,16 @@ void Dependencies::follow_service(const store::View& view,
   const auto& [before, after] = change;
   wake((after ? after : before)->name);
   if (after && model::is_waiting(*after)) due_.insert(after->id);
-  if (!before || !model::is_waiting(*before)) return;
-  // Otherwise a name that no service ever gets would stay in the index.
-  for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(*before)))
+  if (!before) return;
+  const bool same_spec = after && before->spec_version == after->spec_version;
+  if (!same_spec || model::is_rebalancing(*before) != model::is_rebalancing(*after))
+    awaited_.erase(before->id);
+  if (!model::is_waiting(*before) || (same_spec && model::is_waiting(*after))) return;
+  // Its wait is over. Those that still wait for the same services enter them again.
+  for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(*before))) {
     wake(dependency.service);
+    if (const auto other = view.service_by_name(dependency.service)) awaited_.erase(other->id);
+  }
 }
 
 void Dependencies::wake(std::string_view dependency) {
@@ -50,8 +65,10 @@ void Dependencies::decide(store::Draft& draft, model::WallTime now, Turn& turn) 
   due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
     const store::Row<model::Service> row = draft.service(id);
     if (!row || !model::is_waiting(*row)) return true;
+    const auto unmet = update::unmet_dependency(draft, *row, awaited_, now, budget);
+    if (!unmet) return false;
     model::Service service = *row;
-    service.waits_for = update::unmet_dependency(draft, service, now, budget);
+    service.waits_for = *unmet;
     std::optional<model::UpdateStatus>& status = service.update_status;
     if (model::is_waiting(service)) {
       if (status) status->message = service.waits_for;

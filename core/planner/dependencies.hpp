@@ -13,6 +13,7 @@
 #include <string>
 
 #include "core/planner/module.hpp"
+#include "core/update/conditions.hpp"
 
 namespace skep::planner {
 
@@ -25,10 +26,12 @@ class Dependencies final : public Module {
 
  private:
   void follow_service(const store::View& view, const store::Replaced<model::Service>& change);
+  void follow_task(const model::Task& task);
   void wake(std::string_view dependency);
 
   // The waiting services, under each of their dependencies' names in lower case.
   std::map<std::string, std::set<model::ServiceId>> waiting_;
+  update::AwaitedServices awaited_;
   DueSet<model::ServiceId> due_;
 };
 

@@ -4,8 +4,8 @@
 
 #include <deque>
 #include <map>
+#include <utility>
 
-#include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
 #include "core/orchestrator/modes.hpp"
@@ -47,37 +47,6 @@ uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec
   return asked.slots();
 }
 
-bool service_meets(const store::View& view, const model::Service& service, Condition condition,
-                   model::WallTime now, store::Budget& budget) {
-  if (model::is_waiting(service)) return false;
-  if (service.job && service.job->skipped) return true;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
-  if (!model::is_global(spec->mode) && slots_asked_for(view, *spec) == 0) return true;
-  Match match(view, service);
-  bool any = false;
-  uint64_t open_slots = 0;
-  for (std::optional<model::Slot> slot; (slot = view.next_slot(service.id, slot));) {
-    budget.charge(1);
-    const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, *slot, now);
-    if (rows.tasks.empty()) continue;
-    // A node that gets no new tasks keeps its old one, or stays without.
-    const bool open = orchestrator::is_open(view, service, *slot);
-    open_slots += open;
-    bool meets = false;
-    for (const store::Row<model::Task>& task : rows.tasks) {
-      if (!match.outdated(*task)) {
-        meets = meets || task_meets(view, *task, rows.state, condition);
-      } else if (open && task->wanted()) {
-        return false;
-      }
-    }
-    const bool owed = open || rows.state == SlotState::active;
-    if (condition == Condition::completed && owed && !meets) return false;
-    any = any || meets;
-  }
-  return any && (condition != Condition::completed || open_slots >= slots_asked_for(view, *spec));
-}
-
 // Whether an update of `other` failed and was taken back while `service` waited. The current version
 // of `other` is then not the one that was awaited.
 bool fell_back_meanwhile(const model::Service& other, const model::Service& service) {
@@ -114,19 +83,56 @@ Status check_dependencies(const store::View& view, const model::ServiceSpec& spe
   return {};
 }
 
-std::string unmet_dependency(const store::View& view, const model::Service& service,
-                             model::WallTime now, store::Budget& budget) {
+std::optional<bool> Readiness::meets(const store::View& view, const model::Service& service,
+                                     Condition condition, model::WallTime now,
+                                     store::Budget& budget) {
+  if (model::is_waiting(service)) return false;
+  if (service.job && service.job->skipped) return true;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  if (!model::is_global(spec->mode) && slots_asked_for(view, *spec) == 0) return true;
+  Match match(view, service);
+  const auto read = [&](model::Slot slot) {
+    const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, slot, now);
+    Facts is{};
+    // A node that gets no new tasks keeps its old one, or stays without.
+    is[open] = !rows.tasks.empty() && orchestrator::is_open(view, service, slot);
+    for (const store::Row<model::Task>& task : rows.tasks) {
+      if (match.outdated(*task)) {
+        is[outdated] |= is[open] && task->wanted();
+        continue;
+      }
+      for (const Fact fact : {started, healthy, completed})
+        is[fact] |= task_meets(view, *task, rows.state, static_cast<Condition>(fact));
+    }
+    is[owed] = (is[open] || rows.state == SlotState::active) && !is[completed];
+    const Facts was = std::exchange(facts_[slot], is);
+    for (size_t fact = 0; fact < is.size(); ++fact)
+      slots_with_[fact] = slots_with_[fact] + is[fact] - was[fact];
+    if (rows.tasks.empty()) facts_.erase(slot);
+  };
+  if (!scan_.catch_up(view, service.id, budget, read)) return std::nullopt;
+  if (slots_with_[outdated] > 0 || slots_with_[static_cast<Fact>(condition)] == 0) return false;
+  return condition != Condition::completed ||
+         (slots_with_[owed] == 0 && slots_with_[open] >= slots_asked_for(view, *spec));
+}
+
+std::optional<std::string> unmet_dependency(const store::View& view, const model::Service& service,
+                                            AwaitedServices& awaited, model::WallTime now,
+                                            store::Budget& budget) {
   for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(service))) {
     const std::string text = model::waiting_text(dependency);
     const store::Row<model::Service> other = view.service_by_name(dependency.service);
     if (!other) return text + " (there is no such service)";
     if (fell_back_meanwhile(*other, service)) return text + " (its update was rolled back)";
-    if (service_meets(view, *other, dependency.condition, now, budget)) continue;
+    const std::optional<bool> met =
+        awaited[other->id].meets(view, *other, dependency.condition, now, budget);
+    if (!met) return std::nullopt;
+    if (*met) continue;
     const bool failed =
         other->update_status && other->update_status->state == model::UpdateState::paused;
     return text + (failed ? " (it has failed)" : "");
   }
-  return {};
+  return std::string();
 }
 
 }  // namespace skep::update

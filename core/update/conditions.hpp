@@ -8,19 +8,46 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <array>
+#include <map>
+#include <optional>
 #include <string>
 
+#include "core/model/dependencies.hpp"
 #include "core/model/result.hpp"
-#include "core/store/budget.hpp"
+#include "core/orchestrator/slot_scan.hpp"
 
 namespace skep::update {
 
 // Errors: invalid (storing `spec` would close a cycle). Linear in the services that it leads to.
 Status check_dependencies(const store::View& view, const model::ServiceSpec& spec);
 
-// The first unmet dependency, in words; empty if all are met. Linear in the dependencies' tasks.
-// It charges them to `budget`, but doesn't stop for it.
-std::string unmet_dependency(const store::View& view, const model::Service& service,
-                             model::WallTime now, store::Budget& budget);
+// How far the slots of an awaited service have come. Valid until its spec changes, or a rebalance
+// begins or ends.
+class Readiness {
+ public:
+  // Call when a task of the slot, or the node of one, has changed.
+  void slot_changed(model::Slot slot) { scan_.slot_changed(slot); }
+  // nullopt: the budget ran out first.
+  std::optional<bool> meets(const store::View& view, const model::Service& service,
+                            model::Dependency::Condition condition, model::WallTime now,
+                            store::Budget& budget);
+
+ private:
+  // The first three are the conditions. A slot is `owed` if it has yet to complete.
+  enum Fact : uint8_t { started, healthy, completed, open, outdated, owed };
+  using Facts = std::array<bool, owed + 1>;
+
+  orchestrator::SlotScan scan_;
+  std::map<model::Slot, Facts> facts_;
+  std::array<uint64_t, owed + 1> slots_with_{};
+};
+using AwaitedServices = std::map<model::ServiceId, Readiness>;
+
+// The first unmet dependency, in words; empty if all are met; nullopt if the budget ran out. Adds the
+// services that it reads to `awaited`, which the caller keeps current.
+std::optional<std::string> unmet_dependency(const store::View& view, const model::Service& service,
+                                            AwaitedServices& awaited, model::WallTime now,
+                                            store::Budget& budget);
 
 }  // namespace skep::update

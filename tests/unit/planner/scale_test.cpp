@@ -193,6 +193,49 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
   CHECK_FALSE(model::is_waiting(*world.store().service(waiting)));
 }
 
+TEST_CASE("a large dependency is read in steps, and after that only where it changes") {
+  StepwiseWorld world;
+  const model::ServiceId db = world.create("db", 1000);
+  world.finish();
+  model::ServiceSpec spec = World::spec("app", 1);
+  spec.labels["skep.depends-on"] = "db:healthy";
+  const model::ServiceId app = world.create(spec);
+  world.pass(1ms);
+  CHECK(world.unfinished());
+  world.finish();
+  CHECK(model::is_waiting(*world.store().service(app)));
+  world.report(*world.tasks(db).back(), TaskState::running);
+  CHECK(world.count(app, TaskState::assigned) == 1);
+}
+
+TEST_CASE("a cluster volume takes a limited number of tasks, and those can still be updated") {
+  World world(1);
+  world.ask([&](store::Draft& draft) {
+    model::Node node = *draft.node(world.node(0));
+    node.description.cluster_drivers = {{"share", "share"}};
+    draft.put(node);
+    draft.put(model::ClusterVolume{.id = {world.ids().next()},
+                                   .spec = {.name = "data",
+                                            .driver = "share",
+                                            .scope = model::VolumeScope::multi,
+                                            .sharing = model::VolumeSharing::all}});
+    return 0;
+  });
+  world.regain(0);
+  model::ServiceSpec spec = World::spec("web", 2001);
+  spec.task.container.mounts = {{model::MountType::cluster, "data", "/data"}};
+  const model::ServiceId web = world.create(spec);
+  CHECK(world.tasks(web).back()->status.error == "volume data has reached its limit of 2000 tasks");
+  ++spec.task.force_update;
+  world.report(*world.tasks(web).front(), TaskState::running);
+  spec.update = {.parallelism = 0};
+  REQUIRE(world.ask([&](store::Draft& draft) {
+    return planner::update_service(draft, web, draft.service(web)->meta.version, spec);
+  }));
+  CHECK(world.tasks(web)[1]->slot.number == 1);
+  CHECK(world.tasks(web)[1]->node == world.node(0));
+}
+
 TEST_CASE("more tasks than the managers can hold are refused with the limit, and fewer never are") {
   StepwiseWorld world(3);
   const auto refusal = [&](uint64_t replicas) {
