@@ -13,6 +13,8 @@ void Updates::reset(const store::View& view) {
   due_ = {};
   updaters_.clear();
   by_time_.clear();
+  roomless_.clear();
+  freed_ = {};
   view.each_service([&](const store::Row<model::Service>& service) {
     due_.defer(service->id);
     wake(service->id);
@@ -60,6 +62,9 @@ void Updates::follow_task(const store::Replaced<Task>& change) {
   const store::Row<Task>& before = change.before;
   const store::Row<Task>& after = change.after;
   const model::ServiceId service = (after ? after : before)->service;
+  if (!roomless_.empty() && before && before->node && !before->ended() &&
+      (!after || after->ended()))
+    freed_.insert(before->node);
   if (!updaters_.contains(service)) return;
   update::Updater& updater = wake(service);
   updater.slot_changed((after ? after : before)->slot);
@@ -74,6 +79,15 @@ void Updates::follow_task(const store::Replaced<Task>& change) {
   updater.task_failed(failure);
 }
 
+// What is too little for a second task may be enough for a larger one in the place of the old.
+void Updates::offer_room(const store::View& view, model::NodeId node, store::Budget& budget) {
+  view.each_task_of_node(node, [&](const store::Row<Task>& task) {
+    budget.charge(1);
+    if (roomless_.contains(task->service) && updaters_.at(task->service).lacks_room(task->slot))
+      wake(task->service).slot_changed(task->slot);
+  });
+}
+
 bool Updates::advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
                       store::Budget& budget) {
   using Outcome = update::Updater::Outcome;
@@ -83,6 +97,8 @@ bool Updates::advance(store::Draft& draft, model::ServiceId id, model::WallTime 
   // A changed job runs again instead.
   const Outcome outcome =
       service && !service->job ? updater.advance(draft, id, now, ids_, budget) : Outcome::over;
+  roomless_.erase(id);
+  if (outcome != Outcome::over && updater.lacks_room()) roomless_.insert(id);
   if (outcome == Outcome::over) {
     updaters_.erase(id);
   } else if (const auto time = updater.next_deadline()) {
@@ -94,6 +110,14 @@ bool Updates::advance(store::Draft& draft, model::ServiceId id, model::WallTime 
 void Updates::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
     due_.insert(by_time_.begin()->second);
+  // Half of the backlog's allowance is kept for the updates, however many tasks end.
+  const size_t kept = turn.backlog / 2;
+  turn.backlog -= kept;
+  freed_.work_off(draft, turn, [&](model::NodeId node, store::Budget& budget) {
+    offer_room(draft, node, budget);
+    return true;
+  });
+  turn.backlog += kept;
   due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
     return advance(draft, id, now, budget);
   });

@@ -32,6 +32,7 @@ class Updates final : public Module {
  private:
   void follow_task(const store::Replaced<model::Task>& change);
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
+  void offer_room(const store::View& view, model::NodeId node, store::Budget& budget);
   // Makes the service due. Its updater is created if it has none.
   update::Updater& wake(model::ServiceId service);
   bool advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
@@ -41,6 +42,8 @@ class Updates final : public Module {
   DueSet<model::ServiceId> due_;
   std::map<model::ServiceId, update::Updater> updaters_;  // of the services that are due or watched
   std::set<std::pair<model::WallTime, model::ServiceId>> by_time_;
+  std::set<model::ServiceId> roomless_;  // their updaters lack room
+  DueSet<model::NodeId> freed_;          // a task there has ended meanwhile
 };
 
 }  // namespace skep::planner

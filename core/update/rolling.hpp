@@ -60,6 +60,9 @@ class Updater {
   Outcome advance(store::Draft& draft, model::ServiceId service, model::WallTime now,
                   model::IdSource& ids, store::Budget& budget);
   std::optional<model::WallTime> next_deadline() const;
+  // Whether a next task fits neither on any node nor in the place of the old one.
+  bool lacks_room() const { return !slots_.roomless.empty(); }
+  bool lacks_room(model::Slot slot) const { return slots_.roomless.contains(slot); }
 
  private:
   class Pass;
