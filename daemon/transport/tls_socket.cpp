@@ -7,6 +7,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 
 #include <array>
 #include <boost/asio/redirect_error.hpp>
@@ -19,6 +20,11 @@ namespace skep::transport {
 namespace {
 
 constexpr size_t kReceiveBytes = 32 * 1024;  // at most, before other connections have their turn
+
+bool peer_has_closed(int descriptor) {
+  pollfd asked{descriptor, POLLRDHUP, 0};
+  return ::poll(&asked, 1, 0) > 0;
+}
 
 }  // namespace
 
@@ -87,6 +93,10 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
     if (before_step && socket_.is_open()) co_await before_step();
     // The number of a closed descriptor may belong to another socket by now.
     if (!socket_.is_open()) code = asio::error::operation_aborted;
+    // A client may have given up while its first message waited.
+    if (!code && server && SSL_in_before(session_) && peer_has_closed(socket_.native_handle())) {
+      code = asio::error::eof;
+    }
     if (code) break;
     ERR_clear_error();
     const int result = server ? SSL_accept(session_) : SSL_connect(session_);
