@@ -27,9 +27,6 @@ Result<TlsContext> server_context(const NodeCredentials& credentials);
 // An empty root trusts any server. Use that only to fetch the root, which the token then verifies.
 Result<TlsContext> client_context(const std::string& root_pem, const NodeCredentials* credentials);
 
-// The peer's verified identity after a handshake, or nullopt if it presented no certificate.
-Result<std::optional<PeerIdentity>> peer_identity(TlsStream& stream);
-
 // The raw SHA-256 of the peer's verified certificate. Errors: unauthenticated if it presented none.
 Result<std::string> peer_digest(TlsStream& stream);
 
@@ -39,7 +36,5 @@ Status watch_for_loss(asio::ip::tcp::socket& socket);
 // A readable error for a failed handshake or read. `unauthenticated` if the peer rejected our
 // certificate.
 Error tls_error(const boost::system::error_code& code);
-// The same for a handshake, with details of any problem in the peer's certificate.
-Error handshake_error(TlsStream& stream, const boost::system::error_code& code);
 
 }  // namespace skep::transport
