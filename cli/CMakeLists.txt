@@ -31,7 +31,7 @@ target_include_directories(skep_playground PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/e
 skep_library(skep_cli_text
   SOURCES json.cpp values.cpp client/framed_stream.cpp output/listing.cpp output/log_line.cpp output/progress.cpp output/table.cpp
     output/task_history.cpp output/format.cpp
-  LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
+  LINK skep_model skep_compose PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_cli_grammar SOURCES grammar/grammar.cpp grammar/help_text.cpp
   LINK skep_model PRIVATE_LINK skep_cli_text CLI11::CLI11)
 

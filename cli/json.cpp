@@ -6,25 +6,6 @@
 
 namespace skep::cli {
 
-const Json& value_at(const Json& in, std::string_view path) {
-  static const Json kNull;
-  const Json* at = &in;
-  while (!path.empty()) {
-    path.remove_prefix(1);  // the slash
-    const size_t end = std::min(path.find('/'), path.size());
-    const std::string key(path.substr(0, end));
-    path.remove_prefix(end);
-    if (at->is_object()) {
-      const auto found = at->find(key);
-      if (found == at->end()) return kNull;
-      at = &*found;
-    } else {
-      return kNull;
-    }
-  }
-  return *at;
-}
-
 std::string text_at(const Json& in, std::string_view path) {
   const Json& value = value_at(in, path);
   return value.is_string() ? value.get<std::string>() : std::string();

@@ -8,18 +8,16 @@
 #pragma once
 
 #include <cstdint>
-#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <string_view>
+#include "compose/json.hpp"
 
 namespace skep::cli {
 
-using Json = nlohmann::ordered_json;
+using compose::Json;
+using compose::value_at;
 
-// The value at "/Spec/Name", or null if any step is missing. The reference lives as long as `in`.
-const Json& value_at(const Json& in, std::string_view path);
-
-// The same as a string, integer or boolean; empty, 0 or false if missing or of another type.
+// The value at `path` as a string, integer or boolean; empty, 0 or false if missing or of another type.
 std::string text_at(const Json& in, std::string_view path);
 int64_t integer_at(const Json& in, std::string_view path);
 bool flag_at(const Json& in, std::string_view path);

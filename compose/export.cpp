@@ -47,7 +47,7 @@ class Exporter {
 
   // Adds an object to a top-level section, and returns its key. It is external unless it has our label.
   std::string define(const char* section, const std::string& name, Json object) {
-    const bool own = field_at(object, std::string("/labels/") + model::kStackLabel) == name_;
+    const bool own = value_at(object, std::string("/labels/") + model::kStackLabel) == name_;
     const bool scoped = own && key_of(name) != name;
     const std::string key = scoped ? key_of(name) : "external-" + name;
     if (!own) (object = Json())["external"] = true;
@@ -63,7 +63,7 @@ class Exporter {
       if (network.at("Id") != id) continue;
       Json object;
       read_fields(kNetworkFields, network, object);
-      for (const auto& option : field_at(network, "/Options").items()) {
+      for (const auto& option : value_at(network, "/Options").items()) {
         if (!option.key().ends_with("vxlanid_list"))
           object["driver_opts"][option.key()] = option.value();
       }
@@ -73,7 +73,7 @@ class Exporter {
   }
 
   std::string define_file(const char* section, const std::string& name) {
-    for (const Json& file : field_at(objects_, std::string("/") + section)) {
+    for (const Json& file : value_at(objects_, std::string("/") + section)) {
       const Json& spec = file.at("Spec");
       if (spec.at("Name") != name) continue;
       Json object;
@@ -86,10 +86,11 @@ class Exporter {
   }
 
   void export_storage(const Json& container, Json& out) {
-    for (const Json& mount : field_at(container, "/Mounts")) {
+    for (const Json& mount : value_at(container, "/Mounts")) {
       Json entry, volume;
       read_fields(kMountFields, mount, entry);
-      if (field_at(mount, "/TmpfsOptions/Options/0/0") == "exec") {  // only the short form has it
+      if (Json flags = value_at(mount, "/TmpfsOptions/Options");
+          flags[0][0] == "exec") {  // only the short form has it
         char options[64];
         std::snprintf(options, sizeof options, ":exec,size=%lld,mode=%o",
                       mount["TmpfsOptions"].value("SizeBytes", 0LL),
@@ -98,10 +99,10 @@ class Exporter {
         continue;
       }
       for (const auto& [word, flag] : kRecursions) {
-        if (field_at(mount, std::string("/BindOptions/") + flag) == true)
+        if (value_at(mount, std::string("/BindOptions/") + flag) == true)
           entry["bind"]["recursive"] = word;
       }
-      read_fields(kVolumeFields, field_at(mount, "/VolumeOptions"), volume);
+      read_fields(kVolumeFields, value_at(mount, "/VolumeOptions"), volume);
       if (!volume.is_null())
         volume["labels"][model::kStackLabel] = name_;  // an external one has no options
       if (entry["type"] == "volume" && entry.contains("source"))
@@ -109,7 +110,7 @@ class Exporter {
       out["volumes"] += entry;
     }
     for (const auto& [section, noun] : kFileSections) {
-      for (const Json& reference : field_at(container, std::string("/") + noun + "s")) {
+      for (const Json& reference : value_at(container, std::string("/") + noun + "s")) {
         Json& entry = out[section].emplace_back();
         entry["source"] = define_file(section, reference.at(noun + std::string("Name")));
         read_fields(kReferenceFields, reference, entry);
@@ -119,15 +120,15 @@ class Exporter {
 
   static void export_process(const Json& container, Json& out) {
     read_fields(kContainerFields, container, out);
-    if (!field_at(container, "/Env").empty()) out["environment"] = container["Env"];
-    for (const Json& host : field_at(container, "/Hosts")) {
+    if (!value_at(container, "/Env").empty()) out["environment"] = container["Env"];
+    for (const Json& host : value_at(container, "/Hosts")) {
       const std::vector<std::string> words = split(host.get<std::string>(), ' ');
       for (size_t i = 1; i < words.size(); ++i) out["extra_hosts"] += words[i] + "=" + words[0];
     }
-    for (const Json& limit : field_at(container, "/Ulimits"))
+    for (const Json& limit : value_at(container, "/Ulimits"))
       read_fields(kUlimitFields, limit, out["ulimits"][limit.value("Name", "")]);
     const auto option = [&](const std::string& pointer, const Json& value, const char* text) {
-      if (field_at(container, "/Privileges" + pointer) == value) out["security_opt"] += text;
+      if (value_at(container, "/Privileges" + pointer) == value) out["security_opt"] += text;
     };
     option("/NoNewPrivileges", true, "no-new-privileges");
     option("/Seccomp/Mode", "unconfined", "seccomp=unconfined");
@@ -162,23 +163,23 @@ class Exporter {
                        : image;
     export_process(container, out);
     export_dependencies(labels, out);
-    for (const Json& port : field_at(spec, "/EndpointSpec/Ports"))
+    for (const Json& port : value_at(spec, "/EndpointSpec/Ports"))
       read_fields(kPortFields, port, out["ports"].emplace_back());
-    for (const Json& use : field_at(task, "/Networks"))
+    for (const Json& use : value_at(task, "/Networks"))
       read_fields(kAttachmentFields, use, out["networks"][define_network(use.at("Target"))]);
     export_storage(container, out);
     read_fields(kTaskFields, task, out);
-    if (const Json& swap = field_at(task, "/Resources/SwapBytes"); swap.is_number())
+    if (const Json& swap = value_at(task, "/Resources/SwapBytes"); swap.is_number())
       out["memswap_limit"] =
           swap < 0 ? -1
                    : swap.get<int64_t>() +
-                         field_at(task, "/Resources/Limits/MemoryBytes").get<int64_t>();
+                         value_at(task, "/Resources/Limits/MemoryBytes").get<int64_t>();
     for (const auto& [list, fields] : kTaskLists) {
-      for (const Json& entry : field_at(task, list.pointer))
+      for (const Json& entry : value_at(task, list.pointer))
         read_fields(fields, entry,
                     out[Json::json_pointer("/" + replace_all(list.key, ".", "/"))].emplace_back());
     }
-    for (const auto& label : field_at(out, "/labels").items()) {
+    for (const auto& label : value_at(out, "/labels").items()) {
       if (labels.value(label.key(), Json()) == label.value()) labels.erase(label.key());
     }
     Json& deploy = out["deploy"];

@@ -24,7 +24,7 @@ void write_fields(std::span<const Field> fields, const Node& from, Json& to) {
 void read_fields(std::span<const Field> fields, const Json& from, Json& to) {
   std::string_view read;
   for (const Field& field : fields) {
-    Json value = field_at(from, field.pointer);
+    Json value = value_at(from, field.pointer);
     if (read == field.pointer || value.empty() || value == "") continue;
     read = field.pointer;
     if (field.unit == Field::nano_cpus) value = value.get<double>() / 1e9;
@@ -32,12 +32,6 @@ void read_fields(std::span<const Field> fields, const Json& from, Json& to) {
       value = model::format_duration(model::Nanoseconds(value.get<int64_t>()));
     to[Json::json_pointer("/" + replace_all(field.key, ".", "/"))] = std::move(value);
   }
-}
-
-const Json& field_at(const Json& json, const std::string& pointer) {
-  static const Json kAbsent;
-  const Json::json_pointer path(pointer);
-  return json.contains(path) ? json.at(path) : kAbsent;
 }
 
 }  // namespace skep::compose

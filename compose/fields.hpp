@@ -22,8 +22,6 @@ struct Field {
 void write_fields(std::span<const Field> fields, const Node& from, Json& to);
 // The reverse. Leaves out empty values, but not a zero or a false.
 void read_fields(std::span<const Field> fields, const Json& from, Json& to);
-// The value at `pointer`, or null.
-const Json& field_at(const Json& json, const std::string& pointer);
 
 inline constexpr const char* kImageLabel = "com.docker.stack.image";  // as the file names it
 

@@ -262,8 +262,8 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
 std::set<std::string> local_volumes_in(const Json& spec) {
   std::set<std::string> names;
   if (spec["Mode"].begin().key().starts_with("Global")) return names;
-  for (const Json& mount : field_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
-    const Json& driver = field_at(mount, "/VolumeOptions/DriverConfig");
+  for (const Json& mount : value_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
+    const Json& driver = value_at(mount, "/VolumeOptions/DriverConfig");
     const std::string name = mount.value("Source", "");
     const bool local = driver.is_null() || model::is_local({driver.value("Name", ""),
                                                             driver.value("Options", Variables())});
@@ -280,7 +280,7 @@ Status translate_mounts(ServiceDraft& service) {
   for (const Node& mount : node["volumes"]) SKEP_TRY(translate_mount(service, mount));
   for (const Node& entry : node.take("tmpfs")) SKEP_TRY(translate_tmpfs(service, entry));
   const auto is_shm = [](const Json& mount) { return mount["Target"] == "/dev/shm"; };
-  if (const Json& mounts = field_at(service.container, "/Mounts");
+  if (const Json& mounts = value_at(service.container, "/Mounts");
       node["shm_size"] && std::none_of(mounts.begin(), mounts.end(), is_shm))
     add_mount(service, "tmpfs", "/dev/shm")["TmpfsOptions"]["SizeBytes"] =
         *node.take("shm_size").amount;
@@ -319,7 +319,7 @@ Status translate_files(Translator& stack) {
 void place_with_volumes(Translator& stack) {
   std::map<std::string, std::set<Json>> constraints;  // of each volume's users
   for (const Json& spec : stack.deploy["Services"]) {
-    const Json& own = field_at(spec, "/TaskTemplate/Placement/Constraints");
+    const Json& own = value_at(spec, "/TaskTemplate/Placement/Constraints");
     for (const std::string& volume : local_volumes_in(spec)) {
       if (!own.empty()) constraints[volume].insert(own);
     }

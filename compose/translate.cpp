@@ -7,14 +7,13 @@
 
 #include "compose/translator.hpp"
 #include "core/model/dependencies.hpp"
+#include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::compose {
 namespace {
-
-constexpr size_t kServicesMax = 256;  // as the managers allow; some steps are quadratic in it
 
 // Without these a service wouldn't do what its author meant.
 constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
@@ -208,7 +207,7 @@ Status translate_task(ServiceDraft& service) {
       write_fields(fields, entry, task[Json::json_pointer(list.pointer)].emplace_back());
   }
   const auto limit = [&](const std::string& name) {
-    return field_at(task, "/Resources/Limits/" + name);
+    return value_at(task, "/Resources/Limits/" + name);
   };
   if (limit("Pids") == -1) task["Resources"]["Limits"].erase("Pids");
   if (node["cpu_quota"].amount > 0 && limit("NanoCPUs").is_null()) {
@@ -287,9 +286,9 @@ Result<Translation> translate(const Project& project, const Disk& disk) {
     return fail(ErrorKind::invalid, project.inactive.empty()
                                         ? "the file has no services"
                                         : "all services have a profile; choose one with --profile");
-  if (services.children.size() > kServicesMax)
-    return services.at.refuse("a stack can have at most " + std::to_string(kServicesMax) +
-                              " services");
+  if (services.children.size() > model::kStackServicesMax)
+    return services.at.refuse("a stack can have at most " +
+                              std::to_string(model::kStackServicesMax) + " services");
   Json deploy;
   Translator stack{project, disk, deploy};
   Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};

@@ -6,18 +6,17 @@
 #pragma once
 
 #include <memory>
-#include <nlohmann/json_fwd.hpp>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "compose/json.hpp"
 #include "core/model/result.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::compose {
 
-using Json = nlohmann::ordered_json;
 using model::is_among, model::join, model::replace_all, model::split;
 
 struct Position {

@@ -10,6 +10,7 @@
 #include "cli/client/registry_login.hpp"
 #include "cli/commands/held_images.hpp"
 #include "cli/import/steps.hpp"
+#include "cli/output/terminal.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
@@ -51,8 +52,8 @@ class Import {
     for (const char* kind : {"network", "config", "secret", "service"}) SKEP_TRY(plan(kind));
     const std::string image = options_.image.value_or("busybox");
     if (!new_["secret"].empty())
-      tell("To read the secrets, the swarm will run " + image + " for a moment, as the service " +
-           kReaderName + ".");
+      say("To read the secrets, the swarm will run " + image + " for a moment, as the service " +
+          kReaderName + ".");
     if (options_.dry_run) return refused_.empty() ? 0 : 1;
     if (!options_.yes) {
       std::cout << "Go on? [y/N] " << std::flush;
@@ -68,8 +69,7 @@ class Import {
           refuse(kind + " " + text_at(object, "/Spec/Name"), made.error());
       }
     }
-    tell(
-        "Before a machine leaves, pause all nodes of the swarm, or it may start a database "
+    say("Before a machine leaves, pause all nodes of the swarm, or it may start a database "
         "elsewhere without its data. docs/from-swarm.md has the next steps.");
     if (refused_.empty()) return 0;
     return fail(ErrorKind::unimplemented,
@@ -78,7 +78,7 @@ class Import {
 
  private:
   void refuse(const std::string& what, const Error& why) {
-    tell("CAN'T import " + what + ": " + why.message);
+    say("CAN'T import " + what + ": " + why.message);
     refused_.push_back(what);
   }
 
@@ -94,8 +94,8 @@ class Import {
         return fail(ErrorKind::conflict, "two of the swarm's nodes have the host name " +
                                              model::printable(name) + "; remove or rename one");
       const std::string labels = labels_text(value_at(node, "/Spec/Labels"));
-      tell("machine " + name + ": " + text_at(node, "/Status/State") + ", " +
-           text_at(node, "/Spec/Availability") + (labels.empty() ? "" : ", labels " + labels));
+      say("machine " + name + ": " + text_at(node, "/Status/State") + ", " +
+          text_at(node, "/Spec/Availability") + (labels.empty() ? "" : ", labels " + labels));
     }
     return {};
   }
@@ -115,7 +115,7 @@ class Import {
       if (present.contains(name)) {
         const Status current =
             kind == "service" ? check_current(object, present[name]["Spec"]) : Status();
-        current ? tell("keep " + kind + " " + name + ", which skep has already")
+        current ? say("keep " + kind + " " + name + ", which skep has already")
                 : refuse(kind + " " + name, current.error());
         continue;
       }
@@ -126,8 +126,8 @@ class Import {
         refuse(kind + " " + name, spec.error());
         continue;
       }
-      tell("create " + kind + " " + name);
-      for (const std::string& note : notes) tell("    " + note);
+      say("create " + kind + " " + name);
+      for (const std::string& note : notes) say("    " + note);
       object["Spec"] = *spec;
       new_[kind] += object;
     }
@@ -287,10 +287,6 @@ Result<Json> machine_record(const Daemon& skep) {
   const Result<Json> record = skep.get(std::string("/configs/") + kImportName);
   if (!record && record.error().kind == ErrorKind::not_found) return Json();
   return record;
-}
-
-void tell(const std::string& line) {
-  std::cout << model::printable(line) << std::endl;
 }
 
 Status update_spec(const Daemon& skep, const std::string& kind, const Json& object,

@@ -26,8 +26,6 @@ Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& ass
 
 // The config that lists the swarm's nodes: one label for each host name. Null before an import.
 Result<Json> machine_record(const Daemon& skep);
-// Prints a line that may quote either cluster.
-void tell(const std::string& line);
 // Replaces the spec of an inspected object of that `kind`, such as "nodes".
 Status update_spec(const Daemon& skep, const std::string& kind, const Json& object,
                    const Json& spec);

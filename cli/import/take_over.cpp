@@ -9,6 +9,7 @@
 
 #include "cli/client/program.hpp"
 #include "cli/import/steps.hpp"
+#include "cli/output/terminal.hpp"
 
 namespace skep::cli {
 namespace {
@@ -59,13 +60,13 @@ class TakeOver {
       spec["Availability"] = text_at(before, "/Availability");
       SKEP_TRY(update_spec(skep_, "nodes", node_, spec));
       if (text_at(before, "/Role") == "worker" && text_at(spec, "/Role") != "worker")
-        tell(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
+        say(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
     }
     // Published ports open on every node.
     for (const std::string& other : joined_) {
       if (taken_.contains(other) || !machines_.contains(other)) continue;
-      tell("Nothing starts before " + other +
-           " is taken over too: it is a node, and the swarm may hold its ports.");
+      say("Nothing starts before " + other +
+          " is taken over too: it is a node, and the swarm may hold its ports.");
       return {};
     }
     Words remaining;
@@ -76,12 +77,12 @@ class TakeOver {
     Status all;  // one service that skep refuses doesn't keep the others down
     for (const Json& service : services) {
       if (const Status one = advance(service, remaining.size(), assured.stopped); !one) {
-        tell("CAN'T update service " + text_at(service, "/Spec/Name") + ": " + one.error().message);
+        say("CAN'T update service " + text_at(service, "/Spec/Name") + ": " + one.error().message);
         all = fail(one.error().kind, "mend what is named above, and run this again");
       }
     }
-    tell(remaining.empty() ? "All machines have moved."
-                           : "Still in the swarm: " + model::join(remaining, ", ") + ".");
+    say(remaining.empty() ? "All machines have moved."
+                          : "Still in the swarm: " + model::join(remaining, ", ") + ".");
     return all;
   }
 
@@ -150,8 +151,8 @@ class TakeOver {
         if (!may_mount(service, name)) continue;
         if (!is_folder(volume)) found = Data::shared;
         if (is_folder(volume) && has_slots && std::ranges::count(machines, host_) == 0) {
-          tell("service " + text_at(spec, "/Name") +
-               " last ran elsewhere, and won't use this machine's " + name);
+          say("service " + text_at(spec, "/Name") +
+              " last ran elsewhere, and won't use this machine's " + name);
         } else if (copied.insert(name).second) {
           SKEP_TRY(copy_volume(volume));
         }
@@ -192,7 +193,7 @@ class TakeOver {
     const std::string folder = text_at(made, "/Mountpoint");
     const bool is_empty = std::filesystem::is_empty(folder, error);
     if (error) return fail(ErrorKind::internal, "can't read " + folder + ": " + error.message());
-    tell("copy volume " + name + (is_empty ? "" : ": done already"));
+    say("copy volume " + name + (is_empty ? "" : ": done already"));
     return is_empty ? copy_folder(text_at(volume, "/Mountpoint"), folder) : Status();
   }
 
@@ -221,7 +222,7 @@ class TakeOver {
                  std::ranges::count(stopped, name) > 0 ? Swarm::stopped : Swarm::may_run_it);
     const bool starts = after != before && value_at(after, "/Mode/Replicated/Replicas") != 0;
     if (const Json state = import_state(before); !state.is_null() && !flag_at(state, "/Started"))
-      tell(starts ? "start service " + name : "service " + name + " stays stopped");
+      say(starts ? "start service " + name : "service " + name + " stays stopped");
     return after == before ? Status() : update_spec(skep_, "services", service, after);
   }
 

@@ -12,6 +12,7 @@
 #include <cstdio>
 #include <cstring>
 #include <iostream>
+#include "core/model/printable.hpp"
 
 namespace skep::cli {
 namespace {
@@ -101,6 +102,11 @@ RawMode::~RawMode() {
   tcsetattr(saved_file, TCSADRAIN, &saved_settings);
   for (const int signal : kEndingSignals) std::signal(signal, SIG_DFL);
   saved_file = -1;
+}
+
+void say(const std::string& line, FILE* to) {
+  std::fprintf(to, "%s\n", model::printable(line).c_str());
+  std::fflush(to);
 }
 
 bool confirmed(const char* warning) {

@@ -10,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include <cstdio>
 #include "core/model/result.hpp"
 
 struct termios;
@@ -48,6 +49,9 @@ class RawMode {
   static Result<RawMode> change(int file, void (*settings)(termios*));
   bool active_ = false;
 };
+
+// Prints a line at once. It may quote a cluster, so it is made printable.
+void say(const std::string& line, FILE* to = stdout);
 
 // Prints the warning, asks whether to continue, and reads the answer from standard input.
 bool confirmed(const char* warning);

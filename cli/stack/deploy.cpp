@@ -15,11 +15,11 @@
 #include "cli/commands/held_images.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/stack/project_files.hpp"
 #include "cli/stack/rollout.hpp"
 #include "cli/values.hpp"
 #include "compose/translate.hpp"
-#include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::cli {
@@ -27,11 +27,6 @@ namespace {
 
 constexpr model::Nanoseconds kStackTimeoutDefault = std::chrono::minutes(10);
 constexpr int kInterruptedCode = 130;  // as a shell reports Ctrl-C
-
-void say(const std::string& line, FILE* to = stdout) {
-  std::fprintf(to, "%s\n", model::printable(line).c_str());
-  std::fflush(to);
-}
 
 struct WaitOptions {
   bool detach = false, quiet = false, dry_run = false;

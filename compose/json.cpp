@@ -1,0 +1,28 @@
+// A path has only keys of objects, and no escapes.
+// SPDX-License-Identifier: Apache-2.0
+#include "compose/json.hpp"
+
+#include <nlohmann/json.hpp>
+
+namespace skep::compose {
+
+const Json& value_at(const Json& in, std::string_view path) {
+  static const Json kNull;
+  const Json* at = &in;
+  while (!path.empty()) {
+    path.remove_prefix(1);  // the slash
+    const size_t end = std::min(path.find('/'), path.size());
+    const std::string key(path.substr(0, end));
+    path.remove_prefix(end);
+    if (at->is_object()) {
+      const auto found = at->find(key);
+      if (found == at->end()) return kNull;
+      at = &*found;
+    } else {
+      return kNull;
+    }
+  }
+  return *at;
+}
+
+}  // namespace skep::compose
