@@ -19,6 +19,9 @@
 namespace skep::cli {
 namespace {
 
+// Only a manager of skep answers this, and it asks no node for it.
+constexpr const char* kManagerProbe = "/skep/v1/volume-homes?volume=none";
+
 struct ImportOptions {
   std::optional<std::string> from, image;
   bool yes = false, dry_run = false, with_login = false, take_over = false;
@@ -85,7 +88,7 @@ class Import {
   Status plan_machines() {
     const Result<Json> nodes = swarm_.get("/nodes");
     if (!nodes) return fail(nodes.error().within("--from must be a manager of the swarm"));
-    if (swarm_.get("/skep/v1/status"))
+    if (swarm_.get(kManagerProbe))
       return fail(ErrorKind::invalid, "--from is a skep, and not Docker");
     for (const Json& node : *nodes) {
       const std::string name = hostnames_[text_at(node, "/ID")] =
@@ -322,9 +325,10 @@ void add_import_commands(Command root, const Session& session) {
       return fail(ErrorKind::invalid, "--stopped-in-swarm and --lost need --take-over");
     SKEP_TRY_ASSIGN(const Daemon docker, Daemon::open(options.from.value_or(kLocalDockerSocket)));
     SKEP_TRY_ASSIGN(const Daemon skep, session.daemon());
-    if (!skep.get("/skep/v1/status"))
-      return fail(ErrorKind::precondition,
-                  skep.client().address() + " isn't a manager of skep; name one with -H");
+    if (const Result<Json> answer = skep.get(kManagerProbe); !answer)
+      return fail(ErrorKind::precondition, skep.client().address() +
+                                               " isn't a manager of skep; name one with -H (" +
+                                               answer.error().message + ")");
     if (!options.take_over) return Import(docker, skep, options).run();
     SKEP_TRY(take_over(docker, skep, options.assured));
     return 0;

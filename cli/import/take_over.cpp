@@ -47,12 +47,17 @@ class TakeOver {
 
   Status run(const Assurances& assured) {
     SKEP_TRY(find_machine());
-    for (const std::string& name : assured.stopped)
-      SKEP_TRY(skep_.get("/services/" + url_escape(name)));
+    Words stopped;  // by name, also if the user gave an id
+    for (const std::string& reference : assured.stopped) {
+      SKEP_TRY_ASSIGN(const Json service, skep_.get("/services/" + url_escape(reference)));
+      stopped.push_back(text_at(service, "/Spec/Name"));
+    }
     if (!assured.lost.empty()) SKEP_TRY(forget(assured.lost));
     SKEP_TRY(copy_volumes());
     if (taken_.insert(host_).second) {
       const Json before = Json::parse(machines_.value(host_, ""), nullptr, false);
+      // A copy can take hours, and the node's version changes meanwhile.
+      SKEP_TRY_ASSIGN(node_, skep_.get("/nodes/" + text_at(node_, "/ID")));
       Json spec = node_["Spec"];
       for (const auto& label : value_at(before, "/Labels").items())
         spec["Labels"][label.key()] = label.value();
@@ -76,7 +81,7 @@ class TakeOver {
     SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
     Status all;  // one service that skep refuses doesn't keep the others down
     for (const Json& service : services) {
-      if (const Status one = advance(service, remaining.size(), assured.stopped); !one) {
+      if (const Status one = advance(service, remaining.size(), stopped); !one) {
         say("CAN'T update service " + text_at(service, "/Spec/Name") + ": " + one.error().message);
         all = fail(one.error().kind, "mend what is named above, and run this again");
       }
@@ -126,8 +131,9 @@ class TakeOver {
   Status forget(const Words& lost) {
     for (const std::string& name : lost) {
       if (taken_.contains(name) || name == host_ || machines_.erase(name) == 0)
-        return fail(ErrorKind::invalid,
-                    "--lost: " + name + " isn't a machine that is still in the swarm");
+        return fail(ErrorKind::invalid, "--lost: " + name +
+                                            " isn't a machine that is still in the swarm; leave it "
+                                            "out if an earlier run named it");
     }
     record_["Spec"]["Labels"] = machines_;
     return update_spec(skep_, "configs", record_, record_["Spec"]);
