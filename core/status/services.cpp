@@ -6,6 +6,7 @@
 #include "core/model/rollout.hpp"
 #include "core/model/words.hpp"
 #include "core/orchestrator/modes.hpp"
+#include "core/orchestrator/restart.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -192,35 +193,89 @@ bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
   return fits;
 }
 
+// Counts the tasks of one service, in any order.
+struct Tally {
+  void add(const store::View& view, const std::set<model::NodeId>& down, const Task& task) {
+    if (!model::of_current_run(*service, task)) return;
+    // A task on a down node may still be recorded as running, but that can't be confirmed.
+    const bool wanted =
+        task.wanted() && !down.contains(task.slot.node ? task.slot.node : task.node);
+    running += wanted && task.status.state == TaskState::running;
+    if (service->job && task.status.state == TaskState::complete) completed.insert(task.slot);
+    const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
+    // A slot in which a job has failed is still owed.
+    if (node && (wanted || (service->job && model::node_fit(*spec, *node) == model::NodeFit::run)))
+      expected.insert(task.slot);
+  }
+
+  TaskCounts finish(const store::View& view) {
+    TaskCounts counts{.running = running, .completed = completed.size()};
+    for (const model::NodeId node : unfilled_nodes(view, *service)) expected.emplace(node);
+    for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
+    if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
+      counts.desired = replicated->replicas;
+    } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
+      counts.desired = job->max_concurrent == 0 ? job->total_completions : job->max_concurrent;
+    }
+    return counts;
+  }
+
+  const model::Service* service = nullptr;
+  store::Row<model::ServiceSpec> spec;
+  uint64_t running = 0;
+  std::set<model::Slot> completed{};
+  std::set<model::Slot> expected{};  // of a global mode
+};
+
 }  // namespace
 
-TaskCounts count_tasks(const store::View& view, const model::Service& service) {
-  TaskCounts counts;
-  const auto spec = view.spec_of(service);
-  if (!spec) return counts;
-  std::set<model::Slot> completed;
-  std::set<model::Slot> expected;  // of a global mode
-  view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
-    if (!model::of_current_run(service, *task)) return;
-    // A task on a down node may still be recorded as running, but that can't be confirmed.
-    const auto node = view.node(task->slot.node ? task->slot.node : task->node);
-    const bool wanted = task->wanted() && !(node && node->status.state == model::NodeState::down);
-    if (wanted && task->status.state == TaskState::running) ++counts.running;
-    if (service.job && task->status.state == TaskState::complete) completed.insert(task->slot);
-    if (!task->slot.node || !node) return;
-    // A slot in which a job has failed is still owed.
-    if (wanted || (service.job && model::node_fit(*spec, *node) == model::NodeFit::run)) {
-      expected.insert(task->slot);
-    }
+std::vector<model::NodeId> unfilled_nodes(const store::View& view, const model::Service& service) {
+  std::vector<model::NodeId> nodes;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(service);
+  if (!model::is_global(spec->mode) || (service.job && service.job->skipped)) return nodes;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    bool is_filled = false;
+    view.each_task_of_slot(service.id, node->id, [&](const store::Row<Task>& task) {
+      is_filled |= task->desired != TaskState::remove && model::of_current_run(service, *task) &&
+                   (service.job || !orchestrator::was_interrupted(*task));
+    });
+    if (!is_filled && model::node_fit(*spec, *node) == model::NodeFit::run)
+      nodes.push_back(node->id);
   });
-  counts.completed = completed.size();
-  for (const model::Slot slot : expected) counts.desired += !completed.contains(slot);
-  if (const auto* replicated = std::get_if<model::Replicated>(&spec->mode)) {
-    counts.desired = replicated->replicas;
-  } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
-    counts.desired = job->max_concurrent == 0 ? job->total_completions : job->max_concurrent;
+  return nodes;
+}
+
+std::map<model::ServiceId, TaskCounts> count_tasks(
+    const store::View& view, const std::vector<const model::Service*>& services) {
+  constexpr uint64_t kLookupCost = 4;  // in steps of a walk
+  std::set<model::NodeId> down;
+  view.each_node([&](const store::Row<model::Node>& node) {
+    if (node->status.state == model::NodeState::down) down.insert(node->id);
+  });
+  std::map<model::ServiceId, Tally> tallies;
+  store::Totals asked{.nodes = view.totals().nodes};
+  for (const model::Service* service : services) {
+    const Tally& tally = tallies[service->id] = {service, view.spec_of(*service)};
+    asked.count(tally.spec.get(), 1);
   }
+  const auto add = [&](const store::Row<Task>& task) {
+    const auto found = tallies.find(task->service);
+    if (found != tallies.end()) found->second.add(view, down, *task);
+  };
+  if (asked.slots() * kLookupCost > view.totals().slots()) {
+    view.each_task(add);
+  } else {
+    for (const model::Service* service : services) view.each_task_of_service(service->id, add);
+  }
+  std::map<model::ServiceId, TaskCounts> counts;
+  for (auto& [id, tally] : tallies) counts[id] = tally.finish(view);
   return counts;
+}
+
+std::map<model::ServiceId, TaskCounts> count_tasks(const store::View& view) {
+  std::vector<const model::Service*> all;
+  view.each_service([&](const store::Row<model::Service>& row) { all.push_back(row.get()); });
+  return count_tasks(view, all);
 }
 
 std::vector<Problem> problems_of(const store::View& view, const model::Service& service,

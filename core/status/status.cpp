@@ -115,8 +115,9 @@ class Assessment {
 
   std::string services() {
     size_t all = 0, full = 0;
+    report_.counts = count_tasks(view_);
     view_.each_service([&](const store::Row<model::Service>& service) {
-      const TaskCounts counts = report_.counts[service->id] = count_tasks(view_, *service);
+      const TaskCounts counts = report_.counts.at(service->id);
       all += !service->job;
       full += !service->job && counts.running >= counts.desired;
       for (Problem& problem : problems_of(view_, *service, counts, facts_.now))

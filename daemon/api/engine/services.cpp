@@ -70,13 +70,15 @@ Result<List> select_services(const store::View& store, const Request& request) {
       services.push_back(service.get());
     }
   });
-  const bool with_counts = request.query_flag("status");
-  return list_of(std::move(services), [&store, with_counts, role = request.principal.role](
-                                          const model::Service* service) {
-    docker_json::ServiceView view = service_view(store, *service, role);
-    if (with_counts) view.counts = status::count_tasks(store, *service);
-    return docker_json::service_to_json(view);
-  });
+  std::map<model::ServiceId, model::TaskCounts> counts;
+  if (request.query_flag("status")) counts = status::count_tasks(store, services);
+  return list_of(std::move(services),
+                 [&store, counts = std::move(counts),
+                  role = request.principal.role](const model::Service* service) {
+                   docker_json::ServiceView view = service_view(store, *service, role);
+                   if (!counts.empty()) view.counts = counts.at(service->id);
+                   return docker_json::service_to_json(view);
+                 });
 }
 
 asio::awaitable<Result<Response>> list_services(Context& context, const Request& request,

@@ -28,19 +28,17 @@ void add_member_metrics(Exposition& out, const model::Node& node) {
             "1 if the leader reaches this manager."}});
 }
 
-void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service) {
+struct TaskTroubles {
   size_t pending = 0;
-  model::WallTime failure;
-  store.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
-    const model::TaskState state = task->status.state;
-    pending += task->wanted() && state <= model::TaskState::pending;
-    if (state == model::TaskState::failed || state == model::TaskState::rejected)
-      failure = std::max(failure, task->status.applied_at);
-  });
+  model::WallTime failure;  // the last
+};
+
+void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service,
+                         const model::TaskCounts& counts, const TaskTroubles& troubles) {
+  const auto& [pending, failure] = troubles;
   MetricLabels labels = MetricLabels().with("service", service.name);
   if (const auto spec = store.spec_of(service); spec->labels.contains(endpoints::kStackLabel))
     labels = labels.with("stack", spec->labels.at(endpoints::kStackLabel));
-  const model::TaskCounts counts = status::count_tasks(store, service);
   out.add(
       labels,
       {{"skep_service_tasks_running", counts.running, "Tasks that run on nodes that aren't down."},
@@ -60,9 +58,18 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
 
 void add_cluster_metrics(Exposition& out, const store::View& store) {
   store.each_node([&](const auto& node) { add_member_metrics(out, *node); });
-  store.each_service([&](const auto& service) { add_service_metrics(out, store, *service); });
   std::map<model::TaskState, size_t> tasks;
-  store.each_task([&](const auto& task) { ++tasks[task->status.state]; });
+  std::map<model::ServiceId, TaskTroubles> troubles;
+  store.each_task([&](const store::Row<model::Task>& task) {
+    const model::TaskState state = task->status.state;
+    ++tasks[state];
+    if (task->wanted() && state <= model::TaskState::pending) ++troubles[task->service].pending;
+    if (state != model::TaskState::failed && state != model::TaskState::rejected) return;
+    model::WallTime& failure = troubles[task->service].failure;
+    failure = std::max(failure, task->status.applied_at);
+  });
+  for (const auto& [id, counts] : status::count_tasks(store))
+    add_service_metrics(out, store, *store.service(id), counts, troubles[id]);
   for (const auto& [state, count] : tasks) {
     out.add(MetricLabels().with("state", model::task_state_name(state)),
             {{"skep_tasks", count, "Tasks by their last known state, with the history."}});

@@ -138,6 +138,7 @@ TEST_CASE("a job shows the tasks of its current run, with the desired state comp
 
 TEST_CASE("a global job still owes the node on which it failed, but not a drained one") {
   ModeWorld world{model::GlobalJob()};
+  world.change([&](store::Draft& draft) { draft.erase(world.node(2)); });
   world.add(world.node(1), TaskState::shutdown, TaskState::failed);
   world.add(world.node(3), TaskState::shutdown, TaskState::shutdown);
   world.add(world.node(4), TaskState::shutdown, TaskState::complete);
