@@ -19,7 +19,9 @@
 namespace skep::cli {
 namespace {
 
-constexpr int kPollIntervalMs = 200;
+// A client rests for as long as its poll took, so that it can't keep a manager busy.
+constexpr int64_t kPollRestMsMin = 200;
+constexpr int64_t kPollRestMsMax = 2000;
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);
 
 // Turns Ctrl-C into a pollable event for this object's lifetime.
@@ -114,7 +116,9 @@ void add_tasks(const Json& tasks, ProgressView& view) {
                           .node = text_at(task, "/NodeID"),
                           .desired = text_at(task, "/DesiredState"),
                           .state = text_at(task, "/Status/State"),
-                          .error = text_at(task, "/Status/Err")});
+                          .error = text_at(task, "/Status/Err"),
+                          .slots = task.value("Slots", uint64_t{1})});
+    if (value_at(task, "/NodeDown") == false) view.live_nodes.insert(view.tasks.back().node);
   }
 }
 
@@ -133,19 +137,22 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
 
   const Json question = {{"service", {{text_at(service, "/ID"), true}}},
                          {"_up-to-date", {{"true", true}}}};
-  SKEP_TRY_ASSIGN(const Json tasks, daemon.get("/tasks?filters=" + url_escape(compact(question))));
+  SKEP_TRY_ASSIGN(const Json tasks,
+                  daemon.get("/tasks?fold=1&filters=" + url_escape(compact(question))));
   add_tasks(tasks, view);
-  SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
-  for (const Json& node : nodes) {
-    if (text_at(node, "/Status/State") != "down") view.live_nodes.insert(text_at(node, "/ID"));
+  if (!tasks.empty() && !tasks[0].contains("NodeDown")) {  // a manager before 1.0
+    SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
+    for (const Json& node : nodes) {
+      if (text_at(node, "/Status/State") != "down") view.live_nodes.insert(text_at(node, "/ID"));
+    }
   }
   // A global service's target is the number of live nodes that were assigned a task.
   if (!view.replicas) {
     std::set<std::string> used;
     for (const ProgressTask& task : view.tasks) {
-      if (view.live_nodes.contains(task.node)) used.insert(task.node);
+      if (view.live_nodes.contains(task.node) && used.insert(task.node).second)
+        view.eligible_nodes += task.slots;
     }
-    view.eligible_nodes = used.size();
   }
   return view;
 }
@@ -156,12 +163,15 @@ Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& p
                                   const ConvergeOptions& options) {
   Interrupt interrupt;
   Display display(options.quiet);
+  int64_t poll_ms = 0;
   do {
+    const model::WallTime begun = now();
     SKEP_TRY_ASSIGN(const ProgressStep step, poll());
+    poll_ms = (now() - begun) / std::chrono::milliseconds(1);
     display.show(step.lines);
     if (step.end == ProgressEnd::failed) return fail(ErrorKind::conflict, step.failure);
     if (step.end == ProgressEnd::succeeded) return step.end;
-  } while (!interrupt.wait(kPollIntervalMs));
+  } while (!interrupt.wait(static_cast<int>(std::clamp(poll_ms, kPollRestMsMin, kPollRestMsMax))));
   return ProgressEnd::waiting;
 }
 

@@ -84,21 +84,22 @@ ProgressLine overall(uint64_t running, uint64_t of, bool rolling_back) {
 ProgressStep job_step(const ProgressView& view) {
   std::set<std::string> slots;
   std::set<std::string> completed;
-  uint64_t active = 0;
+  uint64_t all = 0, done = 0, active = 0;
   for (const ProgressTask& task : view.tasks) {
-    slots.insert(task_key(view, task));
-    if (task.state == "complete") completed.insert(task_key(view, task));
-    active += !is_terminal(task.state);
+    if (slots.insert(task_key(view, task)).second) all += task.slots;
+    if (task.state == "complete" && completed.insert(task_key(view, task)).second)
+      done += task.slots;
+    if (!is_terminal(task.state)) active += task.slots;
   }
-  const uint64_t total = view.replicas.value_or(slots.size());
+  const uint64_t total = view.replicas.value_or(all);
   // A global job that has found no node hasn't done its work.
   if (!view.replicas && total == 0 && view.update_state != "paused") {
     return {.lines = {{.name = "job progress", .text = "waiting for a suitable node"}}};
   }
   ProgressStep step;
-  step.lines.push_back({.name = "job progress",
-                        .text = std::to_string(completed.size()) + " out of " +
-                                std::to_string(total) + " complete"});
+  step.lines.push_back(
+      {.name = "job progress",
+       .text = std::to_string(done) + " out of " + std::to_string(total) + " complete"});
   step.lines.push_back({.name = "active tasks", .text = std::to_string(active)});
   const auto troubled = std::ranges::find_if(view.tasks, [&](const ProgressTask& task) {
     return !task.error.empty() && !completed.contains(task_key(view, task));
@@ -106,7 +107,7 @@ ProgressStep job_step(const ProgressView& view) {
   if (view.update_state == "paused") {
     step.end = ProgressEnd::failed;
     step.failure = view.update_message;
-  } else if (completed.size() >= total) {
+  } else if (done >= total) {
     step.end = ProgressEnd::succeeded;
   } else if (troubled != view.tasks.end()) {
     step.lines.push_back({.name = "task error", .text = one_line(troubled->error)});
@@ -162,9 +163,10 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
   }
   const auto chosen = tasks_by_slot(view);
   const auto is_running = [](const auto& entry) { return entry.second->state == "running"; };
-  const uint64_t running = static_cast<uint64_t>(std::ranges::count_if(chosen, [](const auto& e) {
-    return !is_terminal(e.second->desired) && e.second->state == "running";
-  }));
+  uint64_t running = 0;
+  for (const auto& [key, task] : chosen) {
+    if (!is_terminal(task->desired) && task->state == "running") running += task->slots;
+  }
   if (complete_ && !std::ranges::all_of(chosen, is_running)) complete_ = false;
   for (const auto& [key, task] : chosen) {
     const auto [place, added] = line_of_slot_.try_emplace(key, line_of_slot_.size() + 1);

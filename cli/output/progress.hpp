@@ -28,6 +28,7 @@ struct ProgressTask {
   std::string desired;
   std::string state;
   std::string error;
+  uint64_t slots = 1;  // how many its slot stands for, in a folded list
 };
 
 struct ProgressView {

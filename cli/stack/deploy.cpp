@@ -91,7 +91,8 @@ class StackClient {
   // `request` is "deploy?" or "rollback?" with its query. Values are shown only in a dry run, because
   // a deploy's output often goes to a CI log.
   Status send(const std::string& request, const Json& body) {
-    SKEP_TRY_ASSIGN(tasks_before_, stack_objects(daemon_, name_, "tasks"));
+    if (name_.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
+    SKEP_TRY_ASSIGN(tasks_before_, folded_tasks());
     const std::string path = "/skep/v1/stacks/" + url_escape(name_) + "/" + request +
                              (options_.dry_run ? "&dry-run=1" : "");
     SKEP_TRY_ASSIGN(answer_, daemon_.exchange(Method::post, path, compact(body),
@@ -116,7 +117,7 @@ class StackClient {
     const model::WallTime deadline = options_.deadline();
     Rollout rollout(kind, answer_["Changes"], tasks_before_, deadline);
     const auto poll = [&]() -> Result<ProgressStep> {
-      const Result<Json> tasks = stack_objects(daemon_, name_, "tasks", {"_up-to-date=true"});
+      const Result<Json> tasks = folded_tasks({"_up-to-date=true"});
       const Result<Json> services = tasks ? stack_objects(daemon_, name_, "services") : tasks;
       if (services) return rollout.step(*services, *tasks, now());
       if (services.error().kind == ErrorKind::denied || now() > deadline)
@@ -125,8 +126,7 @@ class StackClient {
     };
     const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
     if (!rollout.culprit().empty()) {
-      if (const auto tasks =
-              stack_objects(daemon_, name_, "tasks", {"service=" + rollout.culprit()}))
+      if (const auto tasks = folded_tasks({"service=" + rollout.culprit()}))
         print_last_failures(daemon_, *tasks, {});
     }
     if (!end) return fail(end.error());
@@ -183,6 +183,13 @@ class StackClient {
   }
 
  private:
+  // The stack's tasks, with one slot for many that are alike (docs/api.md#waiting-for-tasks).
+  Result<Json> folded_tasks(Words filters = {}) const {
+    filters.push_back(stack_filter(name_));
+    SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
+    return daemon_.get("/tasks?fold=1&filters=" + value);
+  }
+
   Status check_still_newest() {
     SKEP_TRY_ASSIGN(const Json history,
                     daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
@@ -196,8 +203,7 @@ class StackClient {
     for (const Json& change : answer_["Changes"]) {
       const std::string name = text_at(change, "/Name");
       if (change["Kind"] != "service" || change["Action"] != "create") continue;
-      SKEP_TRY_ASSIGN(Json tasks, stack_objects(daemon_, name_, "tasks",
-                                                {"service=" + name, "desired-state=running"}));
+      SKEP_TRY_ASSIGN(Json tasks, folded_tasks({"service=" + name, "desired-state=running"}));
       if (text_at(tasks[0], "/Status/State") != "running") continue;
       const Result<Json> container = daemon_.get(
           "/containers/" + text_at(tasks[0], "/Status/ContainerStatus/ContainerID") + "/json");
@@ -222,7 +228,7 @@ class StackClient {
   Status wait_until_gone() {
     const model::WallTime deadline = options_.deadline();
     const auto poll = [&]() -> Result<ProgressStep> {
-      SKEP_TRY_ASSIGN(const Json tasks, stack_objects(daemon_, name_, "tasks"));
+      SKEP_TRY_ASSIGN(const Json tasks, folded_tasks());
       if (now() > deadline)
         return fail(ErrorKind::deadline, "tasks of " + name_ + " are still stopping");
       if (tasks.empty()) return ProgressStep{.end = ProgressEnd::succeeded};

@@ -22,12 +22,14 @@ bool has_failed(const Json& task) {
 struct SlotSummary {
   bool runs = false, completed = false, wanted = false;
   int failures = 0;
+  int64_t count = 1;  // of the slots that it stands for
   std::string error;  // of a failure
   std::string doing;  // of the task that is on its way
 };
 
 std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
-                                            const std::set<std::string>& old_failures) {
+                                            const std::set<std::string>& old_failures,
+                                            int64_t old_version) {
   const bool is_job = service.contains("JobStatus");
   std::map<std::string, SlotSummary> slots;
   for (const Json& task : tasks) {
@@ -40,7 +42,9 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     slot.wanted |= wanted;
     slot.runs |= wanted && state == "running" && !is_job;
     slot.completed |= state == "complete";
-    slot.failures += has_failed(task) && !old_failures.contains(text_at(task, "/ID"));
+    slot.count = task.value("Slots", int64_t{1});
+    slot.failures += has_failed(task) && integer_at(task, "/Version/Index") > old_version &&
+                     !old_failures.contains(text_at(task, "/ID"));
     if (has_failed(task)) slot.error = error;
     if (wanted && (is_job || state != "running")) slot.doing = error.empty() ? state : error;
   }
@@ -59,6 +63,7 @@ Rollout::Rollout(Kind kind, const Json& changes, const Json& tasks_before, model
                                             action == "create" || flag_at(change, "/Restarts")};
   }
   for (const Json& task : tasks_before) {
+    old_version_ = std::max(old_version_, integer_at(task, "/Version/Index"));
     if (has_failed(task)) old_failures_.insert(text_at(task, "/ID"));
   }
 }
@@ -70,13 +75,13 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const bool is_job = service.contains("JobStatus");
   int64_t running = 0, completed = 0, failures = 0;
   std::string doing, error;
-  for (const auto& [key, slot] : slots_in(service, tasks, old_failures_)) {
+  for (const auto& [key, slot] : slots_in(service, tasks, old_failures_, old_version_)) {
     const bool gave_up = !slot.wanted && !slot.completed && !slot.error.empty();
     if (gave_up || (slot.failures >= kSlotFailuresMax && !slot.runs && !slot.completed))
       return {ProgressEnd::failed, slot.error};
-    running += slot.runs;
-    completed += slot.completed && !slot.runs;
-    failures += slot.failures;
+    if (slot.runs) running += slot.count;
+    if (slot.completed && !slot.runs) completed += slot.count;
+    failures += slot.failures * slot.count;
     if (slot.failures > 0) error = slot.error;
     if (!slot.runs && !slot.completed)
       doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;

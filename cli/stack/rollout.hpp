@@ -46,7 +46,8 @@ class Rollout {
   model::WallTime deadline_;
   std::map<std::string, Watched> watched_;  // by name
   std::set<std::string> old_failures_;      // ids of tasks
-  bool drops_unchanged_ = false;            // at the next poll, unless they are up
+  int64_t old_version_ = 0;       // of the newest task before; a folded list omits some ids
+  bool drops_unchanged_ = false;  // at the next poll, unless they are up
   std::string culprit_;
   std::vector<std::string> passed_over_;
 };

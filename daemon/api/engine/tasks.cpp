@@ -4,11 +4,19 @@
 // with an older spec version but an equivalent template also matches, so that scaling doesn't drop
 // running tasks from the count. Those clients wait for every node that has a global task in the
 // list, and for every job's task that hasn't ended. So tasks that were given up don't match.
+// For the same reason, a named service's global tasks that aren't created yet are listed as pending.
+//
+// With `fold=1` the list stays short for a service of any size (docs/api.md#waiting-for-tasks).
 // SPDX-License-Identifier: Apache-2.0
 #include <map>
 #include <set>
 
+#include <fmt/format.h>
+#include <algorithm>
 #include "core/model/modes.hpp"
+#include "core/orchestrator/restart.hpp"
+#include "core/status/services.hpp"
+#include "core/store/volumes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
@@ -17,6 +25,10 @@
 
 namespace skep::api {
 namespace {
+
+constexpr size_t kSlotsUnfolded = 32;  // of each service; more than clients draw lines for
+
+using TaskRows = std::vector<store::Row<model::Task>>;
 
 // The service and node filters, resolved once. Unknown names match nothing.
 struct Selection {
@@ -77,6 +89,80 @@ bool listed(const store::View& store, const Filters& filters, const Selection& s
   });
 }
 
+// Visits the tasks that can match, through an index if the filters allow it.
+void each_candidate(const store::View& store, const Filters& filters, const Selection& selection,
+                    bool only_up_to_date, const store::View::Visit<model::Task>& visit) {
+  if (filters.has("service")) {
+    for (const model::ServiceId& id : selection.services) {
+      store.each_task_of_service(id, visit);
+      if (!only_up_to_date) continue;
+      const store::Row<model::Service> service = store.service(id);
+      for (const model::NodeId node : status::unfilled_nodes(store, *service))
+        visit(std::make_shared<const model::Task>(orchestrator::make_task(*service, node, {}, {})));
+    }
+  } else if (filters.has("node")) {
+    const auto visit_pending = [&](const store::Row<model::Task>& task) {
+      if (!task->node) visit(task);
+    };
+    for (const model::NodeId& id : selection.nodes) {
+      store.each_task_of_node(id, visit);
+      store.each_service([&](const store::Row<model::Service>& service) {
+        store.each_task_of_slot(service->id, id, visit_pending);
+      });
+    }
+  } else if (filters.has("label") && only_up_to_date) {  // other tasks may outlive their service
+    const auto matches = [&](const auto& spec) {
+      return filters.allows_label("label", spec->labels);
+    };
+    store.each_service([&](const store::Row<model::Service>& service) {
+      if (std::ranges::any_of(store.specs_of(service->id), matches))
+        store.each_task_of_service(service->id, visit);
+    });
+  } else {
+    store.each_task(visit);
+  }
+}
+
+bool is_on_silent_node(const store::View& store, const model::Task& task) {
+  return task.node && store::is_silent(store, task.node);
+}
+
+// Slots of one service whose tasks are in the same states.
+struct AlikeSlots {
+  TaskRows tasks;  // of the one that changed last
+  uint64_t version = 0;
+  uint64_t count = 0;
+};
+
+// Returns each task to list with the number of slots that its own stands for.
+std::vector<std::pair<store::Row<model::Task>, uint64_t>> fold_slots(const store::View& store,
+                                                                     const TaskRows& tasks) {
+  using States = std::multiset<std::tuple<model::TaskState, model::TaskState, bool, bool>>;
+  std::map<model::ServiceId, std::map<model::Slot, TaskRows>> services;
+  for (const auto& task : tasks) services[task->service][task->slot].push_back(task);
+  std::vector<std::pair<store::Row<model::Task>, uint64_t>> folded;
+  for (const auto& [service, slots] : services) {
+    std::map<std::pair<size_t, States>, AlikeSlots>
+        groups;  // the number keeps the first ones apart
+    for (const auto& [slot, rows] : slots) {
+      States states;
+      uint64_t version = 0;
+      for (const auto& task : rows) {
+        states.emplace(task->desired, task->status.state, task->status.error.empty(),
+                       is_on_silent_node(store, *task));
+        version = std::max(version, task->meta.version);
+      }
+      AlikeSlots& group = groups[{std::min(groups.size(), kSlotsUnfolded), std::move(states)}];
+      if (version >= group.version) group = {rows, version, group.count};
+      ++group.count;
+    }
+    for (const auto& [key, group] : groups) {
+      for (const auto& task : group.tasks) folded.emplace_back(task, group.count);
+    }
+  }
+  return folded;
+}
+
 Result<List> select_tasks(const store::View& store, const Request& request) {
   SKEP_TRY_ASSIGN(const Filters filters,
                   Filters::parse(request, {"id", "name", "service", "node", "desired-state",
@@ -89,7 +175,7 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   SKEP_TRY_ASSIGN(const std::optional<bool> only_up_to_date, filters.truth("_up-to-date"));
   const Selection selection = resolve_owners(store, filters);
   std::map<model::SpecKey, bool> current;  // comparing two templates is slow
-  std::vector<const model::Task*> tasks;
+  TaskRows tasks;
   const auto visit = [&](const store::Row<model::Task>& task) {
     if (!listed(store, filters, selection, *task)) return;
     if (only_up_to_date.value_or(false)) {
@@ -97,26 +183,17 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
       if (is_new) known->second = up_to_date(store, *task);
       if (!known->second || is_left_behind(store, *task)) return;
     }
-    tasks.push_back(task.get());
+    tasks.push_back(task);
   };
-  if (filters.has("service")) {
-    for (const model::ServiceId& id : selection.services) store.each_task_of_service(id, visit);
-  } else if (filters.has("node")) {
-    const auto visit_pending = [&](const store::Row<model::Task>& task) {
-      if (!task->node) visit(task);
-    };
-    for (const model::NodeId& id : selection.nodes) {
-      store.each_task_of_node(id, visit);
-      store.each_service([&](const store::Row<model::Service>& service) {
-        store.each_task_of_slot(service->id, id, visit_pending);
-      });
-    }
-  } else {
-    store.each_task(visit);
-  }
-  return list_of(std::move(tasks), [views = TaskViews(store, request.principal.role)](
-                                       const model::Task* task) mutable {
+  each_candidate(store, filters, selection, only_up_to_date.value_or(false), visit);
+  auto print = [views = TaskViews(store, request.principal.role)](
+                   const store::Row<model::Task>& task) mutable {
     return docker_json::task_to_json(views.of(*task));
+  };
+  if (!request.query_flag("fold")) return list_of(std::move(tasks), print);
+  return list_of(fold_slots(store, tasks), [&store, print](const auto& entry) mutable {
+    return fmt::format(R"({{"Slots":{},"NodeDown":{},{})", entry.second,
+                       is_on_silent_node(store, *entry.first), print(entry.first).substr(1));
   });
 }
 

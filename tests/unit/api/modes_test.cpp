@@ -146,5 +146,33 @@ TEST_CASE("a global job still owes the node on which it failed, but not a draine
   CHECK(world.states(kAwaited) == "shutdown/failed complete/complete ");
 }
 
+TEST_CASE("clients also wait for the global tasks that are still to be created") {
+  const bool is_job = GENERATE(false, true);
+  ModeWorld world{is_job ? model::Mode(model::GlobalJob()) : model::Mode(model::Global())};
+  world.add(world.node(1), TaskState::running, TaskState::running);
+  if (is_job) world.add(world.node(2), TaskState::shutdown, TaskState::complete, 1);
+  const nlohmann::json tasks =
+      world.list("/tasks", R"({"_up-to-date":["true"],"service":["web"]})");
+  CHECK(tasks.size() == 2);
+  CHECK(tasks.at(1)["NodeID"] == world.node(2).str());
+  CHECK(tasks.at(1)["Status"]["State"] == "pending");
+  CHECK(world.counts() == R"({"CompletedTasks":0,"DesiredTasks":2,"RunningTasks":1})");
+}
+
+TEST_CASE("a folded list has one slot for all that are alike, and hides no odd one") {
+  ModeWorld world{model::Replicated{500}};
+  for (uint64_t slot = 1; slot <= 500; ++slot)
+    world.add(slot, TaskState::running, slot % 5 ? TaskState::running : TaskState::pending);
+  world.add(301, TaskState::shutdown, TaskState::failed);
+  world.add(world.node(4), TaskState::running, TaskState::running);
+  const nlohmann::json tasks = world.get("/tasks?fold=1");
+  CHECK(tasks.size() < 40);
+  std::map<std::string, int> slots;
+  for (const nlohmann::json& task : tasks)
+    slots[task["NodeDown"] == true ? "down" : task["Status"].value("State", "")] +=
+        task.value("Slots", 0);
+  CHECK(nlohmann::json(slots).dump() == R"({"down":1,"failed":1,"pending":100,"running":400})");
+}
+
 }  // namespace
 }  // namespace skep::api::test

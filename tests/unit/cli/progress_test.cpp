@@ -199,3 +199,12 @@ TEST_CASE("a global job without a node isn't complete") {
   const ProgressView view{.service = "svc", .is_job = true};
   CHECK(Progress().step(view, WallTime{kSecond}).end == ProgressEnd::waiting);
 }
+
+TEST_CASE("a folded slot counts for all that it stands for") {
+  ProgressView view = view_of(5000, {"running", "complete"});
+  view.tasks[0].slots = 1500;
+  view.tasks[1].slots = 700;
+  CHECK(line_of(Progress().step(view, {0}), "overall progress") == "1500 out of 5000 tasks");
+  view.is_job = true;
+  CHECK(line_of(Progress().step(view, {0}), "job progress") == "700 out of 5000 complete");
+}

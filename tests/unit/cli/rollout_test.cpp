@@ -23,11 +23,13 @@ struct WatchedStack {
       Json& service = services.emplace_back();
       service["ID"] = name;
       service["Spec"]["Name"] = name;
-      service["ServiceStatus"]["DesiredTasks"] = 1;
-      service["ServiceStatus"]["RunningTasks"] = nodes_answer ? 1 : 0;
+      service["ServiceStatus"]["DesiredTasks"] = replicas;
+      service["ServiceStatus"]["RunningTasks"] = nodes_answer ? slots : 0;
       for (const std::string& state : model::split(name == "app" ? app : db, ' ')) {
         Json& task = tasks.emplace_back();
         task["ServiceID"] = name;
+        task["Slots"] = slots;
+        task["Version"]["Index"] = version;
         task["DesiredState"] = model::is_among(state, "failed complete") ? "shutdown" : "running";
         task["Status"]["State"] = state;
         task["Status"]["Err"] = state == "failed"    ? "exit 1"
@@ -42,10 +44,11 @@ struct WatchedStack {
   }
 
   bool nodes_answer = true;
+  int replicas = 1, slots = 1, version = 8;
   Rollout rollout{Rollout::Kind::deploy,
                   Json::parse(R"([{"Kind":"service","Name":"app","Action":"create"},
                                   {"Kind":"service","Name":"db","Action":"keep"}])"),
-                  Json(), at(600)};
+                  Json::parse(R"([{"Version":{"Index":7}}])"), at(600)};
 };
 
 TEST_CASE_METHOD(WatchedStack,
@@ -84,6 +87,22 @@ TEST_CASE_METHOD(WatchedStack, "a task on a node that is down isn't up") {
   nodes_answer = false;
   CHECK(poll(0, "running") == "waiting");
   CHECK(poll(9, "running") == "waiting");
+}
+
+TEST_CASE_METHOD(WatchedStack, "a large service is up only when all its slots exist and run") {
+  replicas = 5000;
+  slots = 1500;
+  CHECK(poll(0, "running") == "waiting");
+  CHECK(poll(9, "running") == "waiting");
+  slots = 5000;
+  CHECK(poll(10, "running") == "waiting");
+  CHECK(poll(15, "running") == "up");
+}
+
+TEST_CASE_METHOD(WatchedStack,
+                 "failures from before a deploy don't count, even if they weren't listed") {
+  version = 7;
+  CHECK(poll(0, "failed failed failed ready") == "waiting");
 }
 
 }  // namespace
