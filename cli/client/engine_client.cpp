@@ -20,9 +20,8 @@ namespace skep::cli {
 namespace {
 
 constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its final zero
-constexpr size_t kKeptBodyBytesMax =
-    256 * 1024 * 1024;                           // `ls` of the biggest cluster is below this
-constexpr long kStreamBufferBytes = 256 * 1024;  // fewer system calls for a backup
+constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
+constexpr long kStreamBufferBytes = 256 * 1024;          // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
 constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
 
@@ -145,7 +144,8 @@ Error error_of(CURLcode code, const Exchange& exchange, Method method, const std
   }
   if (exchange.too_large) {
     return {ErrorKind::too_large, "the answer of " + address + " is larger than " +
-                                      std::to_string(kKeptBodyBytesMax) + " bytes"};
+                                      std::to_string(kKeptBodyBytesMax) +
+                                      " bytes; ask for less, as with --filter"};
   }
   const std::string reason = curl_easy_strerror(code);
   if (code == CURLE_OPERATION_TIMEDOUT) {

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <sstream>
 
+#include <set>
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
 #include "cli/output/listing.hpp"
@@ -76,6 +77,19 @@ std::string TaskNames::name(const std::string& kind, const std::string& id, std:
   return place->second;
 }
 
+Status TaskNames::expect(const Json& tasks) {
+  constexpr size_t kSingleLookupsMax = 200;
+  std::set<std::string> ids;
+  for (const Json& one : tasks) ids.insert(text_at(one, "/NodeID"));
+  if (!resolve_ || ids.size() <= kSingleLookupsMax) return {};
+  SKEP_TRY_ASSIGN(const Json nodes, daemon_.get("/nodes"));
+  for (const Json& one : nodes) {
+    const std::string hostname = text_at(one, "/Description/Hostname");
+    if (!hostname.empty()) known_["/nodes/" + text_at(one, "/ID")] = hostname;
+  }
+  return {};
+}
+
 std::string TaskNames::task(const Json& object) {
   const Json& slot = value_at(object, "/Slot");
   return service(text_at(object, "/ServiceID")) + "." +
@@ -93,6 +107,7 @@ void TaskListOptions::declare(const Command& command) {
 Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOptions& options) {
   const bool truncate = !options.no_trunc;
   TaskNames names(daemon, !options.no_resolve);
+  SKEP_TRY(names.expect(tasks));
   std::vector<TaskLine> lines;
   for (size_t i = 0; i < tasks.size(); ++i) {
     lines.push_back(

@@ -5,6 +5,7 @@
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <optional>
 
+#include <utility>
 #include "daemon/api/context.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -57,6 +58,19 @@ struct ReadPool::Turns {
   };
 
   explicit Turns(asio::any_io_executor loop) : freed(std::move(loop)) {}
+
+  // Reads that overlap share a snapshot while the store is unchanged: a large one takes milliseconds.
+  std::shared_ptr<const store::View> snapshot_of(const store::Store& store) {
+    std::shared_ptr<const store::View> view;
+    if (std::exchange(last_index, store.applied_index()) == store.applied_index())
+      view = last.lock();
+    // The node may have joined another cluster.
+    if (!view || view->cluster() != store.cluster()) last = view = store.snapshot();
+    return view;
+  }
+
+  std::weak_ptr<const store::View> last;
+  uint64_t last_index = 0;
   size_t taken = 0;
   size_t waiting = 0;
   async::Signal freed;
@@ -73,7 +87,8 @@ asio::awaitable<LargeRead> LargeRead::begin(Context& context) {
 }
 
 LargeRead::LargeRead(Context& context) : work_(context.reads.work_), turns_(context.reads.turns_) {
-  snapshot_ = need_store(context).map([&](auto) { return context.control.store()->snapshot(); });
+  snapshot_ =
+      need_store(context).map([&](auto) { return turns_->snapshot_of(*context.control.store()); });
   ++turns_->taken;
 }
 

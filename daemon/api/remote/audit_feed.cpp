@@ -71,12 +71,12 @@ asio::awaitable<void> run_audit_feed(AuditFeed feed) {
 
 void follow_other_managers(Context& context, const Request& request, EventSpan span,
                            EventLog::Reader& reader, async::CoroutineGroup& group) {
-  const store::View* store = context.control.store();
+  const store::Store* store = context.control.store();
   if (!store) return;
   if (!span.since) span.since = context.options.now();
   const model::NodeId self = context.control.membership().node;
-  store->each_node([&](const store::Row<model::Node>& node) {
-    if (!node->manager || node->id == self) return;
+  store->each_manager([&](const store::Row<model::Node>& node) {
+    if (node->id == self) return;
     group.start(run_audit_feed({context, request, node->id, span, reader}));
   });
 }

@@ -94,7 +94,8 @@ Result<store::Row<model::Task>> find_container_task(const store::View& store,
   const Result<store::Row<model::Task>> by_task = find_task(store, reference);
   if (by_task) found = *by_task;
   bool several = !by_task && by_task.error().kind != ErrorKind::not_found;
-  if (reference.find_first_not_of("0123456789abcdef") == std::string_view::npos) {
+  const bool is_whole_id = found && found->id.str() == reference;
+  if (!is_whole_id && reference.find_first_not_of("0123456789abcdef") == std::string_view::npos) {
     store.each_task([&](const store::Row<model::Task>& task) {
       // A node can report any id, so the true one decides. It is too slow to compute for all.
       const auto& container = task->status.container;
