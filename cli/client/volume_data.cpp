@@ -9,8 +9,10 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
+#include <utility>
 #include "cli/client/framed_stream.hpp"
 #include "cli/clock.hpp"
+#include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
 
 namespace skep::cli {
@@ -138,6 +140,10 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
     (text_at(home, "/User").empty() ? former : used)[text_at(home, "/Node")] =
         text_at(home, "/Hostname");
   if (!used.empty()) return search_homes(own, used);
+  if (std::cmp_greater(integer_at(info, "/Swarm/Nodes"), model::kNodesAskedMax))
+    return fail(ErrorKind::too_large, "volume " + name + " isn't searched for among more than " +
+                                          std::to_string(model::kNodesAskedMax) +
+                                          " nodes: choose a node with --node");
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes));
   return found.exists() || former.empty() ? found : search_homes(own, former);

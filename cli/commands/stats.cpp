@@ -68,12 +68,14 @@ Status print_stats(const Json& stats, const std::set<std::string>& names,
 Result<int> show_stats(const StatsOptions& options, const Words& services, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::set<std::string> names;
+  std::string path = "/skep/v1/stats";
   for (const std::string& reference : services) {
     SKEP_TRY_ASSIGN(const Json service, daemon.get("/services/" + url_escape(reference)));
+    path += (names.empty() ? "?service=" : "&service=") + text_at(service, "/ID");
     names.insert(text_at(service, "/Spec/Name"));
   }
   while (true) {
-    SKEP_TRY_ASSIGN(const Json stats, daemon.get("/skep/v1/stats"));
+    SKEP_TRY_ASSIGN(const Json stats, daemon.get(path));
     SKEP_TRY(print_stats(stats, names, options));
     if (options.no_stream) return array_at(stats, "/Missing").empty() ? 0 : 1;
     std::this_thread::sleep_for(std::chrono::seconds(1));

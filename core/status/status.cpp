@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "core/model/limits.hpp"
 #include "core/model/time_text.hpp"
 #include "core/status/services.hpp"
 
@@ -43,6 +44,11 @@ class Assessment {
                          {Check::services, services()}, {Check::updates, updates()},
                          {Check::volumes, volumes()},   {Check::certificates, certificates()},
                          {Check::disks, disks()},       {Check::networks, networks()}};
+    if (asks_only_managers(view_)) {
+      for (const Check check : {Check::disks, Check::networks})
+        report_.summaries[check] += "; above " + std::to_string(model::kNodesAskedMax) +
+                                    " nodes only managers are asked, so see the workers' metrics";
+    }
     std::ranges::stable_sort(report_.problems, [](const Problem& a, const Problem& b) {
       return std::tie(b.level, a.check, a.subject.name) <
              std::tie(a.level, b.check, b.subject.name);
@@ -229,6 +235,10 @@ class Assessment {
 };
 
 }  // namespace
+
+bool asks_only_managers(const store::View& view) {
+  return view.totals().nodes > model::kNodesAskedMax;
+}
 
 Report assess(const store::View& view, const Facts& facts) {
   return Assessment(view, facts).run();

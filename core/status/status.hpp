@@ -60,6 +60,9 @@ struct Vitals {
   std::string driver_trouble{};   // of one that it needs
 };
 
+// Whether the cluster has too many nodes to ask them all for their vitals.
+bool asks_only_managers(const store::View& view);
+
 // What a manager knows beside its store.
 struct Facts {
   model::WallTime now;

@@ -64,6 +64,10 @@ LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
   return survey;
 }
 
+asio::awaitable<Status> failed_source(Status failure) {
+  co_return failure;
+}
+
 class ServiceLogFeed final : public LogFeed {
  public:
   ServiceLogFeed(Context& context, const Request& request, LogSubject subject,
@@ -88,6 +92,7 @@ class ServiceLogFeed final : public LogFeed {
     bool is_asked = false;
     bool is_named = false;  // as missing
     base::MonoTime retry_at;
+    size_t turn = 0;  // among the nodes that are asked together
   };
 
   asio::awaitable<Status> ask(model::NodeId node, LogMerge::Queue& queue);
@@ -103,6 +108,7 @@ class ServiceLogFeed final : public LogFeed {
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
+  bool has_outgrown_ = false;  // the limit of nodes
   std::string problems_;
 };
 
@@ -122,6 +128,21 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
     query_.follow = false;
     co_return false;
   }
+  const Status allowed = may_ask_nodes(survey.nodes.size(), "name a task, or use a log driver");
+  if (!allowed) {
+    if (is_first) {
+      note_problem(allowed.error().message);
+      query_.follow = false;
+      co_return false;
+    }
+    // A follower keeps the nodes that it has, and is told once.
+    if (!std::exchange(has_outgrown_, true)) {
+      const auto& [node, tasks] = *survey.nodes.begin();
+      merge.add(tasks.any, node, [allowed](LogMerge::Queue&) { return failed_source(allowed); });
+    }
+    co_return true;
+  }
+  size_t added = 0;
   const size_t offered_bytes = spare_window_bytes_ / 2;  // the rest is for later nodes
   for (const auto& [node, tasks] : survey.nodes) {
     const auto [place, is_new] = nodes_.try_emplace(node);
@@ -133,6 +154,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
       continue;
     }
     progress.is_asked = true;
+    progress.turn = added++;
     progress.window_bytes = offered_bytes / survey.nodes.size();
     spare_window_bytes_ -= progress.window_bytes;
     progress.checksum = tasks.checksum;
@@ -160,6 +182,7 @@ asio::awaitable<Status> ServiceLogFeed::ask(model::NodeId node, LogMerge::Queue&
 
 asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Queue& queue) {
   NodeProgress& progress = nodes_.at(node);
+  co_await wait_to_ask(base::mono_time(), progress.turn);
   NodeRequest wish;
   wish.window_bytes = progress.window_bytes;
   wish.target = "/skep/v1/logs?service=" + subject_.service.str() + "&" +

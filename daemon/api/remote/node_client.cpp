@@ -18,6 +18,7 @@
 #include <limits>
 #include <nlohmann/json.hpp>
 
+#include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
 #include "daemon/api/http/framing.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
@@ -28,8 +29,10 @@ namespace {
 constexpr std::chrono::seconds kNodeAnswerLimit{15};  // a node gives up on its drivers after 10 s
 constexpr std::chrono::seconds kAllNodesLimit{20};
 constexpr size_t kNodesAskedAtOnce = 128;
-constexpr size_t kReplyLinesMax = 16 * 1024;  // bytes of a header, or of a chunk's line
-constexpr size_t kReplyHeldMax = 256 * 1024;  // bytes of a small body, or of a frame
+constexpr size_t kNodesAskedWithoutDelay = 16;
+constexpr std::chrono::milliseconds kAskingInterval{8};  // longer than a handshake
+constexpr size_t kReplyLinesMax = 16 * 1024;             // bytes of a header, or of a chunk's line
+constexpr size_t kReplyHeldMax = 256 * 1024;             // bytes of a small body, or of a frame
 
 // "node web-1"
 std::string node_noun(const Context& context, model::NodeId node) {
@@ -254,8 +257,10 @@ asio::awaitable<void> relay_body(TunnelReply& reply, Exchange& exchange) {
 
 asio::awaitable<void> step_through(const std::function<asio::awaitable<void>(size_t)>& step,
                                    size_t& next, size_t count) {
+  const base::MonoTime begun = base::mono_time();
   while (next < count) {
     const size_t at = next++;
+    co_await wait_to_ask(begun, at);
     co_await step(at);
   }
 }
@@ -281,6 +286,20 @@ asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Req
   SKEP_CO_TRY(co_await in_time(reply.send(context, asker, node, method, target, "", ""), noun));
   SKEP_CO_TRY(co_await reply.check());
   co_return co_await reply.read_all(bytes_max);
+}
+
+Status may_ask_nodes(size_t count, const std::string& instead) {
+  if (count <= model::kNodesAskedMax) return {};
+  return fail(ErrorKind::too_large, fmt::format("this would ask {} nodes, and the limit is {}; {}",
+                                                count, model::kNodesAskedMax, instead));
+}
+
+asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index) {
+  if (index < kNodesAskedWithoutDelay) co_return;
+  const base::MonoTime due =
+      begun + kAskingInterval * static_cast<int64_t>(index - kNodesAskedWithoutDelay);
+  asio::steady_timer turn(co_await asio::this_coro::executor, due - base::mono_time());
+  co_await turn.async_wait(asio::use_awaitable);
 }
 
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,

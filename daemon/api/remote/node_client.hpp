@@ -15,6 +15,7 @@
 #include <string>
 
 #include "daemon/api/context.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::api {
 
@@ -55,6 +56,12 @@ asio::awaitable<Result<std::unique_ptr<NodeReply>>> ask_node(Context& context, c
 asio::awaitable<Result<std::string>> fetch_from_node(Context& context, const Request& asker,
                                                      model::NodeId node, std::string method,
                                                      std::string target, size_t bytes_max);
+
+// Errors: too_large if one request may not ask `count` nodes. `instead` tells the user what to do.
+Status may_ask_nodes(size_t count, const std::string& instead);
+// Waits until a request that began at `begun` may ask its node number `index`. The first few don't
+// wait. Many handshakes at once would hold up the loop.
+asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index);
 
 // Runs `step` for each index below `count`, many at a time. After 20 s it cancels those that run and
 // skips the rest. No step runs once this has returned. Requires: it isn't cancelled.

@@ -11,6 +11,7 @@
 
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
+#include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/skep/net_check.hpp"
 #include "daemon/api/skep/net_trace.hpp"
 
@@ -22,6 +23,19 @@ NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives
                                               {Trace::Outcome::uncertain, "uncertain"}})
 
 namespace {
+
+// A check or a trace derives all endpoints from the store, at about 1 KB for each task.
+constexpr size_t kTasksDerivedMax = 200'000;
+
+// `nodes` is how many would be asked.
+Status may_diagnose(const Context& context, size_t nodes) {
+  const std::string instead = "check one worker with `skep --node NAME net check`";
+  SKEP_TRY(need_store(context));
+  if (context.control.store()->task_count() <= kTasksDerivedMax)
+    return may_ask_nodes(nodes, instead);
+  return fail(ErrorKind::too_large, "this works in a cluster of at most " +
+                                        std::to_string(kTasksDerivedMax) + " tasks; " + instead);
+}
 
 asio::awaitable<Result<Response>> net_audit(Context& context, const Request& request, Exchange&) {
   netcheck::NodeChoice peers;
@@ -45,6 +59,7 @@ asio::awaitable<Result<Response>> net_check(Context& context, const Request& req
   netcheck::Reports reports;
   const netcheck::NodeChoice all;
   if (context.control.store()) {
+    SKEP_CO_TRY(may_diagnose(context, context.control.store()->node_count()));
     SKEP_CO_TRY_ASSIGN(reports, co_await check_nodes(context, request, all));
   } else {
     reports.push_back(co_await context.control.audit_networks(all));
@@ -60,6 +75,7 @@ asio::awaitable<Result<Response>> net_check(Context& context, const Request& req
 }
 
 asio::awaitable<Result<Response>> net_trace(Context& context, const Request& request, Exchange&) {
+  SKEP_CO_TRY(may_diagnose(context, 0));
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
   const TraceRequest asked{request.query_value("from"), request.query_value("to")};
@@ -70,6 +86,7 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
   };
   SKEP_CO_TRY(co_await read.run(follow));
   if (trace.outcome != Trace::Outcome::fails) {
+    SKEP_CO_TRY(may_ask_nodes(trace.nodes.size(), "trace to the address of one task"));
     SKEP_CO_TRY_ASSIGN(const auto reports, co_await check_nodes(context, request, trace.nodes));
     add_findings(trace, reports);
   }

@@ -112,7 +112,6 @@ asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
 }
 
 asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
-  if (!node.contradicts) co_return;
   const Result<std::string> done =
       co_await post_to_node(check, node.report.node, "/skep/v1/session/renew");
   if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
@@ -198,8 +197,12 @@ asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const R
   co_await for_many_nodes(context, check.nodes.size(), audit_one);
   SKEP_CO_TRY(co_await read_fresh_store(context, after));
   check.asker.principal.role = Role::admin;  // the repair is this manager's decision
-  const auto repair_one = [&check](size_t at) { return repair_view(check, check.nodes[at]); };
-  co_await for_many_nodes(context, check.nodes.size(), repair_one);
+  std::vector<NodeCheck*> wrong;
+  for (NodeCheck& node : check.nodes) {
+    if (node.contradicts) wrong.push_back(&node);
+  }
+  const auto repair_one = [&](size_t at) { return repair_view(check, *wrong[at]); };
+  co_await for_many_nodes(context, wrong.size(), repair_one);
   netcheck::Reports reports;
   // A node that answers neither probes nor this manager is off, which says nothing of its ports. A
   // trace keeps the finding, because its connection fails either way.

@@ -4,6 +4,7 @@
 //   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": ["node ... is down"]}
 //
 // A node answers with the value of "Services" alone. Traffic counts from each task's start.
+// With `service=`, which may be repeated, only those services' nodes are asked.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>
@@ -14,6 +15,7 @@
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
+#include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -107,12 +109,19 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
   std::set<model::NodeId> chosen;
   LargeRead read = co_await LargeRead::begin(context);
   SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
-  const auto choose_nodes = [&] {
-    store->each_task([&](const store::Row<model::Task>& task) {
-      const bool has_begun = task->status.container && task->status.container->pid != 0;
-      if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
-    });
-    return Status();
+  std::set<std::string> names;
+  const auto choose = [&](const store::Row<model::Task>& task) {
+    const bool has_begun = task->status.container && task->status.container->pid != 0;
+    if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
+  };
+  const auto choose_nodes = [&]() -> Status {
+    for (const auto& [key, reference] : request.query) {
+      if (key != "service") continue;
+      SKEP_TRY_ASSIGN(const store::Row<model::Service> service, find_service(*store, reference));
+      if (names.insert(service->name).second) store->each_task_of_service(service->id, choose);
+    }
+    if (names.empty()) store->each_task(choose);
+    return may_ask_nodes(chosen.size(), "name services on fewer nodes, or use the nodes' metrics");
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
   const std::vector<model::NodeId> nodes(chosen.begin(), chosen.end());
@@ -121,6 +130,8 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
     stats.missing[node] = "node " + node.str() + ": no answer in time";
   const auto ask = [&](size_t at) { return ask_node_stats(context, request, nodes[at], stats); };
   co_await for_many_nodes(context, nodes.size(), ask);
+  if (!names.empty())  // the sums of other services are partial
+    std::erase_if(stats.services, [&](const auto& sums) { return !names.contains(sums.first); });
   nlohmann::json json;
   json["Services"] = stats.services;
   json["Missing"] = nlohmann::json::array();

@@ -108,7 +108,7 @@ asio::awaitable<Result<Response>> sum_history(Context& context, const Request& r
     SKEP_TRY_ASSIGN(const store::Row<model::Service> row, find_service(*store, service));
     target += "?service=" + row->id.str();
     nodes = recent_nodes(*store, row->id, now);
-    return {};
+    return may_ask_nodes(nodes.size(), "use the nodes' metrics");
   };
   SKEP_CO_TRY(co_await read.run(choose_nodes));
   HistorySum sum;

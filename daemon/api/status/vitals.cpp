@@ -69,6 +69,7 @@ asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role) {
   const auto choose_nodes = [&] {
     store->each_node([&](const store::Row<model::Node>& node) {
       if (node->status.state != model::NodeState::ready) return;
+      if (!node->manager && status::asks_only_managers(*store)) return;
       nodes.push_back(node->id);
       all[node->id].error = "it didn't answer in time";
     });

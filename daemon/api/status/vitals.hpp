@@ -15,8 +15,8 @@ asio::awaitable<Result<Response>> own_vitals(Context& context, const Request&, E
 
 using NodeVitals = std::map<model::NodeId, status::Vitals>;
 
-// Asks the nodes that are ready, for 20 s at most. Without a leader it asks none. Errors: those of
-// need_store(). Requires: it isn't cancelled.
+// Asks the nodes that are ready, for 20 s at most. In a large cluster it asks only the managers, and
+// without a leader none. Errors: those of need_store(). Requires: it isn't cancelled.
 // A `role` above read can use the tunnels that are kept back from readers.
 asio::awaitable<Result<NodeVitals>> gather_vitals(Context& context, Role role);
 
