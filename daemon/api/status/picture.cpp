@@ -7,6 +7,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/time_text.hpp"
 #include "core/model/update_state.hpp"
+#include "core/store/store.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/json_text.hpp"
 
@@ -14,6 +15,7 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kProblemsShownMax = 200;
+constexpr size_t kTasksWatchedMax = 50'000;  // 10 MB for each page that connects
 
 // `words` are in the order of the enumerators.
 template <class Enum, class Words = std::initializer_list<std::string_view>>
@@ -157,6 +159,27 @@ std::string changed_lists_member(const Picture* before, const Picture& after) {
   return names.empty() ? "" : ",\"Changed\":" + json_text(names);
 }
 
+bool has_too_many_tasks(const store::View& view) {
+  size_t count = 0;
+  view.walk_tasks({}, [&](const store::Row<model::Task>&) { return ++count <= kTasksWatchedMax; });
+  return count > kTasksWatchedMax;
+}
+
+// Shares the other rows with `view`. So a picture keeps no old tasks alive, and the loop can free it.
+std::shared_ptr<const store::View> without_tasks(const store::View& view) {
+  store::State state;
+  store::each_noun([&]<class T>() {
+    if constexpr (!std::is_same_v<T, model::Task>)
+      view.each<T>([&](const store::Row<T>& row) { state.rows<T>().at(row->id) = row; });
+  });
+  view.each_service([&](const store::Row<model::Service>& service) {
+    state.specs.at({service->id, service->spec_version}) = view.spec_of(*service);
+  });
+  const auto rest = std::make_shared<store::Store>();
+  rest->load(0, std::move(state));
+  return rest;
+}
+
 }  // namespace
 
 Picture take_picture(std::shared_ptr<const store::View> view, const status::Facts& facts,
@@ -165,6 +188,10 @@ Picture take_picture(std::shared_ptr<const store::View> view, const status::Fact
   nlohmann::json json = status_json(report);
   json["Self"] = self.str();
   if (facts.leader) json["Leader"] = facts.leader.str();
+  if (has_too_many_tasks(*view)) {
+    json["TasksOver"] = kTasksWatchedMax;
+    view = without_tasks(*view);
+  }
   return {std::move(view), facts.now, std::move(report.counts), json_text(json)};
 }
 

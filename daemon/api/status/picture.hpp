@@ -13,7 +13,7 @@
 namespace skep::api {
 
 struct Picture {
-  std::shared_ptr<const store::View> view;
+  std::shared_ptr<const store::View> view;  // without tasks, if they are too many for a watcher
   model::WallTime time;
   std::map<model::ServiceId, status::TaskCounts> counts;
   std::string status;  // JSON

@@ -1,9 +1,9 @@
 // What can be done to a node: drain it, let it take tasks again, and remove it once it is down.
 // SPDX-License-Identifier: Apache-2.0
 import { call, filters } from "../api/client";
-import { cluster, tasksOf } from "../api/cluster";
+import { cluster, knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
-import type { Inspected, Node, NodeSpec, ServiceSpec } from "../api/types";
+import type { Inspected, Node, NodeSpec, Service, ServiceSpec } from "../api/types";
 import { count, naturally, shell } from "../format";
 import { isWanted, taskName } from "../model";
 import { Failure, Loaded } from "../parts/basics";
@@ -32,7 +32,8 @@ function LocalVolumes({ node }: { node: Node }) {
       .map((task) => [taskName(task), cluster.services.get(task.Service)]),
   );
   function policyOf(user: string) {
-    const service = serviceOf.get(user);
+    const isOwner = ({ Name }: Service) => Name === user.slice(0, user.lastIndexOf("."));
+    const service = knowsTasks() ? serviceOf.get(user) : [...cluster.services.values()].find(isOwner);
     if (!service) return undefined;
     const label = labelled.data!.find(({ ID }) => ID === service.ID)?.Spec.Labels?.["skep.volumes"];
     if (label === "share") return "pin";
@@ -48,6 +49,7 @@ function LocalVolumes({ node }: { node: Node }) {
 }
 
 function drainEffect(node: Node): string {
+  if (!knowsTasks()) return "this stops all its tasks. Replicas move to other nodes if they can";
   const names = tasksOf(node.ID).filter(isWanted).map(taskName);
   if (names.length === 0) return "it has no tasks, and will get none";
   const next = othersThan(node).some((other) => other.State === "ready" && other.Availability === "active")

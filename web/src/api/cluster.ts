@@ -42,6 +42,9 @@ export const NO_NODE = "none";
 const tasksByOwner = new Map<string, Set<Task>>();
 const ownersOf = (task?: Task | null) => (task ? [task.Service, task.Node ?? NO_NODE] : []);
 
+/** False in a cluster with too many tasks. A view must then not conclude that there are none. */
+export const knowsTasks = () => !cluster.status.TasksOver;
+
 /** The tasks of a service or of a node, ended ones too. */
 export const tasksOf = (id: string) => [...(tasksByOwner.get(id) ?? [])];
 

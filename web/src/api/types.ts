@@ -58,6 +58,8 @@ export interface Problem {
 export interface Status {
   Level: Level;
   Leader?: string;
+  /** The limit, if the cluster has more tasks. The page then gets none. */
+  TasksOver?: number;
   Checks: { Name: string; Level: Level; Summary: string; Problems: number }[];
   /** The worst ones only. `Checks` counts all. */
   Problems: Problem[];

@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
+import { cluster } from "../api/cluster";
 import type { Answer } from "../api/hooks";
 import type { Labels, Service } from "../api/types";
 import { printable, sentence } from "../format";
@@ -88,6 +89,13 @@ export const Empty = ({ command, children }: { command?: string } & Children) =>
     <p>{children}</p>
     {command && <Command text={command} />}
   </div>
+);
+
+/** Takes the place of tasks in a cluster with too many. */
+export const TooManyTasks = ({ command }: { command: string }) => (
+  <Empty command={command}>
+    The page shows no single tasks in a cluster with more than {cluster.status.TasksOver}. Use the command line.
+  </Empty>
 );
 
 /** For an address that names nothing. */

@@ -1,6 +1,6 @@
 // An update or a rollback as it goes: how many old and new tasks there are.
 // SPDX-License-Identifier: Apache-2.0
-import { tasksOf } from "../api/cluster";
+import { knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Service } from "../api/types";
 import { ago, byName, imageName, sentence } from "../format";
@@ -38,7 +38,8 @@ export function Rollout({ service }: { service: Service }) {
   const tasks = tasksOf(service.ID).filter(isWanted);
   const fresh = tasks.filter((task) => !task.Outdated);
   const running = fresh.filter(runs).length;
-  const isPlain = isRolling(service) && !/^(waiting|rebalance)/.test(Message ?? ""); // the bar says it all
+  // The bar says it all.
+  const isPlain = knowsTasks() && isRolling(service) && !/^(waiting|rebalance)/.test(Message ?? "");
   const shares = [
     ["ok", running, "new"],
     ["busy", fresh.length - running, "starting"],
@@ -49,7 +50,7 @@ export function Rollout({ service }: { service: Service }) {
       <p>
         <ServiceLink service={service} /> {PHRASES[State]} <code>{imageName(service.Image)}</code>
       </p>
-      {State !== "rollback_completed" && (
+      {State !== "rollback_completed" && knowsTasks() && (
         <>
           <p class="about">
             {shares.map(([tone, number, word]) => (

@@ -1,11 +1,12 @@
 // A table of tasks, with their health. Only a task's node knows the results of its check, so each row asks for them.
 // SPDX-License-Identifier: Apache-2.0
 import { useRef } from "preact/hooks";
+import { knowsTasks } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Task } from "../api/types";
 import { ago, naturally, printable } from "../format";
 import { isWanted, newestFirst, runs, taskName, taskState } from "../model";
-import { Badge, Empty, href, NodeLink, Section } from "./basics";
+import { Badge, Empty, href, NodeLink, Section, TooManyTasks } from "./basics";
 import { Table } from "./lists";
 
 const TASKS_SHOWN = 12;
@@ -62,8 +63,9 @@ export const TaskTable = ({ tasks, empty }: { tasks: Task[]; empty?: string }) =
   </div>
 );
 
-/** The present tasks, those with an error first, and below them the former ones. */
-export function TasksAndHistory({ tasks, empty }: { tasks: Task[]; empty: string }) {
+/** The present tasks, those with an error first, and below them the former ones. `command` lists them too. */
+export function TasksAndHistory({ tasks, empty, command }: { tasks: Task[]; empty: string; command: string }) {
+  if (!knowsTasks()) return <TooManyTasks command={command} />;
   const present = tasks
     .filter(isWanted)
     .sort((a, b) => Number(!a.Error) - Number(!b.Error) || naturally(taskName(a), taskName(b)));

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { Actions } from "../actions/dialog";
 import { nodeActions } from "../actions/node";
-import { cluster, tasksOf } from "../api/cluster";
+import { cluster, knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Node, NodeSpec } from "../api/types";
 import { byName, count, resources } from "../format";
@@ -48,7 +48,7 @@ export function Nodes() {
           Node: (node) => <NodeLink id={node.ID} />,
           State: (node) => <Badge {...nodeState(node)} />,
           Role: (node) => roleOf(node) + (node.Reachability === "unreachable" ? ", unreachable" : ""),
-          Running: (node) => count(tasksOf(node.ID).filter(runs).length, "task"),
+          Running: (node) => (knowsTasks() ? count(tasksOf(node.ID).filter(runs).length, "task") : "not counted"),
           Address: (node) => <code>{node.Address}</code>,
           Size: resources,
           Actions: (node) => (
@@ -96,6 +96,7 @@ export function NodeView({ id, tab }: { id: string; tab: string }) {
       {node.State === "ready" && <Usage of="node" id={node.ID} />}
       <TasksAndHistory
         tasks={tasksOf(node.ID)}
+        command={`skep node ps ${node.ID}`}
         empty="No tasks. A ready node gets some when a service is created, scaled or restarted."
       />
     </>

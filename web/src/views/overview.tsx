@@ -1,8 +1,8 @@
 // The first view: whether all is well, what is wrong and why, what is rolling, and where the tasks run.
 // SPDX-License-Identifier: Apache-2.0
-import { cluster } from "../api/cluster";
+import { cluster, knowsTasks } from "../api/cluster";
 import { count, printable } from "../format";
-import { Badge, Heading, Section } from "../parts/basics";
+import { Badge, Heading, Section, TooManyTasks } from "../parts/basics";
 import { Hive } from "../parts/hive";
 import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
@@ -29,9 +29,7 @@ export function Overview() {
         about={`${count(cluster.nodes.size, "node")}, ${count(services.length, "service")}, ${count(running, "running task")}`}
       />
       <Problems problems={cluster.status.Problems} />
-      <section aria-label="Nodes">
-        <Hive />
-      </section>
+      <section aria-label="Nodes">{knowsTasks() ? <Hive /> : <TooManyTasks command="skep node ps NODE" />}</section>
       <Rollouts services={services} />
       <div class="columns">
         <Section title="Services">

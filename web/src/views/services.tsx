@@ -2,12 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 import { Actions } from "../actions/dialog";
 import { serviceActions } from "../actions/service";
-import { cluster, tasksOf } from "../api/cluster";
+import { cluster, knowsTasks, tasksOf } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Inspected, Service, ServiceSpec } from "../api/types";
-import { byName, count, imageName, printable } from "../format";
+import { byName, count, imageName, printable, shell } from "../format";
 import { isJob, problemsOf, serviceState } from "../model";
-import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs } from "../parts/basics";
+import { Badge, Empty, Facts, Heading, href, labelLines, Loaded, Missing, ServiceLink, Tabs, TooManyTasks } from "../parts/basics";
 import { Table, useSearch } from "../parts/lists";
 import { Logs } from "../parts/logs";
 import { ServiceMap } from "../parts/map";
@@ -103,7 +103,7 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
       <Problems problems={problemsOf(ID)} />
       <Rollout service={service} />
       <Usage of="service" id={ID} />
-      <TasksAndHistory tasks={tasks} empty={whyNoTask(service)} />
+      <TasksAndHistory tasks={tasks} empty={whyNoTask(service)} command={shell("skep", "service", "ps", Name)} />
     </>
   );
   const about = (
@@ -127,8 +127,8 @@ export function ServiceView({ name, tab }: { name: string; tab: string }) {
         current={tab}
         views={{
           summary,
-          logs: <Logs of={`/services/${ID}`} sources={tasks.length} endless />,
-          terminal: <Terminal tasks={tasks} />,
+          logs: <Logs of={`/services/${ID}`} sources={tasks.length || service.Desired} endless />,
+          terminal: knowsTasks() ? <Terminal tasks={tasks} /> : <TooManyTasks command="skep exec -it TASK sh" />,
           settings: <Settings service={service} />,
         }}
       />

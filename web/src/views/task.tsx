@@ -1,11 +1,11 @@
 // One task, running or ended: the template that it was made from, its log, and a terminal.
 // SPDX-License-Identifier: Apache-2.0
-import { cluster } from "../api/cluster";
+import { cluster, knowsTasks } from "../api/cluster";
 import { useGet } from "../api/hooks";
 import type { Task, TaskSpec } from "../api/types";
 import { resources, shell } from "../format";
 import { isWanted, taskName } from "../model";
-import { Facts, Heading, Loaded, Missing, ServiceLink, Tabs } from "../parts/basics";
+import { Facts, Heading, Loaded, Missing, ServiceLink, Tabs, TooManyTasks } from "../parts/basics";
 import { Logs } from "../parts/logs";
 import { TaskTable } from "../parts/tasks";
 import { Terminal } from "../parts/terminal";
@@ -45,6 +45,7 @@ const Summary = ({ task }: { task: Task }) => (
 
 /** At #/tasks/ID/TAB. */
 export function TaskView({ id, tab }: { id: string; tab: string }) {
+  if (!knowsTasks()) return <TooManyTasks command={shell("skep", "service", "logs", "--", id)} />;
   const task = cluster.tasks.get(id);
   const service = task && cluster.services.get(task.Service);
   if (!task || !service) return <Missing what={`task ${id}`} />;
