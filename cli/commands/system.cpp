@@ -52,6 +52,8 @@ void print_swarm(const Json& swarm) {
     field("  ", "ClusterID", text_at(swarm, "/Cluster/ID"));
     std::printf("  Managers: %s\n  Nodes: %s\n", count(swarm, "/Managers").c_str(),
                 count(swarm, "/Nodes").c_str());
+    if (const int64_t lease_ns = integer_at(swarm, "/NodeLease"))
+      field("  ", "Node Lease", format_duration(lease_ns));
     const bool all = flag_at(swarm, "/Cluster/Spec/EncryptionConfig/EncryptNetworks");
     std::printf("  Encrypt Networks: %s\n", all ? "true" : "false");
   }

@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
+#include "core/dispatcher/timing.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/context.hpp"
@@ -83,6 +84,8 @@ Json swarm_section(const Context& context) {
   store->each_manager([&](const store::Row<model::Node>&) { ++managers; });
   swarm["Nodes"] = store->node_count();
   swarm["Managers"] = managers;
+  swarm["NodeLease"] =
+      dispatcher::timing_of(*store->cluster(), store->node_count()).lease().count();
   docker_json::SwarmView view;
   view.cluster = *store->cluster();
   view.trust = trust_view(context);

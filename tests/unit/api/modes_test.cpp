@@ -174,5 +174,15 @@ TEST_CASE("a folded list has one slot for all that are alike, and hides no odd o
   CHECK(nlohmann::json(slots).dump() == R"({"down":1,"failed":1,"pending":100,"running":400})");
 }
 
+TEST_CASE("a manager that doesn't lead shows the lease too, and it grows with the cluster") {
+  ModeWorld world{model::Global()};
+  CHECK(world.get("/info")["Swarm"]["NodeLease"] == 3'000'000'000);
+  world.change([](store::Draft& draft) {
+    draft.put(model::Cluster{.id = {{1, 1}}, .feature_level = model::FeatureLevel::scale});
+    for (uint64_t i = 5; i <= 10'000; ++i) draft.put(skep::test::node(i, "", ""));
+  });
+  CHECK(world.get("/info")["Swarm"]["NodeLease"] == 30'000'000'000);
+}
+
 }  // namespace
 }  // namespace skep::api::test
