@@ -6,6 +6,7 @@
 #include <set>
 
 #include "core/model/files.hpp"
+#include "core/model/limits.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "core/planner/stack_requests.hpp"
@@ -174,9 +175,9 @@ Status check_stack_bounds(const model::StackChange& wanted) {
   if (wanted.stack.empty() || wanted.stack.size() > kStackNameLengthMax ||
       !std::ranges::all_of(wanted.stack, is_plain))
     return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
-  if (wanted.services.size() > kStackServicesMax) {
-    return fail(ErrorKind::too_large,
-                "a stack can have at most " + std::to_string(kStackServicesMax) + " services");
+  if (wanted.services.size() > model::kStackServicesMax) {
+    return fail(ErrorKind::too_large, "a stack can have at most " +
+                                          std::to_string(model::kStackServicesMax) + " services");
   }
   if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
   if (wanted.networks.size() + wanted.configs.size() + wanted.secrets.size() > kStackObjectsMax) {

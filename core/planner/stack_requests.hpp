@@ -24,7 +24,6 @@
 namespace skep::planner {
 
 inline constexpr size_t kStackRevisionsMax = 10;
-inline constexpr size_t kStackServicesMax = 256;
 inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
 // All specs of a stack, encoded. One raft entry (1 MiB) holds them and up to two revisions.
 inline constexpr size_t kStackBytesMax = 320 * 1024;
