@@ -16,14 +16,15 @@ from watch import cpu_s
 
 TASKS_PER_NODE = 100
 REPLICAS = 1000
+TASKS_MAX = 2_000_000  # of a cluster
 EVENTS = 21  # for a median
 DEATHS, DEATH_PAUSE_S = 5, 1.3
 DEATH_MARGIN_S = 0.1  # around the start of a dead node's replacements
 OVERLAYS, OVERLAY_REPLICAS = 10, 200  # they fit into a /24
 
 # In order. `failover` is the last, because its manager stays dead.
-PHASES = ["join", "idle", "place_2", "place_20", "deploy", "idle_full", "task_fails", "node_dies", "update", "oversized",
-          "publish", "publish_change", "overlays", "overlay_change", "restart", "new_manager", "all_return", "failover"]
+PHASES = ["join", "idle", "place_2", "place_20", "deploy", "idle_full", "task_fails", "update", "node_dies", "publish",
+          "publish_change", "overlays", "overlay_change", "oversized", "restart", "new_manager", "all_return", "failover"]
 
 
 class Cluster:
@@ -178,7 +179,7 @@ class Cluster:
         self.measure_events(lambda last: self.fleet.until(lambda: self.fleet.ask().started >= last.started + 3))
 
     def oversized(self):
-        spec = playground.service_spec("oversized", 100_000_000)
+        spec = playground.service_spec("oversized", TASKS_MAX + 1 - self.fleet.ask().running)
         status, answer = playground.engine(self.leader).call("POST", "/services/create", spec)
         if status < 400:
             raise Missed("the request was accepted")
