@@ -24,14 +24,15 @@ bool is_public_key(const std::string& text) {
 
 void NodeKeys::reset(const store::View& view) {
   keys_.clear();
-  addresses_.clear();
+  free_ = {};
+  free_.add(model::kInnerSubnet.first().bits + 1, model::kInnerSubnet.last().bits - 1);
   waiting_.clear();
   view.each_node([this](const store::Row<model::Node>& node) { add(*node); });
 }
 
 void NodeKeys::add(const model::Node& node) {
   keys_.insert(node.public_key);
-  addresses_.insert(node.inner_address);
+  free_.remove(node.inner_address.bits);
   const std::string& reported = node.description.public_key;
   if (reported != node.public_key && is_public_key(reported)) waiting_.insert(node.id);
 }
@@ -41,7 +42,7 @@ void NodeKeys::follow(const store::View&, const store::RowChange& change) {
   if (node == nullptr) return;
   if (node->before) {
     keys_.erase(node->before->public_key);
-    addresses_.erase(node->before->inner_address);
+    if (node->before->inner_address) free_.add(node->before->inner_address.bits);
     waiting_.erase(node->before->id);
   }
   if (node->after) add(*node->after);
@@ -49,15 +50,13 @@ void NodeKeys::follow(const store::View&, const store::RowChange& change) {
 
 void NodeKeys::decide(store::Draft& draft, model::WallTime, Turn&) {
   if (waiting_.empty() || draft.cluster()->feature_level < model::FeatureLevel::networks) return;
-  model::Ipv4 unused{model::kInnerSubnet.first().bits + 1};
   for (const model::NodeId id : waiting_) {
     model::Node node = *draft.node(id);
-    while (addresses_.contains(unused)) ++unused.bits;
-    if (!node.inner_address) node.inner_address = unused;
-    if (node.inner_address == model::kInnerSubnet.last()) continue;
+    if (!node.inner_address) node.inner_address = {free_.next_after(0).value_or(0)};
+    if (!node.inner_address) continue;
     if (!keys_.insert(node.description.public_key).second) continue;
     node.public_key = node.description.public_key;
-    addresses_.insert(node.inner_address);
+    free_.remove(node.inner_address.bits);
     draft.put(std::move(node));
   }
 }

@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 
+#include "core/allocator/number_pool.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -25,7 +26,7 @@ class NodeKeys final : public Module {
   void add(const model::Node& node);
 
   std::set<std::string> keys_;
-  std::set<model::Ipv4> addresses_;
+  allocator::NumberPool free_;       // inner addresses
   std::set<model::NodeId> waiting_;  // they report a key that isn't in their row
 };
 

@@ -115,7 +115,6 @@ class Commands {
     order.deadline = kJoinDeadline;
     while (joins_left_ > 0) {
       --joins_left_;
-      order.data_path = {next_address_.bits++};
       Result<transport::NodeCredentials> joined =
           co_await transport::obtain_certificate(loop_, order);
       if (!joined) {
@@ -125,7 +124,7 @@ class Commands {
       agent::SessionOptions options;
       options.credentials = std::move(*joined);
       options.managers = {{{}, managers_.front()}};  // the likely leader, which saves a handshake
-      options.source = order.data_path;
+      options.source = {next_address_.bits++};
       agents_.emplace_back(loop_, std::move(options), fleet_);
     }
   }

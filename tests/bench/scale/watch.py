@@ -54,14 +54,14 @@ def probe(node, pid, pipe):
 
 
 class Watch:
-    """Watches the node's skepd until it is closed. With `perf_file`, also records a profile."""
+    """Watches the node's skepd until it is closed. With `perf_file`, also records a profile of its loop."""
 
     def __init__(self, node, perf_file=None):
         self.pid = playground.pid_of(node, "skepd")
         with open(f"/proc/{self.pid}/clear_refs", "w") as file:
             file.write("5")  # resets the peak of its memory
         self.perf = perf_file and subprocess.Popen(
-            ["perf", "record", "--quiet", "-F", "499", "-g", "-p", str(self.pid), "-o", perf_file])
+            ["perf", "record", "--quiet", "-F", "499", "-t", str(self.pid), "-o", perf_file])
         self.pipe, other_end = multiprocessing.Pipe()
         self.prober = multiprocessing.Process(target=probe, args=(node, self.pid, other_end), daemon=True)
         self.prober.start()
