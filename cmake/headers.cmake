@@ -29,6 +29,9 @@ set(skep_daemon_headers ${skep_json_headers} ${skep_proto_headers} boost/asio/an
   boost/asio/io_context.hpp boost/asio/ip/tcp.hpp boost/asio/local/stream_protocol.hpp
   boost/asio/post.hpp boost/asio/redirect_error.hpp boost/asio/steady_timer.hpp
   boost/asio/this_coro.hpp boost/asio/use_awaitable.hpp boost/asio/write.hpp)
+# The same for the code through which a leader serves its nodes. It keeps -O2.
+set(skep_leader_headers ${skep_daemon_headers})
+list(REMOVE_ITEM skep_leader_headers nlohmann/json.hpp)
 set(skep_test_headers ${skep_daemon_headers} catch2/catch.hpp)
 
 # Code of these kinds mostly waits for the network, the disk or containerd. It is optimised for size, which about
@@ -62,7 +65,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
     libstdc++-*-dev libboost*-dev libprotobuf-dev nlohmann-json3-dev catch2
     OUTPUT_VARIABLE packages ERROR_QUIET)
   skep_write(packages.hpp "${packages}")
-  foreach(kind std json proto plugin daemon test)
+  foreach(kind std json proto plugin daemon leader test)
     list(REMOVE_DUPLICATES skep_${kind}_headers)
     list(TRANSFORM skep_${kind}_headers REPLACE "(.+)" "<\\1>")
     add_library(skep_headers_${kind} OBJECT EXCLUDE_FROM_ALL ${CMAKE_BINARY_DIR}/headers/empty.cpp)

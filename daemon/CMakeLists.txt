@@ -8,7 +8,9 @@ find_library(SKEP_SYSTEMD systemd REQUIRED)
 find_library(SKEP_JEMALLOC jemalloc REQUIRED)
 add_executable(skepd main.cpp base/memory.cpp)
 target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
-target_link_libraries(skepd PRIVATE skep_membership skep_api ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
+# Of an inline function's copies the linker takes the first, so those that are optimised for speed go first.
+target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager
+  skep_membership skep_api ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
 skep_warnings(skepd)
 # skepd starts these from its own folder.
 add_dependencies(skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket)

@@ -1,3 +1,4 @@
+set(SKEP_HEADERS leader)
 skep_library(skep_manager
   SOURCES certificate_authority.cpp cluster_events.cpp cluster_log.cpp group_handlers.cpp manager.cpp routes.cpp trust.cpp
     consensus/members.cpp consensus/peers.cpp consensus/raft_member.cpp consensus/raft_senders.cpp

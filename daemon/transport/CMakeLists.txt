@@ -5,6 +5,7 @@ skep_proto_library(skep_rpc_proto PROTOS endpoints.proto frame.proto node_rpc.pr
 skep_library(skep_pki SOURCES pki.cpp pki_store.cpp
   LINK skep_identity skep_model
   PRIVATE_LINK OpenSSL::Crypto skep_base)
+set(SKEP_HEADERS leader)
 skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
 # All that uses sockets. A library of its own, so that a simulator can link another RpcClient and RpcServer.
 skep_library(skep_rpc
