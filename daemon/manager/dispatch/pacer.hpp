@@ -16,6 +16,7 @@
 #include <chrono>
 #include <deque>
 #include <functional>
+#include <unordered_map>
 
 #include "daemon/manager/dispatch/assignments.hpp"
 #include "daemon/transport/rate_limit.hpp"
@@ -65,7 +66,7 @@ class Pacer {
     bool missed = false;     // its turn came while its item was unsent
     uint64_t served_at = 0;  // by `clock_`
   };
-  using Streams = std::map<StreamId, Stream>;
+  using Streams = std::unordered_map<StreamId, Stream>;  // never iterated
   struct Round {
     std::set<endpoints::Topic> topics;
     std::vector<std::pair<StreamId, model::TaskId>> stops;  // released at its end
@@ -94,7 +95,7 @@ class Pacer {
   std::function<void()> wake_;
   Streams streams_;
   std::vector<Streams::node_type> closed_;  // freed a few in each turn
-  std::map<model::NodeId, StreamId> stream_of_;
+  std::unordered_map<model::NodeId, StreamId> stream_of_;
   std::set<std::pair<model::NodeId, model::VolumeId>> volumes_;  // that concern a node
   StreamId last_stream_ = 0;
   uint64_t clock_ = 0;  // counts the changes of topics
@@ -102,10 +103,10 @@ class Pacer {
 
   // Items a second, and at once.
   Lane continued_{{20'000, 1'000}};  // streams that had their turn, and need another item
-  Lane tasks_{{2'000, 1'000}};
+  Lane tasks_{{1'000, 5'000}};
   Lane endpoints_{{5'000, 1'000}};
   Lane opened_{{2'000, 1'000}};
-  Lane directory_{{2'000, 1'000}};
+  Lane directory_{{1'000, 1'000}};
   Lane deaths_{{200, 100}};  // the directory says only that a node need not be probed any more
 };
 

@@ -61,7 +61,7 @@ class Watch:
         with open(f"/proc/{self.pid}/clear_refs", "w") as file:
             file.write("5")  # resets the peak of its memory
         self.perf = perf_file and subprocess.Popen(
-            ["perf", "record", "--quiet", "-F", "499", "-t", str(self.pid), "-o", perf_file])
+            ["perf", "record", "--quiet", "--no-bpf-event", "-F", "499", "-t", str(self.pid), "-o", perf_file])
         self.pipe, other_end = multiprocessing.Pipe()
         self.prober = multiprocessing.Process(target=probe, args=(node, self.pid, other_end), daemon=True)
         self.prober.start()
