@@ -78,6 +78,7 @@ void Pacer::close(StreamId id) {
   if (!is_open(id)) return;
   const Stream& stream = closed_.emplace_back(streams_.extract(id)).mapped();
   unsent_bytes_ -= stream.unsent_bytes;
+  unfinished_.erase(id);
   stream_of_.erase(stream.node);
   stream.notify();
   wake_();
@@ -172,10 +173,12 @@ bool Pacer::serve(Lane& lane, base::MonoTime now) {
       advance_round(lane);
       continue;
     }
-    Stream* stream = find(lane.queue.front());
+    const StreamId id = lane.queue.front();
+    Stream* stream = find(id);
     const uint64_t changed_at = lane.round.changed_at;  // 0 in a lane without rounds
     const bool due = stream && (changed_at == 0 || stream->served_at < changed_at);
-    if (due && !lane.permits.take(now)) return false;
+    const bool slowly = &lane == &opened_ && unfinished_.size() >= kUnfinishedMax;
+    if (due && !(slowly ? slow_opening_ : lane.permits).take(now)) return false;
     lane.queue.pop_front();
     if (!due) continue;
     if (&lane == &tasks_) stream->queued = false;
@@ -185,6 +188,8 @@ bool Pacer::serve(Lane& lane, base::MonoTime now) {
     ++items;
     stream->item = stream->feed.next();
     if (!stream->item) continue;
+    unfinished_.erase(id);
+    if (stream->feed.more()) unfinished_.insert(id);
     stream->unsent_bytes = stream->item->size();
     unsent_bytes_ += stream->unsent_bytes;
     bytes += stream->unsent_bytes;

@@ -31,6 +31,9 @@ class Pacer {
   static constexpr size_t kTurnVisits = 2'000;
   // No item is made while this much waits for the nodes' sockets. A stream has one item at a time.
   static constexpr size_t kUnsentBytesMax = 128 << 20;
+  // While this many streams are in the middle of a large state, new ones begin only slowly. If all
+  // shared a full link, their heartbeats would time out, and each would have to start again.
+  static constexpr size_t kUnfinishedMax = 32;
   // The time between turns while the lanes wait for their rates.
   static constexpr std::chrono::milliseconds kPause{10};
 
@@ -101,7 +104,9 @@ class Pacer {
   uint64_t clock_ = 0;  // counts the changes of topics
   size_t unsent_bytes_ = 0;
 
+  std::set<StreamId> unfinished_;  // their last item promised another
   // Items a second, and at once.
+  transport::PermitBucket slow_opening_{{20, 1}};
   Lane continued_{{20'000, 1'000}};  // streams that had their turn, and need another item
   Lane tasks_{{1'000, 5'000}};
   Lane endpoints_{{5'000, 1'000}};

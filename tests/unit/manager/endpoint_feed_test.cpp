@@ -412,6 +412,19 @@ TEST_CASE_METHOD(FedCrowd, "the death of a node without backends reaches the oth
   CHECK(early + read() == kNodes);
 }
 
+TEST_CASE_METHOD(FedNode, "few nodes get a large state at a time, but slow ones block no others") {
+  web.ports = {{.target = 80, .published = 8080}};
+  apply({store::upsert(web)});
+  add_tasks(4000);
+  deliver();
+  size_t served = 0;
+  for (uint64_t node = 0; node < 100; ++node) pacer->open({{9, node}}, {}, [&] { ++served; });
+  while (pacer->turn(now) == std::chrono::milliseconds(0)) continue;
+  CHECK(served == Pacer::kUnfinishedMax + 1);
+  while (pacer->turn(now += Pacer::kPause)) continue;
+  CHECK(served == 100);
+}
+
 TEST_CASE_METHOD(FedCrowd, "nodes that don't read hold a bounded number of bytes") {
   web.name.resize(200'000, 'w');
   apply({store::upsert(web)});
