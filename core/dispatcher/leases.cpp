@@ -22,10 +22,14 @@ Instant Leases::next_expiry() const {
   return std::clamp(crowded_until_, end, end + timing_.spread * kSpreadsOverdueMax);
 }
 
-void Leases::admit(model::NodeId node, Instant now) {
+void Leases::note_arrival(Instant now) {
   const Instant time = attentive_time(now);
   crowded_until_ = std::min(std::max(crowded_until_, time) + kCrowdGap,
                             time + timing_.spread * kSpreadsAfterCrowd);
+}
+
+void Leases::admit(model::NodeId node, Instant now) {
+  note_arrival(now);
   forget(node);
   renew(node, now);
 }

@@ -37,9 +37,11 @@ inline constexpr int kChecksPerBeat = 10;
 inline constexpr int kBeatsOfSuspicion = 10;
 // Sessions that begin closer together than this, on average, are a crowd.
 inline constexpr std::chrono::milliseconds kCrowdGap{50};
+// A node that a busy manager turns away pauses longer each time, up to this many spreads.
+inline constexpr int kSpreadsPerPauseMax = 3;
 // A crowd has passed at most this many spreads after its last session. A refused node has dialled
 // again by then.
-inline constexpr int kSpreadsAfterCrowd = 2;
+inline constexpr int kSpreadsAfterCrowd = kSpreadsPerPauseMax + 1;
 // The longest that crowds delay an expiry, so that nodes that keep reconnecting can't hide a death.
 inline constexpr int kSpreadsOverdueMax = 20;
 // In one check. If more are due, so is the next check.
@@ -59,6 +61,8 @@ class Leases {
 
   // Replaces the lease of a node that has opened a session with one of the normal length.
   void admit(model::NodeId node, Instant now);
+  // Counts towards a crowd. admit() calls it; call it also for a connection that was turned away.
+  void note_arrival(Instant now);
   // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
   // daemon that announces downtime for an upgrade).
   void renew(model::NodeId node, Instant now, std::chrono::nanoseconds keep = {});

@@ -149,6 +149,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
     }
     return blocked.contains(node) || queue_->store().get(model::RemovedNodeId{node.bits});
   };
+  server.on_crowded = [this] { dispatcher_->detector().note_crowd(); };
   server.is_manager_address = [this](const std::string& address) {
     // A listener on all IPv6 addresses sees IPv4 ones with this prefix.
     const std::string host = address.starts_with("::ffff:") ? address.substr(7) : address;

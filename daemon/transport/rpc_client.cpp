@@ -38,7 +38,9 @@ Error dial_error(const HostPort& where, std::string what, ErrorKind kind) {
   return Error{kind, "can't reach the manager at " + where.str() + ": " + std::move(what)};
 }
 
-asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where, model::Ipv4 source) {
+asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where,
+                              const ClientOptions& options) {
+  const model::Ipv4 source = options.source;
   boost::system::error_code code;
   std::vector<tcp::endpoint> endpoints;
   const asio::ip::address ip = asio::ip::make_address(where.host, code);
@@ -67,6 +69,7 @@ asio::awaitable<Status> reach(std::shared_ptr<Dial> dial, HostPort where, model:
   if (dial->late) co_return fail(dial_error(where, "no answer in time", ErrorKind::unavailable));
   if (!shaken) {
     const Error& error = shaken.error();
+    if (error.kind == ErrorKind::unavailable && options.on_turned_away) options.on_turned_away();
     const std::string what =
         error.kind == ErrorKind::unavailable
             ? "it is not a skep manager, or is too busy (" + error.message + ")"
@@ -325,7 +328,7 @@ asio::awaitable<Result<std::unique_ptr<RpcClient>>> RpcClient::connect(asio::any
     dial->resolver.cancel();
     dial->socket->close();
   });
-  const Status reached = co_await reach(dial, where, options.source);
+  const Status reached = co_await reach(dial, where, options);
   dial->timer.cancel();
   std::unique_ptr<TlsSocket> socket = std::move(dial->socket);
   if (!reached) co_return fail(reached.error());

@@ -38,6 +38,8 @@ struct ClientOptions {
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
   model::Ipv4 source{};                              // the address to dial from; none: the route's
   std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
+  // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one does.
+  std::function<void()> on_turned_away{};
 };
 
 class RpcClient {

@@ -33,6 +33,8 @@ struct ServerOptions {
   // Returns true if a manager has this IP address. Handshakes from there have slots of their own,
   // and go first.
   std::function<bool(const std::string&)> is_manager_address;
+  // Optional. Called for each connection that is refused because all handshake slots are taken.
+  std::function<void()> on_crowded;
   Log log;
   // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
   // members may share an address.

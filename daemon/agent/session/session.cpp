@@ -19,7 +19,7 @@
 #include <random>
 #include <utility>
 
-#include "core/dispatcher/timing.hpp"
+#include "core/dispatcher/leases.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
@@ -205,6 +205,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   int64_t last_turn = 0;
   milliseconds spread{};        // as a manager last said
   std::string presumed_leader;  // its address
+  int spreads_per_pause = 1;    // grows while managers turn it away
   int leader_retries = 0;       // left, if it takes no connection
   base::MonoTime next_dial;
   bool started = false;
@@ -223,7 +224,8 @@ asio::awaitable<void> AgentSession::State::run() {
       co_await pause_wake.changed_within(next_dial - now);
     } else {
       redirected = std::exchange(hurry, false);
-      next_dial = draw_time((longest_pause() + spread) / 2, longest_pause() + spread);
+      const milliseconds longest = longest_pause() + spread * spreads_per_pause;
+      next_dial = draw_time(longest / 2, longest);
       begin_attempt();
     }
   }
@@ -262,6 +264,12 @@ transport::ClientOptions AgentSession::State::client_options() const {
 asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   transport::ClientOptions dial = client_options();
   dial.connect_timeout = options.connect_timeout + spread;
+  dial.on_turned_away = [this] {
+    if (spread.count() == 0 || current) return;
+    spreads_per_pause = std::min(spreads_per_pause + 1, dispatcher::kSpreadsPerPauseMax);
+    next_dial =
+        base::mono_time() + spread * spreads_per_pause;  // end_attempt() draws an earlier time
+  };
   const model::NodeRole role = options.credentials.identity.role;
   Result<std::unique_ptr<RpcClient>> client =
       co_await async::catching(RpcClient::connect(loop, address, std::move(dial)));
@@ -300,6 +308,7 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
   if (stood) {
     current.reset();
     leader_retries = 0;
+    spreads_per_pause = 1;
     next_dial = base::MonoTime::max();
     if (base::mono_time() - link->began > kStableSession) pause = options.pause_min;
   }
@@ -316,7 +325,8 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {
-    next_dial = std::min(next_dial, draw_time(options.pause_min / 2, pause + spread));
+    next_dial =
+        std::min(next_dial, draw_time(options.pause_min / 2, pause + spread * spreads_per_pause));
     pause = std::min(pause * 2, longest_pause());
   }
   pause_wake.notify();

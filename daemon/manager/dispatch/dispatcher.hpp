@@ -61,7 +61,7 @@ class Dispatcher {
   // The node's current session, or null.
   std::shared_ptr<Session> find_session(model::NodeId node) const;
   size_t session_count() const { return sessions_.size(); }
-  const FailureDetector& detector() const { return detector_; }
+  FailureDetector& detector() { return detector_; }
 
   // Call when this manager becomes the leader.
   void start() { detector_.start(); }

@@ -37,6 +37,10 @@ void FailureDetector::stop() {
   timer_.cancel();
 }
 
+void FailureDetector::note_crowd() {
+  if (queue_.leading()) leases_.note_arrival(base::mono_now());
+}
+
 void FailureDetector::grant(model::NodeId node) {
   leases_.admit(node, base::mono_now());
   arm_timer();

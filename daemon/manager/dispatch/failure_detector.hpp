@@ -41,6 +41,8 @@ class FailureDetector {
   // Fails unless a majority confirms this leader, even if the request changes nothing. A deposed
   // leader would send the node older assignments than it has.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
+  // A node may have been turned away because too many dial at once.
+  void note_crowd();
   void forget(model::NodeId node) { leases_.forget(node); }
   // Call when the cluster's row or the number of nodes may have changed.
   void update_timing() { leases_.set_timing(timing_of(queue_.store())); }

@@ -143,7 +143,12 @@ TEST_CASE("no lease expires while a crowd of nodes opens sessions") {
     return leader.deaths.at(2);
   };
   SECTION("it expires once the crowd has passed") {
-    CHECK(death_with_sessions(10ms, 10s) == 12s);
+    CHECK(death_with_sessions(10ms, 10s) == 14s);
+  }
+  SECTION("nodes that are turned away are a crowd too") {
+    for (; leader.now <= 10s; leader.run_until(leader.now + 10ms))
+      leader.leases.note_arrival(leader.now);
+    CHECK(death_with_sessions(1s, 0s) == 14s);
   }
   SECTION("an endless crowd doesn't hide a death") {
     CHECK(death_with_sessions(10ms, 50s) == 23s);
