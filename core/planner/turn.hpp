@@ -17,8 +17,8 @@
 
 namespace skep::planner {
 
-// In reads (core/store/budget.hpp): about a thousand new tasks, or ten milliseconds.
-inline constexpr size_t kTurnReads = 6000;
+// In reads (core/store/budget.hpp): about 600 new tasks, or ten milliseconds.
+inline constexpr size_t kTurnReads = 3000;
 
 // What one module may still do in this turn.
 struct Turn {
