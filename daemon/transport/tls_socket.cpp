@@ -107,8 +107,12 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
     if (result == 1) break;
   }
   SSL_set0_rbio(session_, new_bio());
-  if (code) co_return fail(handshake_error(code));
-  co_return Status{};
+  if (!code) co_return Status{};
+  // Closing with unread bytes would reset the connection, and the peer might never read the alert.
+  std::string unread(kReceiveBytes, 0);
+  boost::system::error_code ignored;
+  socket_.read_some(asio::buffer(unread), ignored);
+  co_return fail(handshake_error(code));
 }
 
 Error TlsSocket::handshake_error(const boost::system::error_code& code) const {
