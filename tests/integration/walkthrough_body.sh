@@ -57,9 +57,9 @@ form_the_cluster() {
   line=$(type 1 swarm init --advertise-addr 10.77.0.11 | tee "$scratch/init" | join_line)
   says '^Swarm initialized: current node \([0-9a-z]{25}\) is now a manager\.$' cat "$scratch/init"
   says '^ID +HOSTNAME +STATUS +AVAILABILITY +MANAGER STATUS +ENGINE VERSION$' type 1 node ls
-  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+$" type 1 node ls
+  says "^[0-9a-z]{25} \* +${prefix}1 +Ready +Active +Leader +[0-9.]+(-rc[0-9]+)?$" type 1 node ls
   says '^This node joined a swarm as a worker\.$' paste 2 "$line"
-  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+$"
+  wait_until 5 node_shows "^[0-9a-z]{25}   +${prefix}2 +Ready +Active +[0-9.]+(-rc[0-9]+)?$"
   refuses 'not a swarm manager' type 2 node ls
 
   expect "$line" join_line < <(type 1 swarm join-token worker)
