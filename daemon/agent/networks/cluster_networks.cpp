@@ -195,7 +195,7 @@ std::set<model::Port> ClusterNetworks::ingress_ports() const {
 asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
     model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
     std::set<model::Port> listening, std::vector<std::string> allowed_clients) {
-  if (!ingress_) {
+  if (!ingress_ || networks_.at(ingress_).behind()) {
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   }
   SKEP_CO_TRY_ASSIGN(HostPorts::List ports, host_ports_.claim(task, address, std::move(wanted),

@@ -454,13 +454,15 @@ asio::awaitable<Result<bool>> TaskNetworks::is_sending(model::TaskId task) {
 }
 
 bool TaskNetworks::is_backend(const model::Task& task) const {
-  return !task.addresses.empty() || !cluster_.ports_of(task).empty();
+  return !task.addresses.empty() || !cluster_.ports_of(task).empty() ||
+         (cluster_.informed() && cluster_.awaits_ports());
 }
 
 bool TaskNetworks::lost_its_service(const model::Task& task) const {
   const auto has_service = [&](const auto& network) {
     const endpoints::Table& table = network.second.table();
-    return table.find<endpoints::ServiceEntry>(task.service.bits) != nullptr;
+    return network.second.behind() ||
+           table.find<endpoints::ServiceEntry>(task.service.bits) != nullptr;
   };
   return task.desired == model::TaskState::remove && cluster_.informed() &&
          std::ranges::none_of(cluster_.all(), has_service);
