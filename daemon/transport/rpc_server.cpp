@@ -191,7 +191,7 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
   const std::optional<ConnectionSlots::Id> slot =
       slots.acquire(source, base::mono_time(), [handshake] { handshake->abort(); });
   if (!slot) {
-    if (context->options.on_crowded) context->options.on_crowded();
+    if (context->options.on_crowded && slots.held_by(source) == 0) context->options.on_crowded();
     log("connection from " + caller.remote_address + " refused: too many handshakes in progress");
     co_return;
   }
