@@ -58,8 +58,11 @@ class AssignmentFeed {
   // Records an applied change's effect on this node. Returns true if there is something to send.
   // Must get every change of the node's row, tasks and volumes, and at first its volumes as new rows.
   bool follow(const store::RowChange& change);
-  // Keeps back the unsent changes of a task, and any further ones, until release().
-  void defer(model::TaskId task) { deferred_.insert(dirty_.extract(task)); }
+  // Keeps back the unsent changes of a task, and any further ones, until release(). A task that
+  // this stream hasn't sent yet is never kept back, or the full state would lack it.
+  void defer(model::TaskId task) {
+    if (dirty_.at(task)) deferred_.insert(dirty_.extract(task));
+  }
   void release(model::TaskId task) { dirty_.insert(deferred_.extract(task)); }
 
   // The next serialised AssignmentsItem, or nullopt if the node is up to date.

@@ -425,6 +425,22 @@ TEST_CASE_METHOD(FedNode, "few nodes get a large state at a time, but slow ones 
   CHECK(served == 100);
 }
 
+TEST_CASE_METHOD(FedNode, "a task that is stopped during a full state is still part of it") {
+  constexpr uint32_t kTasks = 4000;
+  std::vector<store::Change> tasks;
+  for (uint32_t number = 1; number <= kTasks; ++number)
+    tasks.push_back(store::upsert(task(number, here)));
+  apply(std::move(tasks));
+  FeedSources sources(rows);
+  AssignmentFeed feed(sources, 1, here.id);
+  rpc::AssignmentsItem all;
+  REQUIRE(all.ParseFromString(*feed.next()));
+  REQUIRE(all.upsert_size() < int{kTasks});
+  feed.defer(task(kTasks, here).id);
+  while (feed.more()) REQUIRE(all.MergeFromString(*feed.next()));
+  CHECK(all.upsert_size() == int{kTasks});
+}
+
 TEST_CASE_METHOD(FedCrowd, "nodes that don't read hold a bounded number of bytes") {
   web.name.resize(200'000, 'w');
   apply({store::upsert(web)});
