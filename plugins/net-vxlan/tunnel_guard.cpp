@@ -49,7 +49,7 @@ void TunnelGuard::load(Ports ports) {
 void TunnelGuard::save() {
   std::string text;
   if (nodes_.entries().size() > 1 && !cluster_ports().empty()) {
-    text = commands_ + element_commands("add", written_.addresses) +
+    text = commands_ + element_commands("add", wanted_addresses()) +
            closing_commands(table_, "@ports") + "add rule " + table_ +
            " departures meta skuid != 0 drop\n";
     if (text == saved_) return;
