@@ -181,6 +181,10 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
                        .done_of_nine = number});
     }
   }
+  const auto has_error = [](const auto& entry) { return !entry.second->error.empty(); };
+  const auto troubled = std::ranges::find_if(chosen, has_error);
+  if (wanted > kTaskLinesMax && troubled != chosen.end())
+    lines.push_back({.name = "task error", .text = one_line(troubled->second->error)});
   if (!complete_) {
     lines.push_back(overall(running, wanted, rolling_back_));
     complete_ = running == wanted;
@@ -197,7 +201,8 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   if (view.update_message.starts_with(model::kWaitsForService) ||
       view.update_message == model::kRebalanceInProgress)
     return {.lines = {{.name = "overall progress", .text = view.update_message}}};
-  if (converged_at_ && now - *converged_at_ >= view.monitor) {
+  draw_tasks(view, step.lines);
+  if (complete_ && converged_at_ && now - *converged_at_ >= view.monitor) {
     step.lines.push_back({.name = "verify", .text = "Service " + view.service + " converged"});
     if (view.update_state == "rollback_completed") {
       step.lines.push_back({.name = "rollback", .text = view.update_message});
@@ -205,7 +210,6 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
     step.end = ProgressEnd::succeeded;
     return step;
   }
-  draw_tasks(view, step.lines);
   if (complete_) {
     if (!converged_at_) converged_at_ = now;
     const int64_t wait_ns = (view.monitor - (now - *converged_at_)).count();

@@ -69,6 +69,19 @@ TEST_CASE("a converged service whose tasks are all gone is not converged") {
   CHECK_FALSE(progress.converged());
 }
 
+// Regression: a rollback restored a shorter monitor time, which ended the wait at once.
+TEST_CASE("the poll that ends the monitor time must find the tasks running too") {
+  Progress progress;
+  (void)progress.step(view_of(1, {"running"}), {0});
+  CHECK(progress.step(view_of(1, {"ready"}), {6 * kSecond}).end == ProgressEnd::waiting);
+}
+
+TEST_CASE("a service with too many tasks for a line each still says why it is stuck") {
+  ProgressView view = view_of(21, {"pending"});
+  view.tasks[0].error = "no suitable node";
+  CHECK(line_of(Progress().step(view, {0}), "task error") == "no suitable node");
+}
+
 TEST_CASE("tasks on dead nodes don't count") {
   ProgressView view = view_of(1, {"running"});
   view.live_nodes.clear();
