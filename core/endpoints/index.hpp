@@ -32,7 +32,7 @@ class Index {
   // Requires: the view already reflects `changes`.
   std::vector<Change> follow(const std::vector<store::RowChange>& changes,
                              size_t step_rows = kStepRows);
-  // Whether steps remain. If so, call follow() again soon, without changes if there are none.
+  // Whether steps remain. If so, call follow() again soon, even with an empty list.
   bool busy() const;
   // Whether the rows that existed at the start have all been read.
   bool loaded() const { return loaded_; }

@@ -129,7 +129,7 @@ class Table {
                             [](const Item& item, const Key& k) { return item.first < k; });
   }
 
-  // The first page whose bound is not less than `key`; one past the end if there is none.
+  // The first page whose bound is at least `key`, or else one past the end.
   size_t page_of(const Key& key) const {
     const auto it = std::lower_bound(pages_.begin(), pages_.end(), key,
                                      [](const Link& link, const Key& k) { return link.bound < k; });

@@ -165,7 +165,7 @@ void TunnelGuard::write_addresses() {
     if (!commands.empty()) nftables_.run(commands);
     written_.addresses = std::move(wanted);
   } catch (const sdk::Failure&) {
-    write();  // Somebody has changed the table. A lasting error is thrown here.
+    write();  // Another program changed the table. A lasting error is thrown here.
   }
 }
 

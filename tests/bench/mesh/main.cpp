@@ -1,6 +1,6 @@
 // One real node, with real drivers and a real container, that is told of a large cluster.
 //
-// There are 10 000 nodes, 1 000 published services of which one has 100 000 tasks, and an overlay
+// There are 10 000 nodes, 1 000 published services (one with 100 000 tasks), and an overlay
 // of 60 000 tasks. other_nodes.sh answers for all of them. CPU time is this process's, which
 // includes the drivers and their work in the kernel, but not skep-dns.
 // SPDX-License-Identifier: Apache-2.0

@@ -43,7 +43,7 @@ class LightAgent {
   // The node dies with its tasks. It tells the managers nothing.
   ~LightAgent();
 
-  // Lets one running task of the service fail. Returns false if there is none here.
+  // Lets one running task of the service fail. Returns false if this agent runs none.
   bool fail_task(const std::string& service);
   // Drops the connection, and dials again at once.
   void reconnect();

@@ -61,7 +61,7 @@ struct FedNode {
             .status = {.state = model::TaskState::running, .local_address = {0xac1e0000 + number}},
             .addresses = {{net.id, {{0x0a010000 + number}, 16}}}};
   }
-  // Lets the pacer finish its work, and passes on one item. Returns its size; 0 if there is none.
+  // Lets the pacer finish its work, and passes on one item. Returns its size, or 0 without an item.
   size_t deliver_item() {
     while (pacer->turn(now += Pacer::kPause)) continue;
     const std::optional<std::string> text = pacer->take(stream);
