@@ -13,6 +13,8 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 
+#include "daemon/transport/server_turns.hpp"
+
 namespace skep::transport {
 namespace {
 
@@ -38,11 +40,13 @@ void Connection::start(OnFrame on_frame, OnClosed on_closed) {
 }
 
 void Connection::read(std::shared_ptr<Listener> listener) {
-  socket_->tcp().async_wait(asio::socket_base::wait_read,
-                            [self = shared_from_this(), listener = std::move(listener)](
-                                const boost::system::error_code& code) mutable {
-                              self->take(std::move(listener), code);
-                            });
+  auto on_ready = [self = shared_from_this(),
+                   listener = std::move(listener)](const boost::system::error_code& code) mutable {
+    const std::shared_ptr<ServerTurns> turns = self->limits_.turns.lock();
+    if (!turns || code) return self->take(std::move(listener), code);
+    turns->read([self, listener] { self->take(listener, {}); });
+  };
+  socket_->tcp().async_wait(asio::socket_base::wait_read, std::move(on_ready));
 }
 
 void Connection::take(std::shared_ptr<Listener> listener, boost::system::error_code code) {

@@ -31,6 +31,8 @@
 
 namespace skep::transport {
 
+class ServerTurns;
+
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   static constexpr size_t kQueueBytesMax = 16 * 1024 * 1024;
@@ -45,6 +47,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     uint32_t frame_bytes_max = kFrameBytesMax;  // of incoming frames
     size_t queue_bytes_max = kQueueBytesMax;
     bool back_pressure = false;
+    std::weak_ptr<ServerTurns> turns{};  // if set, each read waits for its turn
   };
 
   // Requires a completed handshake.

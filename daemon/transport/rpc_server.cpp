@@ -17,7 +17,7 @@
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
-#include "daemon/transport/handshake_turns.hpp"
+#include "daemon/transport/server_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
 
 namespace skep::transport {
@@ -29,7 +29,7 @@ constexpr std::chrono::milliseconds kAcceptPause{100};
 constexpr int kAcceptsMax = 128;
 // A client's second message may come in pieces. One that needs more steps loses its precedence.
 constexpr int kHandshakeStepsMax = 4;
-constexpr Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
+const Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
                                                  .queue_bytes_max = 128 * 1024,
                                                  .back_pressure = true};
 // The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
@@ -77,7 +77,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
         acceptor_(loop_),
         handshake_slots_(context->options.handshakes),
         manager_handshake_slots_(context->options.handshakes),
-        turns_(std::make_shared<HandshakeTurns>(loop_)),
+        turns_(std::make_shared<ServerTurns>(loop_)),
         anonymous_slots_(std::make_shared<ConnectionSlots>(context->options.anonymous)),
         member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 
@@ -115,7 +115,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
   bool stopped_ = false;
   ConnectionSlots handshake_slots_;
   ConnectionSlots manager_handshake_slots_;
-  std::shared_ptr<HandshakeTurns> turns_;
+  std::shared_ptr<ServerTurns> turns_;
   std::shared_ptr<ConnectionSlots> anonymous_slots_;
   std::shared_ptr<ConnectionSlots> member_slots_;
   std::set<std::shared_ptr<Handshake>> handshakes_;
@@ -239,8 +239,9 @@ void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
     boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds
     secured->tcp().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes), ignored);
   }
-  const auto connection = std::make_shared<CountedConnection>(
-      std::move(secured), anonymous ? kAnonymousLimits : Connection::Limits());
+  Connection::Limits limits = anonymous ? kAnonymousLimits : Connection::Limits();
+  if (anonymous || caller.identity->role == model::NodeRole::worker) limits.turns = turns_;
+  const auto connection = std::make_shared<CountedConnection>(std::move(secured), limits);
   if (anonymous && !connection->acquire_slot(anonymous_slots_, source)) {
     log("connection from " + caller.remote_address + " refused: too many without a certificate");
     return;

@@ -7,7 +7,7 @@
 
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/async/signal.hpp"
-#include "daemon/transport/handshake_turns.hpp"
+#include "daemon/transport/server_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
 #include "tests/unit/transport/world.hpp"
 
@@ -151,7 +151,7 @@ TEST_CASE("a manager gets through when nodes hold all slots for handshakes") {
 
 TEST_CASE("a busy server takes managers first, then begun handshakes, then the newest") {
   asio::io_context loop;
-  const auto turns = std::make_shared<HandshakeTurns>(loop.get_executor());
+  const auto turns = std::make_shared<ServerTurns>(loop.get_executor());
   std::list<async::Signal> signals;
   std::vector<uint64_t> order;
   for (uint64_t n = 1; n <= 100; ++n) {
@@ -161,8 +161,40 @@ TEST_CASE("a busy server takes managers first, then begun handshakes, then the n
   }
   loop.run();
   REQUIRE(order.size() == 100);
-  const auto waited = order.begin() + HandshakeTurns::kStepsPerIteration;
+  const auto waited = order.begin() + ServerTurns::kStepsPerIteration;
   CHECK(std::vector(waited, waited + 4) == std::vector<uint64_t>{50, 60, 100, 99});
+}
+
+// Regression: 10 000 nodes that hung up together delayed raft so long that the leader changed.
+TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
+  constexpr size_t kCrowd = 400;
+  Flood flood;
+  const NodeCredentials manager = flood.world.node(2, model::NodeRole::manager);
+  std::optional<size_t> served_before;
+  flood.server->handle_promptly(Method::get_root, [&](const Caller& caller, const std::string&) {
+    if (caller.identity->role == model::NodeRole::manager) served_before = flood.calls;
+    return std::to_string(++flood.calls);
+  });
+  for (size_t i = 0; i < kCrowd; ++i) REQUIRE(flood.serves_worker(3 + i));
+  REQUIRE(flood.serves(manager));
+  size_t answered = 0;
+  for (const auto& client : flood.clients) {
+    asio::co_spawn(flood.world.loop, client->call(Method::get_root, "", 1min),
+                   [&](const std::exception_ptr&, const auto& answer) { answered += !!answer; });
+  }
+  flood.world.until([&] { return answered == kCrowd + 1; });
+  CHECK(served_before.value() <= ServerTurns::kReadsPerIteration);
+}
+
+TEST_CASE("a server reports a crowd only for a refused address that has no handshake") {
+  int crowds = 0;
+  Flood flood([&](ServerOptions& options) {
+    options.handshakes = {2, 1, 1, 1h};
+    options.on_crowded = [&] { ++crowds; };
+  });
+  for (const char* address : {"127.0.0.2", "127.0.0.3", "127.0.0.3"}) flood.connect_from(address);
+  CHECK_FALSE(flood.serves_worker(2));
+  CHECK(crowds == 1);
 }
 
 TEST_CASE("work on many peers leaves the loop to others between its steps") {

@@ -1,0 +1,93 @@
+// Decides which connections a server works on when it can't keep up with all of them.
+//
+// A step of a handshake takes most of a millisecond, so only a few run in each iteration of the
+// loop. The others wait. Managers go first, so that an election gets through a crowd of nodes. Then
+// come handshakes that have begun, so that no work is lost. Of the rest the newest goes first: in
+// the order of arrival, each would get its turn just when its client gives up.
+//
+// The kernel reports ready sockets in the order of arrival, and Asio takes 128 in each iteration.
+// Raft's sockets and all timers wait in that same line. So while the line is long, the workers'
+// reads are only collected. That ends soon, since a connection has one read at a time.
+//
+// A server that isn't busy delays nothing. Runs on the loop; own it with a shared_ptr.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <boost/asio/post.hpp>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <utility>
+
+#include "daemon/base/async/signal.hpp"
+
+namespace skep::transport {
+
+class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
+ public:
+  static constexpr int kStepsPerIteration = 12;
+  static constexpr int kReadsPerIteration = 192;
+  // With this many new reads in one iteration, more are likely to wait in the kernel.
+  static constexpr int kReadsOfLongLine = 96;
+
+  // The highest goes first.
+  struct Rank {
+    bool manager = false;
+    bool begun = false;
+    uint64_t arrival = 0;
+    auto operator<=>(const Rank&) const = default;
+  };
+
+  explicit ServerTurns(boost::asio::any_io_executor loop) : loop_(std::move(loop)) {}
+
+  // Returns when a step of a handshake may run. To give up earlier, notify `wake`.
+  // Requires: no waiter has `rank`.
+  boost::asio::awaitable<void> wait(Rank rank, async::Signal& wake) {
+    refill_soon();
+    if (steps_left_-- > 0) co_return;
+    steps_[rank] = &wake;
+    co_await wake.changed();
+    steps_.erase(rank);
+  }
+
+  // Runs the read of a ready socket, now or in a later iteration. Reads keep their order.
+  void read(std::function<void()> work) {
+    refill_soon();
+    ++new_reads_;
+    if (reads_left_-- > 0) return work();
+    reads_.push_back(std::move(work));
+  }
+
+ private:
+  void refill_soon() {
+    if (std::exchange(refill_posted_, true)) return;
+    boost::asio::post(loop_, [self = shared_from_this()] { self->refill(); });
+  }
+  void refill() {
+    refill_posted_ = false;
+    const bool collecting = std::exchange(new_reads_, 0) >= kReadsOfLongLine;
+    if (collecting || !steps_.empty() || !reads_.empty()) refill_soon();
+    steps_left_ = collecting ? 0 : kStepsPerIteration;
+    reads_left_ = collecting ? 0 : kReadsPerIteration;
+    for (; steps_left_ > 0 && !steps_.empty(); --steps_left_)
+      steps_.extract(std::prev(steps_.end())).mapped()->notify();
+    for (; reads_left_ > 0 && !reads_.empty(); --reads_left_) {
+      const std::function<void()> work = std::move(reads_.front());
+      reads_.pop_front();
+      work();
+    }
+  }
+
+  boost::asio::any_io_executor loop_;
+  bool refill_posted_ = false;
+  // These three count in the current iteration.
+  int steps_left_ = kStepsPerIteration;
+  int reads_left_ = kReadsPerIteration;
+  int new_reads_ = 0;
+  // What waits.
+  std::map<Rank, async::Signal*> steps_;
+  std::deque<std::function<void()>> reads_;
+};
+
+}  // namespace skep::transport
