@@ -24,6 +24,7 @@ struct MembershipFile {
   std::string data_path_address;  // the IPv4 address that the node claims for its tunnels; or empty
   // For each of the node's addresses above, the interface whose first address it was, if any.
   std::map<std::string, std::string> interfaces;
+  std::chrono::milliseconds spread{};  // paces the node's dials (core/dispatcher/timing.hpp)
 };
 
 Status save_membership(const std::filesystem::path& file, const MembershipFile& membership);

@@ -43,6 +43,7 @@ void NodeSession::start(transport::NodeCredentials credentials,
   options.credentials = std::move(credentials);
   options.managers = managers.empty() ? addresses_.get().managers : managers;
   options.generation = addresses_.get().generation;
+  options.spread = addresses_.get().spread;
   // A manager reaches itself over loopback, regardless of its network link.
   options.own_address = own_address(addresses_.get().listen_address);
   if (manager_.running()) {
@@ -185,6 +186,7 @@ agent::SessionEvents NodeSession::session_events() {
   events.on_generation = [this](raft::Generation generation) {
     return generation_changed(generation);
   };
+  events.on_spread = [this](std::chrono::milliseconds spread) { spread_changed(spread); };
   events.on_refused = [this](const Error& why) {
     state_.set_error(why.message);
     base::log_error("node", "the cluster refuses this node: " + why.message);
@@ -220,6 +222,13 @@ void NodeSession::managers_changed(std::vector<agent::ManagerAddress> managers) 
   if (!saved) {
     base::log_warning("node", "saving the managers' addresses: " + saved.error().message);
   }
+}
+
+void NodeSession::spread_changed(std::chrono::milliseconds spread) {
+  MembershipFile updated = addresses_.get();
+  updated.spread = spread;
+  const Status saved = addresses_.commit(std::move(updated));
+  if (!saved) base::log_warning("node", "saving the cluster's timing: " + saved.error().message);
 }
 
 Status NodeSession::generation_changed(raft::Generation generation) {

@@ -75,6 +75,7 @@ class NodeSession {
   model::NodeDescription description() const;
   agent::SessionEvents session_events();
   void managers_changed(std::vector<agent::ManagerAddress> managers);
+  void spread_changed(std::chrono::milliseconds spread);
   Status generation_changed(raft::Generation generation);
   Status certificate_changed(const transport::NodeCredentials& fresh);
 

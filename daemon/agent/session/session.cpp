@@ -148,7 +148,8 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   }
   void take_timing(Link& link, uint32_t beat_ms, uint32_t spread_ms) {
     if (beat_ms > 0) link.beat = milliseconds(std::clamp(beat_ms, kBeatMinMs, kBeatMaxMs));
-    spread = milliseconds(std::min(spread_ms, kBeatMaxMs));
+    const milliseconds told(std::min(spread_ms, kBeatMaxMs));
+    if (std::exchange(spread, told) != told && events.on_spread && !stopped) events.on_spread(told);
   }
   milliseconds status_deadline() const { return kStatusDeadline + spread * kSpreadsPerStatus; }
   asio::awaitable<Error> serve(LinkPtr link);
@@ -203,10 +204,10 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
   std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
   int64_t last_turn = 0;
-  milliseconds spread{};        // as a manager last said
-  std::string presumed_leader;  // its address
-  int spreads_per_pause = 1;    // grows while managers turn it away
-  int leader_retries = 0;       // left, if it takes no connection
+  milliseconds spread = options.spread;  // as a manager last said
+  std::string presumed_leader;           // its address
+  int spreads_per_pause = 1;             // grows while managers turn it away
+  int leader_retries = 0;                // left, if it takes no connection
   base::MonoTime next_dial;
   bool started = false;
   bool stopped = false;

@@ -67,6 +67,7 @@ struct SessionOptions {
   // The last known generation of the manager group. The node rejects an abandoned generation, whose
   // managers may have returned unaware that they were replaced.
   raft::Generation generation;
+  std::chrono::milliseconds spread{};  // as a manager last said (core/dispatcher/timing.hpp)
   model::NodeDescription description;
   uint64_t seed = 0;  // for the backoff jitter
   std::chrono::milliseconds pause_min{100};
@@ -89,6 +90,9 @@ struct SessionEvents {
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
   // Called when the managers have a newer generation. Must persist it before returning.
   std::function<Status(raft::Generation)> on_generation;
+  // Called when the spread changes. The callback should persist it: after a power cut, all nodes dial
+  // before a manager can tell them.
+  std::function<void(std::chrono::milliseconds)> on_spread;
   // Called when a manager rejects this node because it was removed, its description is too large, or its certificate isn't
   // accepted. Not called again until a session has been established. The session keeps retrying.
   std::function<void(const Error&)> on_refused;

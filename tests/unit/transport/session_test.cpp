@@ -49,6 +49,7 @@ struct Stage {
   int streams = 0;
   uint32_t away_ms = 0;
   uint32_t spread_ms = 0;
+  std::chrono::milliseconds saved_spread{};  // by the node
   std::string hostname;
   std::map<std::string, int> states;  // task id bytes -> last state reported
 
@@ -161,6 +162,7 @@ struct Stage {
     agent::SessionOptions options;
     options.own_address = own_address;
     options.credentials = worker;
+    options.spread = saved_spread;
     options.managers = {{model::NodeId{}, "127.0.0.1:" + std::to_string(port)}};
     options.description.hostname = "first";
     options.pause_min = std::chrono::milliseconds(5);
@@ -176,6 +178,7 @@ struct Stage {
       generations.push_back(seen);
       return {};
     };
+    events.on_spread = [this](std::chrono::milliseconds spread) { saved_spread = spread; };
     events.on_refused = [this](const Error& why) { refusals.push_back(why); };
     events.on_connected = [this](bool up, const std::string&) { connections.push_back(up); };
     auto made =
@@ -250,6 +253,23 @@ TEST_CASE("in a large cluster a node that loses its session tries the same manag
   stage.world.until([&] { return stage.sessions == 2; });
   stage.silent[0].non_blocking(true);
   CHECK_THROWS(stage.silent[0].accept());  // nobody has dialled it
+}
+
+TEST_CASE("a restarted node of a large cluster pauses long when a manager turns it away") {
+  Stage stage;
+  stage.spread_ms = 100;
+  stage.serve();
+  auto session = stage.session();
+  stage.world.until([&] { return stage.beats >= 2; });
+  session.reset();
+  asio::ip::tcp::acceptor& busy = stage.silent.emplace_back(
+      stage.world.loop, asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
+  stage.port = busy.local_endpoint().port();
+  session = stage.session();
+  const base::MonoTime began = base::mono_time();
+  for (int dial = 0; dial <= 10; ++dial) stage.world.run(busy.async_accept(asio::use_awaitable));
+  // Without longer pauses, each would last at most the spread and `pause_max`.
+  CHECK(base::mono_time() - began > std::chrono::milliseconds(10 * (100 + 20)));
 }
 
 // Regression: a manager with a new address led, and looked for itself at the old one.
