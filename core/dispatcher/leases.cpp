@@ -66,10 +66,14 @@ Expiry Leases::expire(Instant now) {
   const Instant time = attentive_time(now);
   const auto one_is_due = [&] { return !by_expiry_.empty() && next_expiry() <= time; };
   Expiry result;
+  if (extended_.empty()) wide_outage_ = false;
   if (one_is_due()) result.extended = extend_if_most_are_silent(time);
   while (one_is_due() && result.expired.size() < kExpiriesMax) {
-    result.expired.push_back(by_expiry_.begin()->second);
-    forget(result.expired.back());
+    const model::NodeId node = result.expired.emplace_back(by_expiry_.begin()->second);
+    wide_outage_ |= extended_.size() >= kWideOutageNodesMin &&
+                    100 * extended_.size() > kWideOutagePercent * expires_.size();
+    if (wide_outage_ && extended_.contains(node)) result.in_wide_outage.insert(node);
+    forget(node);
   }
   std::ranges::sort(result.expired);
   return result;

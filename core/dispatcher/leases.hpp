@@ -8,7 +8,7 @@
 //   - It calls this class at least ten times per heartbeat. A longer gap is lag (a paused machine, a
 //     busy event loop), during which it read no heartbeats. Leases don't run down during lag.
 //   - If most nodes fall silent together, its own link is the likelier cause. Their leases are
-//     extended, once.
+//     extended, once. If nearly all stay silent, that is reported as a *wide outage*.
 //   - While a crowd of nodes opens sessions, a silent one may be waiting for its turn. No lease
 //     expires until the crowd has passed. A cluster without a spread (timing.hpp) has no crowds.
 //
@@ -35,6 +35,11 @@ using Instant = std::chrono::nanoseconds;
 inline constexpr int kChecksPerBeat = 10;
 // The extension when most nodes are silent. With the lease it makes Docker's usual 13 s.
 inline constexpr int kBeatsOfSuspicion = 10;
+// A wide outage takes at least this many nodes, and more than this share of all.
+inline constexpr size_t kWideOutageNodesMin = 10;
+inline constexpr size_t kWideOutagePercent = 75;
+// How long its tasks wait for their nodes. Machines can boot in that time.
+inline constexpr std::chrono::minutes kWideOutageGrace{5};
 // Sessions that begin closer together than this, on average, are a crowd.
 inline constexpr std::chrono::milliseconds kCrowdGap{50};
 // A node that a busy manager turns away pauses longer each time, up to this many spreads.
@@ -49,8 +54,9 @@ inline constexpr size_t kExpiriesMax = 128;
 
 // The result of one check. Both lists are in id order.
 struct Expiry {
-  std::vector<model::NodeId> expired;   // their leases are removed
-  std::vector<model::NodeId> extended;  // most nodes are silent, so these got more time
+  std::vector<model::NodeId> expired;      // their leases are removed
+  std::vector<model::NodeId> extended;     // most nodes are silent, so these got more time
+  std::set<model::NodeId> in_wide_outage;  // some of the expired
 };
 
 class Leases {
@@ -88,6 +94,7 @@ class Leases {
   std::map<model::NodeId, Instant> expires_;
   std::set<std::pair<Instant, model::NodeId>> by_expiry_;  // the same leases, earliest first
   std::set<model::NodeId> extended_;                       // and not heard since
+  bool wide_outage_ = false;                               // of those nodes
 };
 
 }  // namespace skep::dispatcher

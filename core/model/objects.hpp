@@ -259,7 +259,8 @@ struct NodeStatus {
   NodeState state = NodeState::unknown;
   std::string message;
   std::string address;  // as the managers see it
-  // The daemon shut down cleanly and is expected back by this time. Zero: not set.
+  // The node is expected back by this time: its daemon shut down cleanly, or it went down in a wide
+  // outage. Zero: not set.
   WallTime away_until;
   // The leader's time when the node's lease ran out. Zero: it isn't down, or it left the cluster.
   WallTime down_since;

@@ -40,13 +40,14 @@ bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
 }
 
 // The label is read from the service's current spec, so changing it affects a wait in progress.
-model::Nanoseconds grace_of(const store::View& view, const Task& task) {
+model::WallTime end_of_grace(const store::View& view, const Task& task,
+                             const model::NodeStatus& node) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
   const auto label = model::node_loss_grace(view.spec_of(*service)->labels).value_or(std::nullopt);
-  if (label) return *label;
-  return keeps_data(task, *view.spec_of(task)) ? model::kNodeLossGraceDefault
-                                               : model::Nanoseconds(0);
+  if (label) return node.down_since + *label;
+  if (!keeps_data(task, *view.spec_of(task))) return node.away_until;
+  return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
 std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task& task) {
@@ -185,7 +186,7 @@ void Evictions::check_on_down_node(store::Draft& draft, const Task& task, const 
                                    model::WallTime now) {
   // A node that left, or that the operator drained, isn't expected to go on with its tasks.
   const bool may_return = node.status.down_since && !is_drained(node);
-  const model::WallTime end = node.status.down_since + grace_of(draft, task);
+  const model::WallTime end = end_of_grace(draft, task, node.status);
   if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
   Task lost = task;
   lost.lost_node = may_return && task.desired == TaskState::running;

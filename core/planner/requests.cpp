@@ -439,11 +439,12 @@ void node_away(store::Draft& draft, model::NodeId id, model::WallTime until) {
   draft.put(updated);
 }
 
-void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now) {
+void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
+                 model::WallTime away_until) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node || node->status.state == NodeState::down) return;
   model::Node updated = *node;
-  updated.status = {NodeState::down, "heartbeat failure", node->status.address, {}, now};
+  updated.status = {NodeState::down, "heartbeat failure", node->status.address, away_until, now};
   updated.guests.clear();
   draft.put(updated);
 }

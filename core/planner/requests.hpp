@@ -95,8 +95,10 @@ Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certi
 // unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);
 // Marks the node DOWN because its lease ran out at `now`. It may still run its tasks, so those with
-// data get a grace period. No-op for a node that is unknown or down.
-void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now);
+// data get a grace period. With `away_until`, all its tasks wait until then. No-op for a node that
+// is unknown or down.
+void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
+                 model::WallTime away_until = {});
 // Marks the node DOWN because it left the cluster. Its tasks are replaced at once.
 void node_left(store::Draft& draft, model::NodeId id);
 

@@ -27,6 +27,14 @@ std::string name_of(const model::Node& node) {
   return node.description.hostname.empty() ? node.id.str() : node.description.hostname;
 }
 
+std::string why_down(const model::NodeStatus& status, model::WallTime now) {
+  if (!status.down_since) return status.message;
+  if (status.away_until <= now) return "the managers no longer hear from it";
+  const auto left = std::chrono::ceil<std::chrono::minutes>(status.away_until - now);
+  return "most nodes went down together, so its tasks wait up to " + std::to_string(left.count()) +
+         " min for it; drain it to move them now";
+}
+
 // The references must outlive this object.
 class Assessment {
  public:
@@ -104,8 +112,7 @@ class Assessment {
       if (node->spec.availability == model::NodeAvailability::drain) {
         ++drained;
       } else if (node->status.state == model::NodeState::down) {
-        add(Check::nodes, *node, "is down",
-            node->status.down_since ? "the managers no longer hear from it" : node->status.message);
+        add(Check::nodes, *node, "is down", why_down(node->status, facts_.now));
       } else if (!node->description.trouble.empty()) {
         add(Check::nodes, *node,
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",

@@ -90,8 +90,11 @@ void FailureDetector::expire_leases() {
     const store::Row<model::Node> row = queue_.store().node(node);
     if (!row || row->status.state == model::NodeState::down) continue;
     ++expiries_;
-    queue_.post([&queue = queue_, node](store::Draft& draft) {
-      planner::node_silent(draft, node, queue.now());
+    model::WallTime away_until;
+    if (expiry.in_wide_outage.contains(node))
+      away_until = queue_.now() + dispatcher::kWideOutageGrace;
+    queue_.post([&queue = queue_, node, away_until](store::Draft& draft) {
+      planner::node_silent(draft, node, queue.now(), away_until);
       return Status{};
     });
     // Keep checking the node until its down state is committed.

@@ -24,10 +24,12 @@ struct LeaseHolder {
   void run_until(Instant end) {
     for (; now < end; now += 10ms) {
       if (const auto due = leases.next_check(); due && *due <= now) {
-        for (const model::NodeId node : leases.expire(now).expired) deaths[node.bits.low] = now;
+        const dispatcher::Expiry expiry = leases.expire(now);
+        for (const model::NodeId node : expiry.expired) deaths[node.bits.low] = now;
+        in_wide_outage += expiry.in_wide_outage.size();
       }
       for (const uint64_t node : beating) {
-        if (now % 1s == 200ms * node) leases.renew({{1, node}}, now);
+        if (now % 1s == 200ms * node % 1s) leases.renew({{1, node}}, now);
       }
     }
   }
@@ -36,6 +38,7 @@ struct LeaseHolder {
   Instant now{};
   std::set<uint64_t> beating;
   Deaths deaths;
+  size_t in_wide_outage = 0;
 };
 
 }  // namespace
@@ -96,6 +99,24 @@ TEST_CASE("when most nodes fall silent together, the leader waits ten heartbeats
     leader.run_until(30s);
     CHECK(leader.deaths == Deaths{{1, 9200ms}});
   }
+}
+
+TEST_CASE("an outage is wide if ten nodes and more than three quarters stay silent") {
+  const auto in_wide_outage = [](uint64_t nodes, uint64_t returning) {
+    LeaseHolder leader(nodes);
+    leader.run_until(2s);
+    leader.beating.clear();
+    leader.run_until(10s);
+    for (uint64_t node = 0; node < returning; ++node) leader.beating.insert(node);
+    leader.run_until(30s);
+    leader.beating.clear();  // the rest is too few for another one
+    leader.run_until(60s);
+    CHECK(leader.deaths.size() == nodes);
+    return leader.in_wide_outage;
+  };
+  CHECK(in_wide_outage(20, 4) == 16);
+  CHECK(in_wide_outage(20, 5) == 0);
+  CHECK(in_wide_outage(10, 1) == 0);
 }
 
 TEST_CASE("a node that announces downtime keeps its lease that long") {

@@ -261,6 +261,31 @@ TEST_CASE("more tasks than the managers can hold are refused with the limit, and
   CHECK_FALSE(world.scale(a, 900'001));
 }
 
+// Regression: the few nodes that were left, or came back first, got all tasks.
+TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
+  using Spread = std::map<size_t, size_t>;
+  World world(4);
+  const model::ServiceId web = world.create("web", 4);
+  model::ServiceSpec spec = World::spec("urgent", 4);
+  spec.labels["skep.node-loss-grace"] = "0s";
+  const model::ServiceId urgent = world.create(spec);
+  world.agents_obey();
+  world.ask([&](store::Draft& draft) {
+    for (size_t i = 1; i < 4; ++i)
+      planner::node_silent(draft, world.node(i), world.now(), world.now() + 5min);
+    return 0;
+  });
+  world.forget_and_replan();
+  world.pass(4min);
+  CHECK(world.spread(urgent) == Spread{{0, 4}});
+  world.regain(1);
+  CHECK(world.spread(web) == Spread{{0, 1}, {1, 1}, {2, 1}, {3, 1}});
+  REQUIRE(world.set_availability(2, model::NodeAvailability::drain));
+  CHECK(world.spread(web) == Spread{{0, 1}, {1, 2}, {3, 1}});
+  world.pass(1min);
+  CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
+}
+
 TEST_CASE("a removed node gets a row of its own only if all managers can read it, and expires") {
   World world(4);
   store::Draft draft(world.store());
