@@ -286,6 +286,14 @@ TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
   CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
 }
 
+TEST_CASE("a node takes 10 000 tasks, and the next one waits for another node") {
+  World world(1);
+  const model::ServiceId web = world.create("web", 10'001);
+  CHECK(world.spread(web).at(0) == 10'000);
+  world.join();
+  CHECK(world.spread(web).at(1) == 1);
+}
+
 TEST_CASE("a removed node gets a row of its own only if all managers can read it, and expires") {
   World world(4);
   store::Draft draft(world.store());
