@@ -19,9 +19,6 @@ namespace skep::endpoints {
 using Topic = model::NetworkId;
 inline constexpr Topic kDirectory{};
 
-// The label that names a service's stack, as `docker stack deploy` sets it.
-inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
-
 // 192.0.2.0/24, for a stand-in. Drivers expect a subnet, but no node configures that of `ingress`.
 inline constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
 

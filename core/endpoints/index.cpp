@@ -9,8 +9,10 @@
 #include "core/model/allowed_clients.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
+#include "core/store/tags.hpp"
 #include "core/update/match.hpp"
 
 namespace skep::endpoints {
@@ -323,9 +325,8 @@ void Index::refresh_guests(const store::Row<model::Node>& before,
 // Nodes serve host-mode ports through this topic too, so one exists without an ingress network.
 void Index::find_ingress() {
   const Topic before = std::exchange(ingress_, {});
-  view_.each_network([this](const store::Row<model::Network>& network) {
-    if (network->ingress) ingress_ = network->id;
-  });
+  for (const auto& network : view_.tagged<model::Network>(store::kIngressTag))
+    ingress_ = network->id;
   if (ingress_ && std::exchange(stands_in_, false)) replace(before.bits, {});
   if (ingress_ || !view_.cluster()) return;
   stands_in_ = true;
@@ -372,7 +373,7 @@ Index::Entries Index::entries_of(const model::Service& service) const {
   Entries entries;
   const auto on = [&](Topic topic) -> ServiceEntry& {
     ServiceEntry blank{service.id, {service.name}};
-    const auto stack = spec->labels.find(kStackLabel);
+    const auto stack = spec->labels.find(model::kStackLabel);
     if (stack != spec->labels.end()) blank.stack = stack->second;
     return std::get<ServiceEntry>(entries.try_emplace(topic, std::move(blank)).first->second);
   };

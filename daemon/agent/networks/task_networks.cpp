@@ -7,6 +7,7 @@
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/stack.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/folders.hpp"
@@ -132,7 +133,7 @@ TaskNetworks::Reservation& TaskNetworks::add_reservation(const AssignedTask& tas
                                                          Endpoints endpoints) {
   const model::TaskId id = task.task.id;
   dns::Client client{id.str(), namespace_path(id)};
-  const auto stack = task.service_labels.find(endpoints::kStackLabel);
+  const auto stack = task.service_labels.find(model::kStackLabel);
   if (stack != task.service_labels.end()) client.stack = stack->second;
   if (task.spec->container.dns) client.upstreams = task.spec->container.dns->nameservers;
   client.confined = model::is_confined(*task.spec);

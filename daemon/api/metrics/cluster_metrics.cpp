@@ -3,7 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
-#include "core/endpoints/entries.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/update_state.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/lookup.hpp"
@@ -37,8 +37,8 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
                          const model::TaskCounts& counts, const TaskTroubles& troubles) {
   const auto& [pending, failure] = troubles;
   MetricLabels labels = MetricLabels().with("service", service.name);
-  if (const auto spec = store.spec_of(service); spec->labels.contains(endpoints::kStackLabel))
-    labels = labels.with("stack", spec->labels.at(endpoints::kStackLabel));
+  if (const auto spec = store.spec_of(service); spec->labels.contains(model::kStackLabel))
+    labels = labels.with("stack", spec->labels.at(model::kStackLabel));
   out.add(
       labels,
       {{"skep_service_tasks_running", counts.running, "Tasks that run on nodes that aren't down."},

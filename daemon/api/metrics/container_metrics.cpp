@@ -4,7 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
-#include "core/endpoints/entries.hpp"
+#include "core/model/stack.hpp"
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/usage/container_usage.hpp"
@@ -13,7 +13,7 @@ namespace skep::api {
 namespace {
 
 MetricLabels cadvisor_labels(const agent::Container& container) {
-  const auto stack = container.labels.find(endpoints::kStackLabel);
+  const auto stack = container.labels.find(model::kStackLabel);
   return MetricLabels()
       .with("id", "/docker/" + container.id)  // dashboards select containers by this prefix
       .with("name", container.name)
