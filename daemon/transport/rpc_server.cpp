@@ -17,8 +17,8 @@
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/address.hpp"
-#include "daemon/transport/server_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
+#include "daemon/transport/server_turns.hpp"
 
 namespace skep::transport {
 namespace {
@@ -30,8 +30,8 @@ constexpr int kAcceptsMax = 128;
 // A client's second message may come in pieces. One that needs more steps loses its precedence.
 constexpr int kHandshakeStepsMax = 4;
 const Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
-                                                 .queue_bytes_max = 128 * 1024,
-                                                 .back_pressure = true};
+                                             .queue_bytes_max = 128 * 1024,
+                                             .back_pressure = true};
 // The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
 // Fits an MTU of 1280, in both directions. On a path that drops larger packets without an ICMP error,

@@ -7,8 +7,8 @@
 
 #include "daemon/base/async/in_steps.hpp"
 #include "daemon/base/async/signal.hpp"
-#include "daemon/transport/server_turns.hpp"
 #include "daemon/transport/server_peer.hpp"
+#include "daemon/transport/server_turns.hpp"
 #include "tests/unit/transport/world.hpp"
 
 namespace skep::transport::flood_test {

@@ -266,10 +266,14 @@ TEST_CASE("a restarted node of a large cluster pauses long when a manager turns 
       stage.world.loop, asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
   stage.port = busy.local_endpoint().port();
   session = stage.session();
-  const base::MonoTime began = base::mono_time();
-  for (int dial = 0; dial <= 10; ++dial) stage.world.run(busy.async_accept(asio::use_awaitable));
-  // Without longer pauses, each would last at most the spread and `pause_max`.
-  CHECK(base::mono_time() - began > std::chrono::milliseconds(10 * (100 + 20)));
+  // Pauses are random. A usual one lasts at most the spread and `pause_max`.
+  bool paused_long = false;
+  for (int dial = 0; dial < 60 && !paused_long; ++dial) {
+    const base::MonoTime began = base::mono_time();
+    stage.world.run(busy.async_accept(asio::use_awaitable));
+    paused_long = base::mono_time() - began > std::chrono::milliseconds(200);
+  }
+  CHECK(paused_long);
 }
 
 // Regression: a manager with a new address led, and looked for itself at the old one.
