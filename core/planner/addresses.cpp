@@ -44,8 +44,7 @@ std::string why_no_address(const store::View& view, model::NetworkId id) {
 
 }  // namespace
 
-void Addresses::reset(const store::View& view) {
-  *this = Addresses();
+void Addresses::start(const store::View& view) {
   view.each_network([&](const store::Row<model::Network>& row) { follow_network({nullptr, row}); });
   view.each_service([&](const store::Row<model::Service>& row) { follow_service({nullptr, row}); });
   view.each_node([&](const store::Row<model::Node>& row) { follow_node({nullptr, row}); });

@@ -29,7 +29,7 @@ inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::millisecon
 class Addresses final : public Module {
  public:
   std::string_view name() const override { return "addresses"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;

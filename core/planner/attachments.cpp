@@ -292,14 +292,8 @@ std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
 
 }  // namespace
 
-void Attachments::reset(const store::View& view) {
-  by_node_.clear();
-  due_.clear();
-  controlled_.clear();
-  returned_.clear();
-  created_.clear();
+void Attachments::start(const store::View& view) {
   view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
-  driver_users_.clear();
 }
 
 void Attachments::load_task(const store::View& view, const store::Row<model::Task>& task) {

@@ -29,7 +29,7 @@ class Attachments final : public Module {
   explicit Attachments(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "attachments"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;

@@ -45,8 +45,7 @@ Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
                                        ": choose another one, or remove that node");
 }
 
-void DataPaths::reset(const store::View& view) {
-  *this = DataPaths();
+void DataPaths::start(const store::View& view) {
   view.each_node([this](const store::Row<model::Node>& node) { index(node, /*present=*/true); });
 }
 

@@ -15,7 +15,7 @@ namespace skep::planner {
 class DataPaths final : public Module {
  public:
   std::string_view name() const override { return "data paths"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   // Sets Node::data_path. Reads only the nodes that claim a changed address.
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;

@@ -28,10 +28,6 @@ void Deadlines::erase(model::TaskId task) {
   entries_.erase(it);
 }
 
-void Deadlines::clear() {
-  *this = Deadlines();
-}
-
 void Deadlines::over(model::TaskId other) {
   for (auto it = by_other_.lower_bound({other, {}}); it != by_other_.end() && it->first == other;
        ++it) {

@@ -23,7 +23,6 @@ class Deadlines {
   // The same without a time.
   void set_after(model::TaskId task, model::TaskId other);
   void erase(model::TaskId task);
-  void clear();
 
   // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
   void over(model::TaskId other);

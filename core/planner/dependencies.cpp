@@ -10,10 +10,7 @@
 
 namespace skep::planner {
 
-void Dependencies::reset(const store::View& view) {
-  waiting_.clear();
-  awaited_.clear();
-  due_ = {};
+void Dependencies::start(const store::View& view) {
   view.each_service([&](const auto& service) { follow_service(view, {nullptr, service}); });
 }
 

@@ -20,7 +20,7 @@ namespace skep::planner {
 class Dependencies final : public Module {
  public:
   std::string_view name() const override { return "dependencies"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
 

@@ -83,13 +83,7 @@ void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
 
 }  // namespace
 
-void Evictions::reset(const store::View& view) {
-  due_.clear();
-  watched_.clear();
-  deadlines_.clear();
-  changed_.clear();
-  of_changed_services_ = {};
-  inherited_ = {};
+void Evictions::start(const store::View& view) {
   view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
 }
 

@@ -30,7 +30,7 @@ class Evictions final : public Module {
   explicit Evictions(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "evictions"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;

@@ -16,8 +16,7 @@ bool counts(const model::Node& node) {
 
 }  // namespace
 
-void FeatureLevels::reset(const store::View& view) {
-  managers_.clear();
+void FeatureLevels::start(const store::View& view) {
   view.each_node([&](const store::Row<model::Node>& node) {
     if (counts(*node)) managers_[node->id] = node->description.feature_level;
   });

@@ -17,7 +17,7 @@ namespace skep::planner {
 class FeatureLevels final : public Module {
  public:
   std::string_view name() const override { return "feature levels"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   // Raises the cluster's level if all managers support a higher one.
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;

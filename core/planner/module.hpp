@@ -5,8 +5,8 @@
 // aspect. The planner calls all modules in turn until none changes anything, so a module can rely
 // on the others to continue its work and never calls them.
 //
-// All module state is derived, and reset() rebuilds it from the rows. A new leader calls it, as
-// does a leader whose draft was dropped. Not thread-safe.
+// All module state is derived from the rows. A new leader starts with new modules, as does a leader
+// whose draft was dropped. Not thread-safe, but a module may be destroyed on any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,9 +25,9 @@ class Module {
 
   // Logged when the modules don't converge.
   virtual std::string_view name() const = 0;
-  // Discards all state and rebuilds it from `view`, without reading its tasks and claims. They are
+  // Called first. Builds the state from `view`, without reading its tasks and claims. They are
   // many, so the planner reads them in steps and passes each one on. decide() then checks everything.
-  virtual void reset(const store::View& view) = 0;
+  virtual void start(const store::View& /*view*/) {}
   virtual void load_task(const store::View&, const store::Row<model::Task>&) {}
   virtual void load_claim(const store::View&, const store::Row<model::VolumeClaim>&) {}
   // One row has changed; `view` is the state after the change.

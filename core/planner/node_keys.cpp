@@ -22,11 +22,8 @@ bool is_public_key(const std::string& text) {
 
 }  // namespace
 
-void NodeKeys::reset(const store::View& view) {
-  keys_.clear();
-  free_ = {};
+void NodeKeys::start(const store::View& view) {
   free_.add(model::kInnerSubnet.first().bits + 1, model::kInnerSubnet.last().bits - 1);
-  waiting_.clear();
   view.each_node([this](const store::Row<model::Node>& node) { add(*node); });
 }
 

@@ -18,7 +18,7 @@ namespace skep::planner {
 class NodeKeys final : public Module {
  public:
   std::string_view name() const override { return "node keys"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;
 

@@ -61,8 +61,7 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
 
 }  // namespace
 
-void Placement::reset(const store::View& view) {
-  *this = Placement();
+void Placement::start(const store::View& view) {
   view.each_node([&](const auto& node) {
     follow(view, store::Replaced<model::Node>{nullptr, node});
   });

@@ -20,7 +20,7 @@ namespace skep::planner {
 class Placement final : public Module {
  public:
   std::string_view name() const override { return "placement"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void load_claim(const store::View& view, const store::Row<model::VolumeClaim>& claim) override;
   void follow(const store::View& view, const store::RowChange& change) override;

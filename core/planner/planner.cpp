@@ -50,10 +50,16 @@ void Planner::reset(const store::View& view) {
   while (!load(view)) continue;
 }
 
+Modules Planner::invalidate() {
+  loading_ = Loading();
+  return std::exchange(modules_, {});
+}
+
 bool Planner::load(const store::View& view) {
   if (!loading_) return true;
-  if (!std::exchange(loading_->begun, true)) {
-    for (const auto& module : modules_) module->reset(view);
+  if (modules_.empty()) {
+    modules_ = make_modules_();
+    for (const auto& module : modules_) module->start(view);
     unfinished_ = true;
   }
   size_t reads = 0;

@@ -10,6 +10,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -30,17 +31,18 @@ Modules standard_modules(model::IdSource& ids);
 
 class Planner {
  public:
-  explicit Planner(model::IdSource& ids) : Planner(standard_modules(ids)) {}
   // Tests lower `turn_reads`, to make small decisions in steps.
-  explicit Planner(Modules modules, size_t turn_reads = kTurnReads)
-      : modules_(std::move(modules)), turn_reads_(turn_reads) {}
+  explicit Planner(model::IdSource& ids, size_t turn_reads = kTurnReads)
+      : Planner([&ids] { return standard_modules(ids); }, turn_reads) {}
+  explicit Planner(std::function<Modules()> make_modules, size_t turn_reads = kTurnReads)
+      : make_modules_(std::move(make_modules)), turn_reads_(turn_reads), loading_(Loading()) {}
 
-  // Discards all state and rebuilds it from `view`; the next run() checks everything. Also required
-  // after a draft is dropped.
+  // Discards all state and rebuilds it from `view`; the next run() checks everything. Required before
+  // the first run(), and after a draft is dropped.
   void reset(const store::View& view);
   // The same in steps: after invalidate(), call load() until it returns true. `view` must not change
-  // between those calls.
-  void invalidate() { loading_ = Loading(); }
+  // between those calls. invalidate() returns the old modules, if any, since freeing them takes long.
+  Modules invalidate();
   bool load(const store::View& view);
 
   // Runs one turn. `now` is the leader's wall time and is stored in the rows. If the
@@ -59,13 +61,13 @@ class Planner {
   bool notify_modules(store::Draft& draft);
 
   struct Loading {
-    bool begun = false;
     // Where the next step begins; nullopt: all were read.
     std::optional<model::VolumeClaimId> claim = model::VolumeClaimId();
     std::optional<model::TaskId> task = model::TaskId();
   };
 
-  Modules modules_;
+  std::function<Modules()> make_modules_;
+  Modules modules_;  // empty until loading begins
   size_t turn_reads_;
   std::optional<Loading> loading_;
   bool unfinished_ = false;

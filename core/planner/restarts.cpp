@@ -12,12 +12,6 @@ namespace skep::planner {
 using model::Task;
 using model::TaskState;
 
-void Restarts::reset(const store::View&) {
-  stopped_.clear();
-  waiting_.clear();
-  inherited_ = {};
-}
-
 // History is left alone, since it may be millions of rows. The slot's next task trims it.
 void Restarts::load_task(const store::View&, const store::Row<Task>& task) {
   follow_task({nullptr, task});

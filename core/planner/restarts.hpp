@@ -21,7 +21,6 @@ class Restarts final : public Module {
   explicit Restarts(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "restarts"; }
-  void reset(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;

@@ -6,7 +6,7 @@
 
 namespace skep::planner {
 
-void RootRotation::reset(const store::View& view) {
+void RootRotation::start(const store::View& view) {
   remaining_nodes_.clear();
   const store::Row<model::Cluster> cluster = view.cluster();
   if (!cluster || !cluster->root_rotation) return;
@@ -20,7 +20,7 @@ void RootRotation::follow(const store::View& view, const store::RowChange& chang
   if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
     const bool same = cluster->before && cluster->after &&
                       cluster->before->root_rotation == cluster->after->root_rotation;
-    if (!same) reset(view);
+    if (!same) start(view);
     return;
   }
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);

@@ -14,7 +14,7 @@ namespace skep::planner {
 class RootRotation final : public Module {
  public:
   std::string_view name() const override { return "root rotation"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   // Replaces the old root once every node has a certificate from the new one.
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;

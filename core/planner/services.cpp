@@ -8,11 +8,7 @@
 
 namespace skep::planner {
 
-void Services::reset(const store::View& view) {
-  global_.clear();
-  reconcilers_.clear();
-  due_ = {};
-  changed_nodes_.clear();
+void Services::start(const store::View& view) {
   view.each_service([&](const store::Row<model::Service>& service) {
     due_.defer(service->id);
     follow_service(view, {nullptr, service});

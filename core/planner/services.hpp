@@ -22,7 +22,7 @@ class Services final : public Module {
   explicit Services(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "services"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;

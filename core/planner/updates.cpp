@@ -9,12 +9,7 @@ namespace skep::planner {
 using model::Task;
 using model::TaskState;
 
-void Updates::reset(const store::View& view) {
-  due_ = {};
-  updaters_.clear();
-  by_time_.clear();
-  roomless_.clear();
-  freed_ = {};
+void Updates::start(const store::View& view) {
   view.each_service([&](const store::Row<model::Service>& service) {
     due_.defer(service->id);
     wake(service->id);

@@ -24,7 +24,7 @@ class Updates final : public Module {
   explicit Updates(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "updates"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;
   std::optional<model::WallTime> next_deadline() const override;

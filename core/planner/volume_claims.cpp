@@ -61,8 +61,7 @@ bool is_used(const store::View& view, const VolumeClaim& claim) {
 
 }  // namespace
 
-void VolumeClaims::reset(const store::View&) {
-  *this = VolumeClaims(unused_kept_);
+void VolumeClaims::start(const store::View&) {
   added_ = unused_kept_;  // the last leader's count is lost
 }
 

@@ -27,7 +27,7 @@ class VolumeClaims final : public Module {
   explicit VolumeClaims(size_t unused_kept = kUnusedClaimsKept) : unused_kept_(unused_kept) {}
 
   std::string_view name() const override { return "volume claims"; }
-  void reset(const store::View& view) override;
+  void start(const store::View& view) override;
   void load_task(const store::View& view, const store::Row<model::Task>& task) override;
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override;

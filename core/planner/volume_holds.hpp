@@ -20,14 +20,13 @@ class VolumeHolds final : public Module {
   explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
 
   std::string_view name() const override { return "volume holds"; }
-  void reset(const store::View&) override { due_ = true; }
   void follow(const store::View& view, const store::RowChange& change) override;
   void decide(store::Draft& draft, model::WallTime now, Turn&) override;
   std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
  private:
   model::IdSource& ids_;
-  bool due_ = false;
+  bool due_ = true;
   std::optional<model::WallTime> first_end_;
 };
 

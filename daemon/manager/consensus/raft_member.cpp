@@ -189,7 +189,7 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
         // The copy shares the entries' bytes, so the loop isn't the one to free them.
         raft::Log before = raft_.log();
         step(raft::SnapshotTaken{at.index, keep_entries});
-        asio::post(reader_, [gone = std::move(before)] {});
+        discard(std::move(before));
       });
 }
 
@@ -355,7 +355,7 @@ void RaftMember::take_up(raft::SnapshotPointer at, Result<std::function<void()>>
     return;
   }
   (*loaded)();
-  asio::post(reader_, [gone = std::move(*loaded)] {});
+  discard(std::move(*loaded));
   loading_.reset();
   told_ = at.index;
   tell_entries();

@@ -14,6 +14,7 @@
 
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/thread_pool.hpp>
 #include <deque>
@@ -89,6 +90,12 @@ class RaftMember {
   bool caught_up(const raft::MemberProgress& member) const;
   // Whether a reachable member has not caught up. A new snapshot would make it start over.
   bool follower_catching_up() const;
+
+  // Destroys something large on another thread.
+  template <class T>
+  void discard(T state) {
+    asio::post(reader_, [gone = std::move(state)] {});
+  }
 
   // See Persister. Errors: the disk's.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);

@@ -293,7 +293,7 @@ std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
 // Handles a batch whose planning doesn't converge or whose result is too large to store. Each
 // request is retried alone to find and reject the one responsible.
 void Queue::drop(std::vector<Waiting> batch, const Error& why) {
-  planner_.invalidate();
+  invalidate_planner();
   if (batch.size() == 1) {
     base::log_error("manager", "a request is refused: " + why.message);
     if (batch.front().answer) batch.front().answer(fail(why));
@@ -344,7 +344,7 @@ Status Queue::apply(const raft::Committed& committed) {
       return fail(*unreadable_);
     }
     transaction = std::move(*decoded);
-    planner_.invalidate();
+    invalidate_planner();
   }
   if (transaction.time > last_time_) {
     last_time_ = transaction.time;
@@ -397,7 +397,7 @@ void Queue::note_broken() {
 void Queue::maybe_lead() {
   if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
   leading_ = true;
-  planner_.invalidate();
+  invalidate_planner();
   planner_due_ = true;
   schedule_pump();
   events_.leading();
@@ -432,9 +432,14 @@ void Queue::abandon_in_flight(const Error& why) {
   in_flight_.reset();
   for (const Settled& one : lost.settled) one.answer(fail(why));
   // The planner's state was based on the dropped draft.
-  planner_.invalidate();
+  invalidate_planner();
   planner_due_ = true;
   schedule_pump();
+}
+
+void Queue::invalidate_planner() {
+  planner::Modules old = planner_.invalidate();
+  if (!old.empty()) member_->discard(std::move(old));
 }
 
 void Queue::arm_deadline() {

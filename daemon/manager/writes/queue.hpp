@@ -158,6 +158,7 @@ class Queue {
   void maybe_snapshot();
   void abandon_in_flight(const Error& why);
   void refuse_waiting(const Error& why);
+  void invalidate_planner();
   void arm_deadline();
 
   asio::io_context& loop_;

@@ -99,8 +99,8 @@ class Cluster {
     nodes_obey();
     measure("one step of it: a slot is replaced", kSamples,
             [&](size_t) { replace_one_after(1min); });
+    planner_.invalidate();  // a manager frees the old state on another thread
     measure("a new leader loads the planner", 1, [&](size_t) {
-      planner_.invalidate();
       for (bool done = false; !done;) timed([&] { done = planner_.load(store_); });
     });
     measure("and checks all rows in the background", 1, [&](size_t) { ask([](auto&) {}); });

@@ -24,7 +24,8 @@ namespace {
 // A manager without a port: the queue, its loop, and a cluster of one ready node.
 class Bench {
  public:
-  explicit Bench(Disk& disk, std::unique_ptr<planner::Module> extra = nullptr) : disk_(disk) {
+  explicit Bench(Disk& disk, std::function<std::unique_ptr<planner::Module>()> extra = nullptr)
+      : disk_(disk) {
     if (disk.content.snapshot.at.configuration.voters.empty()) {
       disk.content.identity = {model::ClusterId{ids.next()}, model::NodeId{ids.next()},
                                raft::RaftId{1}, raft::Incarnation{1}};
@@ -40,10 +41,13 @@ class Bench {
     };
     events.leading = [] {};
     events.broken = [this](const Error&) { broke = true; };
-    planner::Modules modules = planner::standard_modules(ids);
-    if (extra) modules.push_back(std::move(extra));
+    const auto make_modules = [this, extra] {
+      planner::Modules modules = planner::standard_modules(ids);
+      if (extra) modules.push_back(extra());
+      return modules;
+    };
     auto opened = manager::Queue::open(loop, std::make_unique<MemoryLog>(disk), disk.content, ids,
-                                       planner::Planner(std::move(modules)), std::move(events));
+                                       planner::Planner(make_modules), std::move(events));
     REQUIRE(opened);
     queue = std::move(*opened);
     queue->start();
@@ -164,7 +168,6 @@ class Bench {
 class Restless final : public planner::Module {
  public:
   std::string_view name() const override { return "restless"; }
-  void reset(const store::View&) override {}
   void follow(const store::View&, const store::RowChange&) override {}
   void decide(store::Draft& draft, model::WallTime, planner::Turn&) override {
     const store::Row<model::Service> service = draft.service_by_name("restless");
@@ -179,7 +182,7 @@ class Restless final : public planner::Module {
 
 TEST_CASE("a request whose plan never converges is refused, and the rest of its batch succeeds") {
   Disk disk;
-  Bench bench(disk, std::make_unique<Restless>());
+  Bench bench(disk, [] { return std::make_unique<Restless>(); });
   bench.found();
   const auto answers =
       bench.ask({bench.create("a", 1), bench.create("restless", 1), bench.create("b", 1)});

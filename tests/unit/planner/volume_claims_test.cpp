@@ -99,7 +99,7 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   for (const char* name : {"a", "b", "c"}) remove(run(name));
   store::Draft draft(store());
   planner::VolumeClaims module(2);
-  module.reset(draft);
+  module.start(draft);
   planner::Turn turn;
   module.decide(draft, now(), turn);
   CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
