@@ -270,7 +270,9 @@ TEST_CASE("a restarted node of a large cluster pauses long when a manager turns 
   bool paused_long = false;
   for (int dial = 0; dial < 60 && !paused_long; ++dial) {
     const base::MonoTime began = base::mono_time();
-    stage.world.run(busy.async_accept(asio::use_awaitable));
+    bool dialled = false;
+    busy.async_accept([&](boost::system::error_code, asio::ip::tcp::socket) { dialled = true; });
+    stage.world.until([&] { return dialled; });
     paused_long = base::mono_time() - began > std::chrono::milliseconds(200);
   }
   CHECK(paused_long);
