@@ -61,7 +61,8 @@ class Watch:
         with open(f"/proc/{self.pid}/clear_refs", "w") as file:
             file.write("5")  # resets the peak of its memory
         self.perf = perf_file and subprocess.Popen(
-            ["perf", "record", "--quiet", "--no-bpf-event", "-F", "499", "-t", str(self.pid), "-o", perf_file])
+            ["perf", "record", "--quiet", "--no-bpf-event", "-F", "499", "-k", "monotonic", "-t", str(self.pid),
+             "-o", perf_file])
         self.pipe, other_end = multiprocessing.Pipe()
         self.prober = multiprocessing.Process(target=probe, args=(node, self.pid, other_end), daemon=True)
         self.prober.start()
@@ -79,10 +80,12 @@ class Watch:
         samples = self.samples()
         with open(f"/proc/{self.pid}/status") as file:
             megabytes = {line[:5]: int(line.split()[1]) * 1024 / 1e6 for line in file if line.startswith("Vm")}
+        longest = max(samples, key=lambda one: one.own_stall)
+        window = {"stall_at": f"{longest.at - longest.stall:.3f},{longest.at:.3f}"} if self.perf else {}
         return {"cpu_s": cpu_s(self.pid) - self.cpu_before, "loop_s": loop_s(self.pid)[0] - self.loop_before,
                 "rss_MB": megabytes["VmRSS"], "peak_MB": megabytes["VmHWM"],
                 "stall_ms": 1e3 * max(one.stall for one in samples),
-                "own_ms": 1e3 * max(one.own_stall for one in samples)}
+                "own_ms": 1e3 * longest.own_stall, **window}
 
     def close(self):
         self.prober.kill()
