@@ -192,10 +192,22 @@ std::set<model::Port> ClusterNetworks::ingress_ports() const {
   return ports;
 }
 
+asio::awaitable<Status> ClusterNetworks::await_ingress_ports() {
+  constexpr std::chrono::seconds kLimit{10};
+  const auto deadline = base::mono_now() + kLimit;
+  while (ingress_ && networks_.at(ingress_).behind()) {
+    if (base::mono_now() >= deadline)
+      co_return fail(ErrorKind::unavailable,
+                     "this node is busy with a change of the published ports");
+    co_await networks_.at(ingress_).round_ended_within(deadline - base::mono_now());
+  }
+  co_return Status();
+}
+
 asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
     model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
     std::set<model::Port> listening, std::vector<std::string> allowed_clients) {
-  if (!ingress_ || networks_.at(ingress_).behind()) {
+  if (!ingress_) {
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   }
   SKEP_CO_TRY_ASSIGN(HostPorts::List ports, host_ports_.claim(task, address, std::move(wanted),

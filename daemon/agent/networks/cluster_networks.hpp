@@ -68,6 +68,8 @@ class ClusterNetworks {
   const ReservedPorts& reserved() const { return reserved_; }
   // The ports that services publish on all nodes.
   std::set<model::Port> ingress_ports() const;
+  // Waits while a large change of those is being applied. Errors: unavailable, after 10 s.
+  boost::asio::awaitable<Status> await_ingress_ports();
   const HostPorts& host_ports() const { return host_ports_; }
 
   // Opens host-mode ports for the task at `address`, and waits for the balancer. Processes hold

@@ -106,8 +106,12 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
   }
   if (!cluster_.plane().configured() || !cluster_.informed()) co_return report;
   size_t tasks = 0;
-  for (const auto& [id, network] : cluster_.all())
+  for (const auto& [id, network] : cluster_.all()) {
     tasks += network.table().count<endpoints::TaskEntry>();
+    if (!network.behind()) continue;
+    report.findings.push_back({"", "it is applying a large change", Finding::State::unchecked});
+    co_return report;
+  }
   if (tasks > kComparedTasksMax) {
     report.findings.push_back(
         {"", "it knows too many tasks to compare them with the store", Finding::State::unchecked});

@@ -221,6 +221,7 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   }
   SKEP_CO_TRY_ASSIGN(const ports::Taken taken,
                      co_await cluster_.reserved().sockets().taken(std::move(candidates)));
+  SKEP_CO_TRY(co_await cluster_.await_ingress_ports());
   SKEP_CO_TRY(co_await check_ports(id, taken));
   std::set<model::Port> listening = taken_beyond_loopback(taken);
   // Nothing waits between this choice and the claim, so two containers never choose the same number.

@@ -116,6 +116,19 @@ TEST_CASE_METHOD(NodeWithPort, "a port that changes to host mode is reserved dur
   world.runtime.set_away(false);
 }
 
+TEST_CASE_METHOD(NodeWithPort,
+                 "a plain container's port is checked against all of a large change") {
+  start();
+  PlainRequest asked;
+  asked.spec.task = *with_port(2).spec;
+  const std::string id = world.run(world.agent->resources().plain.create(asked)).value().id;
+  publish(port.number);
+  tell({ingress, false, published, std::vector<model::IdBits>(1'000'000, {77, 1})});
+  const auto started = world.run(world.agent->resources().plain.owner(id).value()->start());
+  REQUIRE_FALSE(started);
+  CHECK_THAT(started.error().message, Catch::Contains("a service publishes it"));
+}
+
 TEST_CASE_METHOD(NodeWithPort, "a plain container's port is reserved until it stays stopped") {
   world.start_agent();
   world.agent->assign_nothing();
