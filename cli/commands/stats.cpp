@@ -71,7 +71,8 @@ Result<int> show_stats(const StatsOptions& options, const Words& services, const
   std::string path = "/skep/v1/stats";
   for (const std::string& reference : services) {
     SKEP_TRY_ASSIGN(const Json service, daemon.get("/services/" + url_escape(reference)));
-    path += (names.empty() ? "?service=" : "&service=") + text_at(service, "/ID");
+    path +=
+        (names.empty() ? "?service=" : "&service=") + url_escape(text_at(service, "/Spec/Name"));
     names.insert(text_at(service, "/Spec/Name"));
   }
   while (true) {

@@ -4,7 +4,8 @@
 //   {"Services": {"web": {"Nodes": 2, "Tasks": 3, "NanoCPUs": ...}}, "Missing": ["node ... is down"]}
 //
 // A node answers with the value of "Services" alone. Traffic counts from each task's start.
-// With `service=`, which may be repeated, only those services' nodes are asked.
+// With `service=NAME`, which may be repeated, only those services' nodes are asked. It is a filter, so
+// a client that polls outlasts the removal of one.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <map>
@@ -15,7 +16,6 @@
 #include "daemon/api/container_view.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
-#include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -115,10 +115,10 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
     if (has_begun && task->wanted() && !task->ended()) chosen.insert(task->node);
   };
   const auto choose_nodes = [&]() -> Status {
-    for (const auto& [key, reference] : request.query) {
-      if (key != "service") continue;
-      SKEP_TRY_ASSIGN(const store::Row<model::Service> service, find_service(*store, reference));
-      if (names.insert(service->name).second) store->each_task_of_service(service->id, choose);
+    for (const auto& [key, name] : request.query) {
+      if (key != "service" || !names.insert(name).second) continue;
+      if (const auto service = store->service_by_name(name))
+        store->each_task_of_service(service->id, choose);
     }
     if (names.empty()) store->each_task(choose);
     return may_ask_nodes(chosen.size(), "name services on fewer nodes, or use the nodes' metrics");

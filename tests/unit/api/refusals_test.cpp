@@ -119,7 +119,7 @@ TEST_CASE_METHOD(RefusingWorld,
   CHECK_THAT(logs, Catch::Contains("the limit is 1000; name a task"));
   CHECK(asked == 0);
 
-  CHECK(ask("GET", "/skep/v1/stats?service=narrow").status == 200);
+  CHECK(ask("GET", "/skep/v1/stats?service=narrow&service=removed").status == 200);
   CHECK(asked == 20);
   CHECK_THAT(ask("GET", "/skep/v1/status").body, Catch::Contains("only managers are asked"));
   CHECK(asked == 21);
