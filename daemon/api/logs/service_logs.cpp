@@ -83,6 +83,11 @@ class ServiceLogFeed final : public LogFeed {
   std::string ending() override {
     return problems_.empty() ? "" : format_.failure("the logs are incomplete: " + problems_);
   }
+  // Finds the nodes to ask. Call it before the feed begins.
+  asio::awaitable<Status> survey();
+  Status may_ask() const {
+    return may_ask_nodes(survey_.nodes.size(), "name a task, or use a log driver");
+  }
 
  private:
   struct NodeProgress {
@@ -105,6 +110,7 @@ class ServiceLogFeed final : public LogFeed {
   const LogSubject subject_;
   agent::LogQuery query_;  // for the next new node
   const LogFormat format_;
+  LogSurvey survey_;
   std::map<model::NodeId, NodeProgress> nodes_;
   size_t spare_window_bytes_ = 2 * transport::Tunnel::kWindowBytes;
   bool begun_ = false;
@@ -112,50 +118,51 @@ class ServiceLogFeed final : public LogFeed {
   std::string problems_;
 };
 
+asio::awaitable<Status> ServiceLogFeed::survey() {
+  LargeRead read = co_await LargeRead::begin(context_);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  LogSurvey found;
+  const auto look = [&] {
+    found = survey_logs(*store, subject_);
+    return Status();
+  };
+  SKEP_CO_TRY(co_await read.run(look));
+  survey_ = std::move(found);
+  co_return Status();
+}
+
 asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
   const bool is_first = !std::exchange(begun_, true);
   if (!is_first && !query_.follow) co_return false;
-  LogSurvey survey;
-  LargeRead read = co_await LargeRead::begin(context_);
-  const auto look = [&]() -> Status {
-    SKEP_TRY_ASSIGN(const store::View* store, read.store());
-    survey = survey_logs(*store, subject_);
-    return {};
-  };
-  const Status looked = co_await read.run(look);
-  if (!looked) {
-    note_problem(looked.error().message);
-    query_.follow = false;
-    co_return false;
-  }
-  const Status allowed = may_ask_nodes(survey.nodes.size(), "name a task, or use a log driver");
-  if (!allowed) {
-    if (is_first) {
-      note_problem(allowed.error().message);
+  if (!is_first) {
+    if (const Status looked = co_await survey(); !looked) {
+      note_problem(looked.error().message);
       query_.follow = false;
       co_return false;
     }
+  }
+  if (const Status allowed = may_ask(); !allowed) {
     // A follower keeps the nodes that it has, and is told once.
     if (!std::exchange(has_outgrown_, true)) {
-      const auto& [node, tasks] = *survey.nodes.begin();
+      const auto& [node, tasks] = *survey_.nodes.begin();
       merge.add(tasks.any, node, [allowed](LogMerge::Queue&) { return failed_source(allowed); });
     }
     co_return true;
   }
   size_t added = 0;
   const size_t offered_bytes = spare_window_bytes_ / 2;  // the rest is for later nodes
-  for (const auto& [node, tasks] : survey.nodes) {
+  for (const auto& [node, tasks] : survey_.nodes) {
     const auto [place, is_new] = nodes_.try_emplace(node);
     NodeProgress& progress = place->second;
     if (is_new) progress.query = query_;
     if (progress.is_asked || progress.checksum == tasks.checksum) continue;
     if (!is_new && !progress.checksum &&
-        (survey.is_over || base::mono_time() < progress.retry_at)) {
+        (survey_.is_over || base::mono_time() < progress.retry_at)) {
       continue;
     }
     progress.is_asked = true;
     progress.turn = added++;
-    progress.window_bytes = offered_bytes / survey.nodes.size();
+    progress.window_bytes = offered_bytes / survey_.nodes.size();
     spare_window_bytes_ -= progress.window_bytes;
     progress.checksum = tasks.checksum;
     // A container that never started would be followed for ever.
@@ -164,7 +171,7 @@ asio::awaitable<bool> ServiceLogFeed::add_sources(LogMerge& merge) {
               [this, asked = node](LogMerge::Queue& queue) { return ask(asked, queue); });
   }
   query_.tail.reset();  // whatever a later task writes is new
-  co_return query_.follow && !survey.is_over;
+  co_return query_.follow && !survey_.is_over;
 }
 
 // Fails only once for each outage of the node.
@@ -263,6 +270,8 @@ asio::awaitable<Result<Response>> send_cluster_logs(Context& context, const Requ
   }
   const LogFormat format(request, spec->task.container);
   ServiceLogFeed feed(context, request, subject, std::move(query), format);
+  SKEP_CO_TRY(co_await feed.survey());
+  SKEP_CO_TRY(feed.may_ask());
   const bool begun = co_await exchange.begin_stream(200, format.content_type());
   if (begun) co_await LogMerge::send(feed, exchange);
   co_return Response::sent();

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include <boost/asio/read.hpp>
 #include "core/model/limits.hpp"
 #include "daemon/api/status/picture.hpp"
 #include "tests/unit/api/api_world.hpp"
@@ -103,20 +102,13 @@ TEST_CASE_METHOD(RefusingWorld,
                  "a request that would ask too many nodes asks none, and names the limit") {
   add("wide", model::kNodesAskedMax + 1);
   add("narrow", 20);
-  for (const std::string request : {"GET /skep/v1/stats", "GET /skep/v1/stats/history?service=wide",
-                                    "POST /skep/v1/net/check"}) {
+  for (const std::string request :
+       {"GET /skep/v1/stats", "GET /skep/v1/stats/history?service=wide", "POST /skep/v1/net/check",
+        "GET /services/wide/logs?stdout=1&follow=1"}) {
     const size_t space = request.find(' ');
     CHECK_THAT(told(ask(request.substr(0, space), request.substr(space + 1))),
-               Catch::Contains("1001 nodes, and the limit is 1000; "));
+               Catch::StartsWith("413") && Catch::Contains("1001 nodes, and the limit is 1000; "));
   }
-  asio::local::stream_protocol::socket client = connect();
-  client.send(asio::buffer(std::string(
-      "GET /services/wide/logs?stdout=1&follow=1 HTTP/1.1\r\nConnection: close\r\n\r\n")));
-  std::string logs;
-  asio::async_read(client, asio::dynamic_buffer(logs), [&](auto, size_t) { client.close(); });
-  loop().restart();
-  loop().run();
-  CHECK_THAT(logs, Catch::Contains("the limit is 1000; name a task"));
   CHECK(asked == 0);
 
   CHECK(ask("GET", "/skep/v1/stats?service=narrow&service=removed").status == 200);
