@@ -261,6 +261,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   if (request.has_volume()) {
     SKEP_CO_TRY_ASSIGN(volume, codec::decode(request.volume()));
   }
+  const size_t reads = reports.size();
   Queue::Request report = [this, node, description, volume,
                            reports = std::move(reports)](store::Draft& draft) {
     planner::report_status(draft, node, reports, queue_.now());
@@ -269,7 +270,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   };
   // A description must keep its order with that of the node's next session.
   const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
-  SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane));
+  SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane, reads));
   rpc::StatusReply reply;
   reply.set_described(description.has_value());
   co_return reply.SerializeAsString();

@@ -41,6 +41,7 @@ Status acceptable(const std::vector<store::Part>& parts) {
 // Each request costs an answer. One that changed nothing may have compared many rows.
 constexpr size_t kAnswerWeight = 1;
 constexpr size_t kUnchangedWeight = 8;
+constexpr size_t kReadsPerWeight = 2;
 
 // About how many tasks' changes cost as much as this one with its consequences.
 size_t weight_of(const store::RowChange& change, const store::Store& store) {
@@ -138,12 +139,12 @@ model::WallTime Queue::now() {
   return last_time_;
 }
 
-asio::awaitable<Status> Queue::submit(Request request, Lane lane) {
+asio::awaitable<Status> Queue::submit(Request request, Lane lane, size_t reads) {
   Asked asked = [request = std::move(request)](store::Draft& draft) -> Result<std::string> {
     SKEP_TRY(request(draft));
     return std::string();
   };
-  SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId(), lane));
+  SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId(), lane, reads));
   co_return Status{};
 }
 
@@ -152,9 +153,9 @@ asio::awaitable<Result<std::string>> Queue::submit_once(model::RequestId id, Ask
   co_return co_await wait_for(std::move(request), id, Lane::clients);
 }
 
-asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id,
-                                                     Lane lane) {
-  const auto start = [this, lane](auto handler, Asked asked, model::RequestId request_id) {
+asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::RequestId id, Lane lane,
+                                                     size_t reads) {
+  const auto start = [this, lane, reads](auto handler, Asked asked, model::RequestId request_id) {
     // Answer must be copyable, but a coroutine's handler isn't.
     auto shared = std::make_shared<decltype(handler)>(std::move(handler));
     Answer answer = [this, shared](Result<std::string> result) {
@@ -162,7 +163,7 @@ asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::Reque
         std::move (*shared)(std::move(result));
       });
     };
-    Waiting waiting{std::move(asked), std::move(answer), request_id, lane};
+    Waiting waiting{std::move(asked), std::move(answer), request_id, lane, reads};
     if (request_id) {
       enqueue_once(std::move(waiting));
     } else {
@@ -281,9 +282,9 @@ std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
     size_t seen = draft.journal().size();
     waiting.verdict = waiting.request(draft);
     if (waiting.verdict && waiting.id) draft.answer(waiting.id, *waiting.verdict);
-    weight += seen == draft.journal().size() ? kUnchangedWeight : kAnswerWeight;
-    for (; seen < draft.journal().size(); ++seen)
-      weight += weight_of(draft.journal()[seen], store_);
+    size_t own = seen == draft.journal().size() ? kUnchangedWeight : kAnswerWeight;
+    for (; seen < draft.journal().size(); ++seen) own += weight_of(draft.journal()[seen], store_);
+    weight += std::max(own, waiting.reads / kReadsPerWeight);
     batch.push_back(std::move(waiting));
   }
   if (alone_ > 0) --alone_;

@@ -92,7 +92,8 @@ class Queue {
 
   // Resolves when the request is committed, or with the request's own error.
   // unknown_outcome: it may or may not have been committed. unavailable: there is no leader.
-  asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes);
+  // `reads` is how many rows it compares, if they can be many. They count towards its lane's limit.
+  asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes, size_t reads = 0);
   // The same for a request with a non-empty id. Returns the request's result, at most
   // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
   // A duplicate of a request in progress waits for the original.
@@ -125,6 +126,7 @@ class Queue {
     Answer answer;        // null: no waiter
     model::RequestId id;  // or none
     Lane lane = Lane::nodes;
+    size_t reads = 0;
     Result<std::string> verdict{};  // once it has run
   };
   // A caller that receives `result` once it is committed.
@@ -142,7 +144,8 @@ class Queue {
 
   const raft::Raft& raft() const { return member_->raft(); }
   RaftMember::Events member_events();
-  asio::awaitable<Result<std::string>> wait_for(Asked request, model::RequestId id, Lane lane);
+  asio::awaitable<Result<std::string>> wait_for(Asked request, model::RequestId id, Lane lane,
+                                                size_t reads = 0);
   void enqueue_once(Waiting waiting);
   void enqueue(Waiting waiting);
   void schedule_pump();

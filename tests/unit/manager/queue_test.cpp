@@ -197,6 +197,23 @@ TEST_CASE("a request whose plan never converges is refused, and the rest of its 
   CHECK(bench.ask({bench.create("c", 1)})[0]);
 }
 
+// Regression: nodes repeat all reports in a new session, and one turn compared those of 125 nodes.
+TEST_CASE("a client doesn't wait behind large reports that change nothing") {
+  using Lane = manager::Queue::Lane;
+  Disk disk;
+  Bench bench(disk);
+  bench.found();
+  std::vector<Lane> order;
+  size_t answered = 0;
+  for (const Lane lane : {Lane::reports, Lane::reports, Lane::clients}) {
+    const auto request = [&, lane](store::Draft&) { return order.push_back(lane), Status(); };
+    asio::co_spawn(bench.loop, bench.queue->submit(request, lane, 2'000),
+                   [&](const std::exception_ptr&, const Status&) { ++answered; });
+  }
+  bench.run_until([&] { return answered == 3; });
+  CHECK(order == std::vector{Lane::reports, Lane::clients, Lane::reports});
+}
+
 TEST_CASE("service create with fifty tasks and their placements is one raft entry and one flush") {
   Disk disk;
   Bench bench(disk);
