@@ -77,7 +77,7 @@ class RpcServer::State : public std::enable_shared_from_this<State> {
         acceptor_(loop_),
         handshake_slots_(context->options.handshakes),
         manager_handshake_slots_(context->options.handshakes),
-        turns_(std::make_shared<ServerTurns>(loop_)),
+        turns_(std::make_shared<ServerTurns>(loop_, context->options.collect_max)),
         anonymous_slots_(std::make_shared<ConnectionSlots>(context->options.anonymous)),
         member_slots_(std::make_shared<ConnectionSlots>(context->options.members)) {}
 

@@ -7,7 +7,7 @@
 //
 // The kernel reports ready sockets in the order of arrival, and Asio takes 128 in each iteration.
 // Raft's sockets and all timers wait in that same line. So while the line is long, the workers'
-// reads are only collected. That ends soon, since a connection has one read at a time.
+// reads are only collected. A slow loop looks the same, so that has a time limit.
 //
 // A server that isn't busy delays nothing. Runs on the loop; own it with a shared_ptr.
 // SPDX-License-Identifier: Apache-2.0
@@ -21,13 +21,14 @@
 #include <utility>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 
 namespace skep::transport {
 
 class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
  public:
   static constexpr int kStepsPerIteration = 12;
-  static constexpr int kReadsPerIteration = 192;
+  static constexpr int kReadsPerIteration = 256;
   // With this many new reads in one iteration, more are likely to wait in the kernel.
   static constexpr int kReadsOfLongLine = 96;
 
@@ -39,7 +40,9 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
     auto operator<=>(const Rank&) const = default;
   };
 
-  explicit ServerTurns(boost::asio::any_io_executor loop) : loop_(std::move(loop)) {}
+  // After collecting for `collect_max`, it works for one iteration.
+  ServerTurns(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
+      : loop_(std::move(loop)), collect_max_(collect_max) {}
 
   // Returns when a step of a handshake may run. To give up earlier, notify `wake`.
   // Requires: no waiter has `rank`.
@@ -66,10 +69,12 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
   }
   void refill() {
     refill_posted_ = false;
-    const bool collecting = std::exchange(new_reads_, 0) >= kReadsOfLongLine;
-    if (collecting || !steps_.empty() || !reads_.empty()) refill_soon();
-    steps_left_ = collecting ? 0 : kStepsPerIteration;
-    reads_left_ = collecting ? 0 : kReadsPerIteration;
+    const base::MonoTime now = base::mono_time();
+    if (!collecting_) collect_until_ = now + collect_max_;
+    collecting_ = std::exchange(new_reads_, 0) >= kReadsOfLongLine && now < collect_until_;
+    if (collecting_ || !steps_.empty() || !reads_.empty()) refill_soon();
+    steps_left_ = collecting_ ? 0 : kStepsPerIteration;
+    reads_left_ = collecting_ ? 0 : kReadsPerIteration;
     for (; steps_left_ > 0 && !steps_.empty(); --steps_left_)
       steps_.extract(std::prev(steps_.end())).mapped()->notify();
     for (; reads_left_ > 0 && !reads_.empty(); --reads_left_) {
@@ -80,6 +85,9 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
   }
 
   boost::asio::any_io_executor loop_;
+  std::chrono::milliseconds collect_max_;
+  base::MonoTime collect_until_;
+  bool collecting_ = false;
   bool refill_posted_ = false;
   // These three count in the current iteration.
   int steps_left_ = kStepsPerIteration;

@@ -151,7 +151,7 @@ TEST_CASE("a manager gets through when nodes hold all slots for handshakes") {
 
 TEST_CASE("a busy server takes managers first, then begun handshakes, then the newest") {
   asio::io_context loop;
-  const auto turns = std::make_shared<ServerTurns>(loop.get_executor());
+  const auto turns = std::make_shared<ServerTurns>(loop.get_executor(), 1h);
   std::list<async::Signal> signals;
   std::vector<uint64_t> order;
   for (uint64_t n = 1; n <= 100; ++n) {
@@ -168,7 +168,7 @@ TEST_CASE("a busy server takes managers first, then begun handshakes, then the n
 // Regression: 10 000 nodes that hung up together delayed raft so long that the leader changed.
 TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
   constexpr size_t kCrowd = 400;
-  Flood flood;
+  Flood flood([](ServerOptions& options) { options.collect_max = 1h; });
   const NodeCredentials manager = flood.world.node(2, model::NodeRole::manager);
   std::optional<size_t> served_before;
   flood.server->handle_promptly(Method::get_root, [&](const Caller& caller, const std::string&) {
@@ -184,6 +184,18 @@ TEST_CASE("a manager's request doesn't wait behind those of a crowd") {
   }
   flood.world.until([&] { return answered == kCrowd + 1; });
   CHECK(served_before.value() <= ServerTurns::kReadsPerIteration);
+}
+
+TEST_CASE("reads are served although new ones keep coming") {
+  asio::io_context loop;
+  const auto turns = std::make_shared<ServerTurns>(loop.get_executor(), 1ms);
+  int served = 0;
+  for (int iteration = 0; iteration < 50'000 && served < 1'000; ++iteration) {
+    for (int i = 0; i < 128; ++i) turns->read([&] { ++served; });
+    loop.restart();
+    loop.run_one();
+  }
+  CHECK(served >= 1'000);
 }
 
 TEST_CASE("a server reports a crowd only for a refused address that has no handshake") {
