@@ -48,9 +48,9 @@ std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   home.node = node_of(view, *home.claim);
   home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
-  home.grace = model::node_loss_grace(spec->labels)
-                   .value_or(std::nullopt)
-                   .value_or(model::kNodeLossGraceDefault);
+  const auto label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
+  home.grace = label.value_or(model::kNodeLossGraceDefault);
+  home.waits_out_outage = !label;
   return home;
 }
 
@@ -62,7 +62,10 @@ model::WallTime end_of_wait(const Home& home, const Demand& demand, const model:
       !model::matches_all(demand.constraints, *home.node)) {
     return {};
   }
-  if (home.node->status.down_since) return home.node->status.down_since + home.grace;
+  if (const model::NodeStatus& status = home.node->status; status.down_since) {
+    const model::WallTime end = status.down_since + home.grace;
+    return home.waits_out_outage ? std::max(end, status.away_until) : end;
+  }
   return (task.meta.created_at ? task.meta.created_at : now) + home.grace;
 }
 

@@ -23,6 +23,7 @@ struct Home {
   // From the service's current spec, so that a changed label ends a wait.
   model::VolumePolicy policy = model::VolumePolicy::move;
   model::Nanoseconds grace{0};
+  bool waits_out_outage = false;  // no label sets the grace
 
   // Whether the task can run nowhere, because no node has all its volumes.
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }

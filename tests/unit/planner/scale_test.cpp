@@ -286,6 +286,28 @@ TEST_CASE("in a wide outage tasks wait for their nodes, also at a new leader") {
   CHECK(world.spread(web) == Spread{{0, 2}, {1, 2}});
 }
 
+TEST_CASE("in a wide outage an update doesn't move a replica away from its volume") {
+  World world(2);
+  model::ServiceSpec spec = World::spec("db", 2);
+  spec.task.container.mounts = {
+      {.type = model::MountType::volume, .source = "rows", .target = "/d"}};
+  spec.update.emplace().parallelism = 0;
+  const model::ServiceId db = world.create(spec);
+  world.agents_obey();
+  ++spec.task.force_update;
+  REQUIRE(world.ask([&](store::Draft& draft) {
+    planner::node_silent(draft, world.node(1), world.now(), world.now() + 5min);
+    return planner::update_service(draft, db, draft.service(db)->meta.version, spec);
+  }));
+  const auto unplaced = [&] {
+    return std::ranges::count_if(world.tasks(db), [](const auto& task) { return !task->node; });
+  };
+  world.pass(4min);
+  CHECK(unplaced() == 1);
+  world.pass(1min);
+  CHECK(unplaced() == 0);
+}
+
 TEST_CASE("a node takes 10 000 tasks, and the next one waits for another node") {
   World world(1);
   const model::ServiceId web = world.create("web", 10'001);
