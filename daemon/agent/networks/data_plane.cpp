@@ -55,7 +55,7 @@ boost::asio::awaitable<Status> DataPlane::prepare() {
 boost::asio::awaitable<Status> DataPlane::guard_tunnels() {
   const async::NameLocks::Held lock = co_await locks_.hold("nodes");
   // After a start, keep the kernel's list of nodes until the managers have answered.
-  if (directory_.empty()) co_return Status();
+  if (!configured() || directory_.empty()) co_return Status();
   if (std::exchange(key_due_, false)) co_await ask_for_key();
   SKEP_CO_TRY(co_await nodes_.send());
   guarded_ = true;

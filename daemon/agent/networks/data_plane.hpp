@@ -35,7 +35,7 @@ class DataPlane {
 
   // Sends the nodes and their tunnels' ports to the overlay driver, if they have changed. It needs
   // them even without a network, to keep containers out of other nodes' tunnels. Does nothing while
-  // the directory is empty. Requires: configured(). Errors: the driver's.
+  // the directory is empty, or without an overlay driver. Errors: the driver's.
   boost::asio::awaitable<Status> guard_tunnels();
   // Whether guard_tunnels() has sent the nodes since startup.
   bool guarded() const { return guarded_; }

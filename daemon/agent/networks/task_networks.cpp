@@ -194,7 +194,7 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   Reservation& task = tasks_.at(id);
   if (task.on_host()) co_return task.endpoints;
   if (!task.spec->host_ports.empty()) cluster_.expect_host_ports(id);
-  if (cluster_.plane().configured() && !cluster_.plane().guarded()) {
+  if (!cluster_.plane().guarded()) {
     const Status guarded = co_await cluster_.plane().guard_tunnels();
     if (!guarded)
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
@@ -271,10 +271,6 @@ bool TaskNetworks::uses_resolver(const Reservation& task) const {
 
 asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
   DataPlane& plane = cluster_.plane();
-  if (task.endpoints.size() == 1) {
-    if (!uses_resolver(task)) co_return Status();
-    co_return co_await plane.resolver().attach(task.client);
-  }
   const auto is_overlay = [](const StoredEndpoint& one) { return overlay_of(one).has_value(); };
   if (std::ranges::any_of(task.endpoints, is_overlay)) SKEP_CO_TRY(co_await plane.prepare());
   for (size_t number = 1; number < task.endpoints.size(); ++number) {
@@ -300,6 +296,7 @@ asio::awaitable<Status> TaskNetworks::attach_overlays(Reservation& task) {
                                              task.client.task};
     SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));
   }
+  if (!uses_resolver(task)) co_return Status();
   co_return co_await plane.resolver().attach(task.client);
 }
 

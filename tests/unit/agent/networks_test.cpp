@@ -609,6 +609,21 @@ TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accu
   CHECK(world.agent->tunnel_trouble().empty());
 }
 
+// Regression: skepd crashed at the end of `swarm join`.
+TEST_CASE_METHOD(NetworkedNode, "a node without an overlay driver joins and runs tasks") {
+  skep::testing::need_root();
+  world.network_drivers.overlay = nullptr;
+  world.network_drivers.resolver = nullptr;
+  task.task.addresses.clear();
+  start();
+  const auto probe = [&]() -> boost::asio::awaitable<Status> {
+    co_await world.agent->probe_nodes();
+    co_return Status();
+  };
+  REQUIRE(world.run(probe()));
+  CHECK(world.agent->tunnel_trouble().empty());
+}
+
 TEST_CASE_METHOD(NetworkedNode, "a large change is applied in parts, and in order with the next") {
   skep::testing::need_root();
   start();
