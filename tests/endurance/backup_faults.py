@@ -36,6 +36,9 @@ def staging_of(volume, node):
 def recover(fault, node):
     playground(CURES[fault], node)
     wait_for_nodes()
+    # After a short fault the node is still Ready, but may have no session yet.
+    wait_until(60, "the node's session",
+               lambda: "DRIVER" not in skep(f"--node {PREFIX}{node} volume ls", check=False) and "it doesn't answer")
     for other in (1, 2, 3):
         wait_until(90, "the end of all copies", lambda: os.listdir(f"{folder(other)}/data/copies"))
 
