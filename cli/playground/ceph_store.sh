@@ -21,6 +21,8 @@ crash dir = $dir
 admin socket =
 osd pool default size = 1
 osd crush chooseleaf type = 0
+# A lone OSD that is stopped for longer than its read lease can stay "laggy" for good.
+osd pool default read lease ratio = 10000
 [mon]
 log file = $dir/mon.log
 mon cluster log file = $dir/mon.log
