@@ -11,6 +11,7 @@
 #include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/store/files.hpp"
 #include "core/store/volumes.hpp"
@@ -45,9 +46,7 @@ model::WallTime end_of_grace(const store::View& view, const Task& task,
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
   const auto label = model::node_loss_grace(view.spec_of(*service)->labels).value_or(std::nullopt);
-  if (label) return node.down_since + *label;
-  if (!keeps_data(task, *view.spec_of(task))) return node.away_until;
-  return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
+  return scheduler::end_of_grace(node, label, keeps_data(task, *view.spec_of(task)));
 }
 
 std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task& task) {

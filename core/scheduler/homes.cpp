@@ -48,10 +48,15 @@ std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   home.node = node_of(view, *home.claim);
   home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
-  const auto label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
-  home.grace = label.value_or(model::kNodeLossGraceDefault);
-  home.waits_out_outage = !label;
+  home.grace_label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
   return home;
+}
+
+model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,
+                             bool has_data) {
+  if (label) return node.down_since + *label;
+  if (!has_data) return node.away_until;
+  return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
 // What the operator chose won't pass by itself. Anything else may: a node that has just booted lacks
@@ -62,11 +67,10 @@ model::WallTime end_of_wait(const Home& home, const Demand& demand, const model:
       !model::matches_all(demand.constraints, *home.node)) {
     return {};
   }
-  if (const model::NodeStatus& status = home.node->status; status.down_since) {
-    const model::WallTime end = status.down_since + home.grace;
-    return home.waits_out_outage ? std::max(end, status.away_until) : end;
-  }
-  return (task.meta.created_at ? task.meta.created_at : now) + home.grace;
+  if (home.node->status.down_since)
+    return end_of_grace(home.node->status, home.grace_label, /*has_data=*/true);
+  return (task.meta.created_at ? task.meta.created_at : now) +
+         home.grace_label.value_or(model::kNodeLossGraceDefault);
 }
 
 std::string wait_reason(const Home& home, const std::string& refusal) {

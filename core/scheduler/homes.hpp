@@ -22,8 +22,7 @@ struct Home {
   store::Row<model::Node> node;          // null: it was removed
   // From the service's current spec, so that a changed label ends a wait.
   model::VolumePolicy policy = model::VolumePolicy::move;
-  model::Nanoseconds grace{0};
-  bool waits_out_outage = false;  // no label sets the grace
+  std::optional<model::Nanoseconds> grace_label{};
 
   // Whether the task can run nowhere, because no node has all its volumes.
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
@@ -46,5 +45,10 @@ std::string wait_reason(const Home& home, const std::string& refusal);
 // A sentence that names the services whose tasks will wait while `node` is drained; empty if there
 // are none. Walks the node's tasks. Works before and after the drain is committed.
 std::string drain_warning(const store::View& view, const model::Node& node);
+
+// When a task stops waiting for a node that is down. `label` is the service's own grace period, which
+// holds even in a wide outage. The rules: docs/semantics.md#node-failure
+model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,
+                             bool has_data);
 
 }  // namespace skep::scheduler
