@@ -28,6 +28,7 @@ TEST_CASE("a saved membership loads again, and a missing file means none") {
   REQUIRE(none);
   CHECK_FALSE(none->has_value());
   MembershipFile saved;
+  saved.spread = std::chrono::seconds(15);
   saved.listen_address = "0.0.0.0:2377";
   saved.data_path_address = "10.1.0.2";
   saved.interfaces = {{"10.1.0.2", "eth1"}};
@@ -38,6 +39,7 @@ TEST_CASE("a saved membership loads again, and a missing file means none") {
   REQUIRE(loaded->has_value());
   CHECK((*loaded)->listen_address == saved.listen_address);
   CHECK((*loaded)->data_path_address == saved.data_path_address);
+  CHECK((*loaded)->spread == saved.spread);
   CHECK((*loaded)->interfaces == saved.interfaces);
   REQUIRE((*loaded)->managers.size() == 1);
   CHECK((*loaded)->managers[0].address == "10.1.0.1:2377");
