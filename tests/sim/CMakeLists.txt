@@ -27,6 +27,8 @@ add_test(NAME sim_parts COMMAND test_sim)
 add_test(NAME sim_updates COMMAND skep_sim_updates --seeds 2000)
 # Regression: a stop-first update followed by a start-first one put two replicas on a node limited to one.
 add_test(NAME sim_updates_order_changes COMMAND skep_sim_updates 868090953862)
+# A rollback to one replica comes while that slot is moving.
+add_test(NAME sim_updates_rollback_in_a_move COMMAND skep_sim_updates 377485952320)
 # Uses fresh seeds and prints the base. Each seed runs twice to check determinism.
 add_test(NAME sim_fresh_seeds COMMAND skep_sim --seeds 200 --steps 2000 --twice)
 # Uses the daemon's real log store, which dominates the run time, hence fewer ticks.

@@ -323,7 +323,11 @@ class Run {
     for (const auto& task : world_.tasks(service_)) {
       if (task->desired == TaskState::running && task->status.state == TaskState::running)
         running[task->slot].insert(task->node);
+    }
+    for (const auto& task : world_.tasks(service_)) {
       if (!task->node || !placed_.insert(task->id).second) continue;
+      // One decision may hear that a moved task runs, and place its successor beside it.
+      if (running.contains(task->slot) && running.at(task->slot).contains(task->node)) continue;
       const std::set<model::NodeId>& last = ran_on_[task->slot];
       if (!last.empty() && !last.contains(task->node) && stays)
         return fail_with("slot " + task->slot.str() + " has left its volume");
