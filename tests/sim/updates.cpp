@@ -195,6 +195,7 @@ class Run {
     std::map<model::Slot, size_t> wanted;
     std::map<model::Slot, size_t> made;  // by updates to the current image
     std::set<model::Slot> begun;
+    std::set<model::Slot> draining;
     for (const auto& task : world_.tasks(service_)) {
       TaskState& desired = desired_[task->id];
       if (task->desired < desired) {
@@ -213,6 +214,8 @@ class Run {
       if (fresh && task->status.state < TaskState::running) changing.insert(task->slot);
       if (fresh && task->status.state == TaskState::ready) prepared.insert(task->slot);
       if (fresh && is_new) begun.insert(task->slot);
+      if (node && node->spec.availability == model::NodeAvailability::drain)
+        draining.insert(task->slot);
     }
     // A slot without an old task has nothing to lose, and may wait a long time for a node.
     std::erase_if(changing,
@@ -220,6 +223,8 @@ class Run {
     // The update began only the slots that still have their old task. These are restarts instead:
     // an empty slot, one that lost its node, and one begun by a failed update to the same spec.
     std::erase_if(begun, [&](model::Slot slot) { return wanted[slot] < 2 || made[slot] > 1; });
+    // A drain replaces all its tasks at once, and an update that begins in steps adopts those.
+    for (const model::Slot slot : draining) begun.erase(slot);
     check_hand_overs();
     check_limit_per_node();
     check_lost_nodes();
