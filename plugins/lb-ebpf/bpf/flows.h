@@ -69,7 +69,7 @@ static __always_inline struct flow_counts* own_counts(void) {
 /* Returns false, and changes nothing, if the table has the key. */
 static __always_inline bool add_entry(enum flow_phase phase, const struct flow_key* key,
                                       const void* value) {
-  if (bpf_map_update_elem(table_of(phase), key, value, BPF_NOEXIST)) return false;
+  if (!write_lru(table_of(phase), key, value, BPF_NOEXIST)) return false;
   struct flow_counts* counts = own_counts();
   if (counts) ++counts->added[phase];
   return true;
@@ -77,8 +77,7 @@ static __always_inline bool add_entry(enum flow_phase phase, const struct flow_k
 
 static __always_inline bool put_entry(enum flow_phase phase, const struct flow_key* key,
                                       const void* value) {
-  return add_entry(phase, key, value) ||
-         bpf_map_update_elem(table_of(phase), key, value, BPF_ANY) == 0;
+  return add_entry(phase, key, value) || write_lru(table_of(phase), key, value, BPF_ANY);
 }
 
 static __always_inline bool delete_entry(enum flow_phase phase, const struct flow_key* key) {

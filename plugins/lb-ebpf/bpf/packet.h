@@ -39,6 +39,17 @@
  * takes Linux 6.1 seconds. It checks a global one once, and takes its pointers for possibly null. */
 #define SKEP_VERIFIED_ONCE __noinline
 
+/* Writes to an LRU map; `flags` are those of bpf_map_update_elem(). Returns whether it did.
+ *
+ * The kernel evicts entries that were never looked up before all others, however young they are
+ * (kernel/bpf/bpf_lru_list.c). In a table full of finished flows, those are the flows that wait for
+ * their first reply. The lookup here makes a new entry the last to go (docs/decisions/0082). */
+static __always_inline bool write_lru(void* map, const void* key, const void* value, __u64 flags) {
+  if (bpf_map_update_elem(map, key, value, flags)) return false;
+  bpf_map_lookup_elem(map, key);
+  return true;
+}
+
 /* Addresses and IP id of a fragmented datagram -> its tuple. */
 SKEP_MAP(fragments, LRU_HASH, struct flow_key, struct tuple);
 
@@ -155,7 +166,7 @@ static __always_inline bool parse(struct __sk_buff* skb, struct packet* packet) 
   if (ip.protocol != IPPROTO_TCP && ip.protocol != IPPROTO_UDP) return false;
   if (!parse_ports(skb, packet)) return false;
   if (ip.frag_off & bpf_htons(ip_more_fragments)) {
-    bpf_map_update_elem(&fragments, &datagram, &packet->tuple, BPF_ANY);
+    write_lru(&fragments, &datagram, &packet->tuple, BPF_ANY);
   }
   return true;
 }

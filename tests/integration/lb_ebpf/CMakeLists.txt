@@ -1,6 +1,6 @@
 # lb-ebpf with the two network drivers, against a real kernel and with real traffic, in namespaces of its own.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
-foreach(name forwarding overlays published_ports repair strangers virtual_ips)
+foreach(name forwarding full_tables overlays published_ports repair strangers virtual_ips)
   add_test(NAME integration.lb_ebpf.${name}
     COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
   set_tests_properties(integration.lb_ebpf.${name} PROPERTIES

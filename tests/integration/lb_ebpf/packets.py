@@ -9,6 +9,7 @@ import struct
 import time
 
 FIN, SYN, RST, ACK = 1, 2, 4, 16
+MORE_FRAGMENTS = 0x2000
 REPLY = 0xffffff  # as a tunnel id
 
 
@@ -16,9 +17,9 @@ def checksum(data):
     return struct.pack("!H", -int.from_bytes(data + bytes(len(data) % 2), "big") % 0xffff)
 
 
-def packet(source, destination, protocol, payload):
+def packet(source, destination, protocol, payload, identity=0, fragment=0):
     addresses = socket.inet_aton(source) + socket.inet_aton(destination)
-    start = struct.pack("!BBHHHBB", 0x45, 0, 20 + len(payload), 0, 0, 64, protocol)
+    start = struct.pack("!BBHHHBB", 0x45, 0, 20 + len(payload), identity, fragment, 64, protocol)
     return start + checksum(start + addresses) + addresses + payload
 
 
@@ -26,6 +27,13 @@ def datagram(source, destination, text):
     """`source` and `destination` are (address, port)."""
     header = struct.pack("!HHHH", source[1], destination[1], 8 + len(text), 0)
     return packet(source[0], destination[0], socket.IPPROTO_UDP, header + text)
+
+
+def fragments(whole, identity):
+    """Splits a packet into fragments with 8 bytes of payload."""
+    ends, payload = (socket.inet_ntoa(whole[12:16]), socket.inet_ntoa(whole[16:20])), whole[20:]
+    return [packet(*ends, whole[9], payload[at:at + 8], identity, at // 8 | MORE_FRAGMENTS * (at + 8 < len(payload)))
+            for at in range(0, len(payload), 8)]
 
 
 def segment(source, destination, flags, sequence=1):
