@@ -184,8 +184,8 @@ def a_health_check_that_hangs_is_killed():
     wait_until(60, "a new task", lambda: differs([one.id == old.id for one in replicas("hangs")], [False]))
     expect("its last health", health("{{.Status}}: {{(index .Log 0).Output}}"),
            "unhealthy: the health check took longer than 1s: looking")
-    expect("the event", docker("events --since 1h --until 0s -f event=health_status --format {{.Action}} -f",
-                               f"container={old.hostname}", node=3), "health_status: unhealthy")
+    expect("the event", docker("events --since 1h -f event=health_status --format {{.Action}} -f",
+                               f"container={old.hostname}", f"--until={time.time():.9f}", node=3), "health_status: unhealthy")
     docker("service rm hangs")
 
 

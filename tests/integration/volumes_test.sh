@@ -44,9 +44,8 @@ gone() {
 }
 skepd_pid() { playground pids "$1" | sed -n 's/^skepd //p'; }
 
-prunes_reported() {
-  [[ $(docker_at 1 events --since 10m --until 0s --filter type=volume --filter event=prune | grep -c 'reclaimed=[0-9]') == "$1" ]]
-}
+# The docker CLI would round `--until 0s` down to a whole second, and miss the latest events.
+volume_events() { docker_at 1 events --since 10m --until "$(date +%s.%N)" --filter type=volume "$@"; }
 
 by_hand() {
   expect data docker_at 1 volume create --label tier=gold data
@@ -94,8 +93,7 @@ by_hand() {
   refused 'volume prune has been cancelled' eval 'echo n | at 1 volume prune'
   expect more docker_at 1 volume create more
   expect 2 eval "at 1 volume prune -af | sed -n '2,3p' | wc -l"
-  # Each of the four emits an event. The docker CLI only requests events before the current second.
-  wait_until 5 prunes_reported 4
+  expect 4 eval "volume_events --filter event=prune | grep -c 'reclaimed=[0-9]'"
   expect "" docker_at 1 volume ls -q
   echo "by hand: ok"
 }
@@ -200,8 +198,7 @@ others() {
   expect_failure inside 1 own 'echo x > /host/name'
   gone own
   wait_until 10 eval '[[ $(docker_at 1 volume ls -q) == site ]]'
-  expect 'create destroy mount unmount' eval \
-    "docker_at 1 events --since 10m --until 0s --filter type=volume --format '{{.Action}}' | sort -u | xargs"
+  expect 'create destroy mount unmount' eval "volume_events --format '{{.Action}}' | sort -u | xargs"
   echo "an anonymous volume goes with its task"
 
   service filled $(here 1) --mount source=filled,target=/usr/local/bin

@@ -132,8 +132,8 @@ look_at_it() {
   says '^Status: Downloaded newer image for busybox:1.28.3$' cat "$scratch/pull"
   says '^Status: Image is up to date for busybox:1.28.3$' type "$node" pull busybox:1.28.3
   says '^busybox +1\.28\.3 ' type "$node" images
-  says ' service create .*name=web_server' type 1 events --since 10m --until "$(date +%s)"
-  says ' container start .*name=web_server\.' type "$node" events --since 10m --until "$(date +%s)"
+  says ' service create .*name=web_server' type 1 events --since 10m --until "$(date +%s.%N)"
+  says ' container start .*name=web_server\.' type "$node" events --since 10m --until "$(date +%s.%N)"
   type 1 service create -d --name talker -e NOT_SET_HERE busybox:1.28.3 sh -c 'echo to out; echo to err >&2; sleep 1000' >/dev/null
   wait_until 10 says '1/1' type 1 service ls -f name=talker --format '{{.Replicas}}'
   node=$(type 1 service ps --format '{{.Node}}' talker)
@@ -217,7 +217,7 @@ find_it() {
   names_lead_to_my_web
   says '^Networks: myapp_net $' type 1 service inspect --pretty my_web
   says '"Name": "test\.1\.' type "$(node_of test)" network inspect myapp_net
-  says ' network create .*name=myapp_net' type 1 events --since 10m --until "$(date +%s)"
+  says ' network create .*name=myapp_net' type 1 events --since 10m --until "$(date +%s.%N)"
 }
 
 # Counts my_web's replicas whose desired and actual state is running, by image: "3 httpd:2.4.35".
