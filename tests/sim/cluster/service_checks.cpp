@@ -88,7 +88,8 @@ Status check_slots(const Decision& decision, const Slots& slots) {
                 std::to_string(wanted));
 }
 
-// A node that is down can't report that a task has ended. It waits for the port itself.
+// A node that is down can't report that a task has ended, and the managers wait only a minute for
+// that report (docs/semantics.md#restarts). In both cases the node waits for the port itself.
 Status check_host_port(const Decision& decision, const TaskRow& task) {
   const auto has_port = [&](const TaskRow& one) {
     return !one->ended() && !decision.after.spec_of(*one)->task.host_ports.empty() &&
@@ -98,8 +99,10 @@ Status check_host_port(const Decision& decision, const TaskRow& task) {
   const bool had_port = before && before->node && before->desired > TaskState::ready;
   if (had_port || !has_port(task) || !task->node || is_down(decision.after.node(task->node)))
     return {};
+  const bool has_waited = before && before->start_at + std::chrono::minutes(1) <= decision.time;
   bool taken = false;
   decision.after.each_task_of_node(task->node, [&](const TaskRow& other) {
+    if (has_waited && other->id == before->start_after && !other->wanted()) return;
     taken |= other->service == task->service && other->id != task->id && has_port(other);
   });
   if (!taken) return {};
