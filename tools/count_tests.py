@@ -3,7 +3,8 @@
 
 ctest sees a Catch2 or unittest program as one test, so we use the counts from the program's summary instead. A test
 that cannot run here prints a line "SKIP: reason", and a whole program also exits with 77. Skipped tests are listed with
-their reason, and never count as passed. The last line is the count, and the exit code is 1 if a test failed or none ran.
+their reason, and never count as passed. Failed tests are listed with their cause, because a CI system may keep only the
+end of the output. The last line is the count, and the exit code is 1 if a test failed or none ran.
 
   count_tests.py FILE.xml...                   prints the slowest tests and the count
   count_tests.py --write FILE.xml NAME OUTCOME makes a file of one test, for a runner that isn't ctest
@@ -22,7 +23,10 @@ UNITTEST_RAN = re.compile(r"^Ran (\d+) tests? in .*\n\n(.*)", re.M)
 SKIP_LINE = re.compile(r"^\s*SKIP: *(.+?)(?: \[(.*)\])?$", re.M)
 # The conformance kit also skips the cases that don't apply to a driver. Those aren't tests that could run elsewhere.
 KIT_LACKS_ROOT = re.compile(r"^skip  \S+ +(.*(?:\broot\b|this machine's network).*)$", re.M)
+# How Catch2, the simulators, unittest, the scripts and the sanitizers begin to report a failure.
+FAILURE_LINE = re.compile(r"\bFAILED:|^(FAIL|ERROR)\b|Sanitizer:")
 SLOWEST_SHOWN = 20
+CAUSE_LINES = 14
 
 
 def program_counts(output):
@@ -36,9 +40,17 @@ def program_counts(output):
     return None
 
 
+def cause(output):
+    """The lines of a failed test's output that report its first failure, or else the last ones."""
+    lines = [line for line in output.splitlines() if line.strip("-=. ")]
+    first = next((at for at, line in enumerate(lines) if FAILURE_LINE.search(line)), None)
+    # Catch2 names the case just before.
+    return lines[-CAUSE_LINES:] if first is None else lines[max(first - 3, 0):][:CAUSE_LINES]
+
+
 def count_case(case):
     """(passed, failed, [reason skipped]) of one ctest test."""
-    output = "".join(part.text or "" for part in case.iter("system-out"))
+    output = case.findtext("system-out", "")
     reasons = [reason for reason, _ in dict.fromkeys(SKIP_LINE.findall(output))] or KIT_LACKS_ROOT.findall(output)[:1]
     status = case.get("status")
     if status in ("notrun", "disabled") or case.find("skipped") is not None:
@@ -63,15 +75,15 @@ def count(paths):
             if case.get("time"):
                 times.append((float(case.get("time")), name))
             if case_failed:
-                failures.append(name)
+                failures.append([name, *cause(case.findtext("system-out", ""))])
     print("\nthe slowest tests:")
     for seconds, name in sorted(times, reverse=True)[:SLOWEST_SHOWN]:
         print(f"{seconds:7.1f} s  {name}")
     print()
     for line, number in skipped.items():
         print(f"{number} skipped in {line}")
-    for line in failures:
-        print(f"FAILED: {line}")
+    for lines in failures:
+        print("FAILED:", "\n  | ".join(line[:300] for line in lines))
     print(f"{passed} passed, {failed} failed, {sum(skipped.values())} skipped")
     return 0 if failed == 0 and passed > 0 else 1
 

@@ -8,7 +8,7 @@ import unittest
 import xml.etree.ElementTree as ElementTree
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tools"))
-from count_tests import count_case
+from count_tests import cause, count_case
 
 
 def counted(output, status="run"):
@@ -33,6 +33,13 @@ class Counts(unittest.TestCase):
     def test_the_conformance_kit_does_not_pass_without_root(self):
         self.assertEqual(counted("skip  runtime.run    containers need root\n"), (0, 0, ["containers need root"]))
         self.assertEqual(counted("skip  volume.size    the driver has no sizes\n"), (1, 0, []))
+
+    def test_the_cause_of_a_failure_is_found_in_a_long_log(self):
+        log = "[info] a line\n" * 500
+        report = "-----\nits name\n-----\na.cpp:1\n.....\n\na.cpp:7: FAILED:\n  CHECK( x )\n"
+        self.assertEqual(cause(log + report + log)[1:5], ["its name", "a.cpp:1", "a.cpp:7: FAILED:", "  CHECK( x )"])
+        self.assertIn("FAIL: a.sh:3: no answer", cause(log + "FAIL: a.sh:3: no answer\n" + log))
+        self.assertEqual(cause(log + "Aborted\n")[-1], "Aborted")
 
 
 if __name__ == "__main__":
