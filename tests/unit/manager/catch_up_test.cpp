@@ -26,15 +26,6 @@ void await_second_voter(Managers& managers) {
   });
 }
 
-// Returns the index of the leader's first snapshot. Requires: a short interval.
-raft::Index write_until_snapshot(Managers& managers) {
-  const raft::Raft& raft = managers.queue(1).member().raft();
-  while (!raft.snapshot_index()) {
-    REQUIRE(managers.put_service(1, "s" + std::to_string(raft.last_index().value)));
-  }
-  return raft.snapshot_index();
-}
-
 TEST_CASE("snapshots cost each write the same in a cluster ten times as large") {
   const uint64_t entry_bytes = GENERATE(300, 300'000);
   const auto writes_between = [&](uint64_t tasks) {
@@ -49,7 +40,7 @@ TEST_CASE("snapshots cost each write the same in a cluster ten times as large") 
 
 TEST_CASE("a backlog is applied in turns, and its manager leads only afterwards") {
   Managers managers(2, 50);
-  write_until_snapshot(managers);
+  managers.write_until_snapshot();
   managers.disk(2).withholds = true;
   managers.put_manager(2);
   await_second_voter(managers);
@@ -74,7 +65,7 @@ TEST_CASE("a backlog is applied in turns, and its manager leads only afterwards"
 // Regression: the next snapshot waited for the transfer only, and so made another one necessary.
 TEST_CASE("a learner that lacks many bytes after its snapshot gets them before it votes") {
   Managers managers(2, 50);
-  const raft::Index snapshot = write_until_snapshot(managers);
+  const raft::Index snapshot = managers.write_until_snapshot();
   write_large_entries(managers, 30);
   managers.lost = [](const raft::Message& message) {
     const auto* append = std::get_if<raft::AppendRequest>(&message.body);

@@ -13,6 +13,7 @@
 #include <catch2/catch.hpp>
 #include <map>
 #include <set>
+#include <source_location>
 
 #include "core/planner/requests.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -76,7 +77,8 @@ class Managers {
     return true;
   }
   template <class Condition>
-  void run_until(Condition holds) {
+  void run_until(Condition holds, std::source_location at = std::source_location::current()) {
+    INFO("waiting at " << at.file_name() << ":" << at.line());
     REQUIRE(reaches(holds));
   }
 
@@ -112,6 +114,16 @@ class Managers {
   }
   Status put_service(uint64_t number, std::string name) {
     return submit(number, service(std::move(name)));
+  }
+  // Returns the index of the leader's first snapshot. Requires: a short interval. Nothing is written
+  // while another thread saves it, so the next snapshot is a whole interval away.
+  raft::Index write_until_snapshot() {
+    const RaftMember& leader = queue(1).member();
+    while (!leader.saving_snapshot() && !leader.raft().snapshot_index()) {
+      REQUIRE(put_service(1, "s" + std::to_string(queue(1).store().applied_index())));
+    }
+    run_until([&] { return !leader.saving_snapshot(); });
+    return leader.raft().snapshot_index();
   }
   Queue::Request service(std::string name) {
     return [this, name = std::move(name)](store::Draft& draft) -> Status {

@@ -197,17 +197,13 @@ TEST_CASE("no new snapshot is taken while a follower is receiving the last one, 
   const auto index = [&] { return managers.queue(1).member().raft().snapshot_index().value; };
   const auto applied = [&] { return managers.queue(1).store().applied_index(); };
   const auto write = [&] { REQUIRE(managers.put_service(1, "s" + std::to_string(applied()))); };
-  managers.run_until([&] {
-    write();
-    return index() != 0;
-  });
+  const uint64_t sent = managers.write_until_snapshot().value;
   // A third manager joins, and all its snapshot chunks are dropped.
   managers.lost = [](const raft::Message& message) {
     return std::holds_alternative<raft::SnapshotChunk>(message.body);
   };
   managers.put_manager(3);
   managers.run_until([&] { return managers.queue(1).member().follower_catching_up(); });
-  const uint64_t sent = index();
   // If the machine stalls for an election timeout, the third manager counts as unreachable and
   // isn't waited for.
   bool is_there = true;
@@ -232,10 +228,7 @@ TEST_CASE("no new snapshot is taken while a follower is receiving the last one, 
 // stale rows.
 TEST_CASE("a manager elected while loading a snapshot does not lead until it has the rows") {
   Managers managers(2, 20);
-  managers.run_until([&] {
-    REQUIRE(managers.put_service(1, "s" + std::to_string(managers.ids.next().low)));
-    return managers.queue(1).member().raft().snapshot_index().value != 0;
-  });
+  managers.write_until_snapshot();
   managers.disk(2).withholds = true;
   take_in(managers, 2);
   Queue& second = managers.queue(2);
