@@ -124,15 +124,17 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
          view.spec_of(task)->task.container.mounts[mount].target;
 }
 
-// Whether a slot that had the volume still wants a task with such a mount.
+// Whether a slot that had the volume still wants a task with such a mount, or will when its node
+// returns.
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
     const auto service = view.service_by_name(owner.substr(0, owner.rfind('.', owner.find(':'))));
     if (!service) continue;
     view.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
+      if (!task->wanted() && !task->lost_node) return;
       const std::vector<model::Mount>& mounts = view.spec_of(*task)->task.container.mounts;
-      for (uint32_t mount = 0; task->wanted() && mount < mounts.size(); ++mount) {
+      for (uint32_t mount = 0; mount < mounts.size(); ++mount) {
         found |= mounts[mount].source.starts_with(model::kVolumeGroupPrefix) &&
                  owner_text(view, *task, mount) == owner;
       }
