@@ -27,16 +27,16 @@ void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot sl
 
 // Whether a vacant slot gets the previous spec. A node's slot doesn't wait for a dependency, because
 // the node may be returning from a failure.
-bool gets_previous_spec(const model::Service& service, model::Slot slot) {
-  return model::has_canary(service) ||
-         (model::is_waiting(service) && slot.node && service.previous_spec_version != 0);
+bool gets_previous_spec(const store::View& view, const model::Service& service, model::Slot slot) {
+  return (model::has_canary(service) || (model::is_waiting(service) && slot.node)) &&
+         version_to_keep(view, service, service.previous_spec_version);
 }
 
 SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
                    model::WallTime now, model::IdSource& ids) {
   const model::TaskId id{ids.next()};
   Task task = make_task(service, slot, id, now);
-  if (gets_previous_spec(service, slot)) {
+  if (gets_previous_spec(draft, service, slot)) {
     task.spec_version = service.previous_spec_version;
     task.is_restart = true;
   }

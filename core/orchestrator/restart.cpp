@@ -5,8 +5,10 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
+#include "core/store/files.hpp"
 
 namespace skep::orchestrator {
 namespace {
@@ -109,12 +111,30 @@ Task make_task(const model::Service& service, model::Slot slot, model::TaskId id
   return task;
 }
 
+std::optional<uint64_t> version_to_keep(const store::View& view, const model::Service& service,
+                                        uint64_t preferred) {
+  const auto can_start = [&](uint64_t version) {
+    const store::Row<model::ServiceSpec> spec = view.spec({service.id, version});
+    return spec && store::files_exist(view, spec->task.container) &&
+           std::ranges::all_of(model::overlays_of(spec->task),
+                               [&](model::NetworkId id) { return view.network(id) != nullptr; });
+  };
+  if (can_start(preferred)) return preferred;
+  // The current version would be one canary too many.
+  if (model::has_canary(service) || can_start(service.previous_spec_version))
+    return service.previous_spec_version;
+  return std::nullopt;
+}
+
 Task make_successor(const store::View& view, const model::Service& service, const Task& before,
                     model::TaskId id, model::WallTime now) {
   Task next = make_task(service, before.slot, id, now);
   if (model::keeps_old_version(service)) {
     const bool stays = model::is_waiting(service) || !model::is_canary(service, before);
-    if (stays) next.spec_version = before.spec_version;
+    const std::optional<uint64_t> version =
+        stays ? version_to_keep(view, service, before.spec_version) : service.spec_version;
+    if (!version) return next;
+    next.spec_version = *version;
     next.is_restart = !model::is_held(service, before);
     return next;
   }

@@ -36,6 +36,12 @@ enum class RestartCause : uint8_t {
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
+// The spec version for a new task while the service keeps an old one (core/model/rollout.hpp):
+// `preferred`, or else the previous one. A version may have lost a secret, a config or a network
+// while none of its tasks was wanted. Nullopt: both have, so the task waits for the current version.
+std::optional<uint64_t> version_to_keep(const store::View& view, const model::Service& service,
+                                        uint64_t preferred);
+
 // A new task that replaces `before` in its slot. Both specs must be in `view`.
 model::Task make_successor(const store::View& view, const model::Service& service,
                            const model::Task& before, model::TaskId id, model::WallTime now);

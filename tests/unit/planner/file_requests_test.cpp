@@ -4,6 +4,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "core/store/files.hpp"
 #include "core/store/state_codec.hpp"
 #include "tests/unit/planner/world.hpp"
 
@@ -168,6 +169,37 @@ TEST_CASE_METHOD(SecretWorld,
     CHECK(task->status.state == model::TaskState::running);
   }
   CHECK(kept == 2);
+}
+
+// Regression: a waiting service went on creating tasks of an old version whose secret was gone.
+TEST_CASE_METHOD(SecretWorld, "a service that waits starts no old version without its secret") {
+  const bool is_global = GENERATE(false, true);
+  if (is_global) {
+    REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, db); }));
+    wanted.mode = model::Global();
+    db = create(wanted);
+    agents_obey();
+    join();
+  }
+  lose(0);
+  REQUIRE(use({next}));
+  for (int step = 0; is_global && step < 2; ++step) agents_obey();  // prepare, stop
+  REQUIRE(remove("old"));
+  wanted.labels["skep.depends-on"] = "missing";
+  REQUIRE(use({}));
+  regain(0);
+  if (is_global) join();
+  for (const auto& task : tasks(db)) {
+    if (task->status.state == model::TaskState::running) report(*task, model::TaskState::failed);
+  }
+  size_t wanted_tasks = 0;
+  for (const auto& task : tasks(db)) {
+    if (!task->wanted()) continue;
+    ++wanted_tasks;
+    CHECK(store::files_exist(store(), store().spec_of(*task)->task.container));
+    if (task->spec_version == store().service(db)->spec_version) CHECK_FALSE(task->node);
+  }
+  CHECK(wanted_tasks == (is_global ? 3 : 2));
 }
 
 TEST_CASE_METHOD(SecretWorld, "a rollback never leads to a spec whose secret is gone") {
