@@ -268,7 +268,8 @@ void Updater::Pass::finish(size_t stuck) {
                              " slots keep their old task: the new one does not start";
   }
   pass_.status->completed_at = pass_.now;
-  pass_.status->reached = stuck == 0 && has(Mark::proven);
+  // A rollback's spec may have run before. Doubting it now would make the rejected one the fallback.
+  pass_.status->reached = stuck == 0 && (pass_.status->reached || has(Mark::proven));
 }
 
 // Says how the canaries are, once they have been watched for the monitoring period.
