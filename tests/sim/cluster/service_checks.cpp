@@ -130,6 +130,8 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
   const model::Nanoseconds deadline = model::progress_deadline(spec.labels).value();
   uint64_t changing = 0;  // slots whose new task hasn't run for the delay, and isn't overdue
   uint64_t down = 0;      // slots that gave up their old task for one that is about to run
+  uint64_t placed = 0;    // changing slots where nothing serves, and whose task just got a node
+  uint64_t unplaced = 0;  // slots that were just begun, and whose task has none
   bool begins = false;
   bool stops = false;
   for (const auto& slot : slots) {
@@ -140,11 +142,17 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
              !is_current(decision.after, decision.service, *task);
     };
     const bool old_serves = has([&](const TaskRow& task) { return is_old(task) && serves(task); });
-    begins |= old_serves && is_begun(decision, slot.first, tasks);
+    if (old_serves && is_begun(decision, slot.first, tasks)) {
+      begins = true;
+      unplaced += has([](const TaskRow& task) { return is_live(task) && !task->node; });
+    }
     changing += has([&](const TaskRow& task) {
       if (!is_live(task) || !task->by_update || is_old(task)) return false;
       if (serves(task)) return task->status.applied_at + config.delay > decision.time;
-      return (task->node || old_serves) && task->meta.created_at + deadline > decision.time;
+      if (task->meta.created_at + deadline <= decision.time) return false;
+      const TaskRow before = decision.before.task(task->id);
+      placed += !old_serves && task->node && !(before && before->node);
+      return task->node || old_serves;
     });
     if (has(serves) || !has(is_old)) continue;
     stops |= has([&](const TaskRow& task) {
@@ -156,6 +164,8 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
              task->start_at <= decision.time;
     });
   }
+  // A task without a node lets another slot begin, and may then take the room that this one frees.
+  changing -= std::min(placed, unplaced);
   const uint64_t most = std::max(begins ? changing : 0, stops ? down : 0);
   if (config.parallelism == 0 || most <= config.parallelism) return {};
   return broken(std::to_string(most) +
