@@ -18,7 +18,10 @@ void Dependencies::follow(const store::View& view, const store::RowChange& chang
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     follow_service(view, *service);
   } else if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-    follow_task(task->after ? *task->after : *task->before);
+    const auto& [before, after] = *task;
+    follow_task(after ? *after : *before);
+    skips_round_ |=
+        before && after && before->lost_node && after->wanted() && !after->volumes.empty();
   } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     if (node->before && node->after && !model::fit_may_differ(*node->before, *node->after)) return;
     while (!waiting_.empty()) wake(waiting_.begin()->first);
@@ -59,6 +62,7 @@ void Dependencies::wake(std::string_view dependency) {
 }
 
 void Dependencies::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  if (std::exchange(skips_round_, false)) return;
   due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
     const store::Row<model::Service> row = draft.service(id);
     if (!row || !model::is_waiting(*row)) return true;

@@ -33,6 +33,9 @@ class Dependencies final : public Module {
   std::map<std::string, std::set<model::ServiceId>> waiting_;
   update::AwaitedServices awaited_;
   DueSet<model::ServiceId> due_;
+  // A task has returned with its node in this round, so another round follows. By then the task is
+  // stopped again if it has lost its cluster volume.
+  bool skips_round_ = false;
 };
 
 }  // namespace skep::planner

@@ -25,21 +25,20 @@ namespace skep::planner {
 
 // The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after these,
 // because an update may stop a serving task only if there is currently no room next to it. Its new
-// tasks are placed in the next round. A wait ends for good, so dependencies come after every module
-// that creates or stops tasks.
+// tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
   modules.push_back(std::make_unique<VolumeClaims>());  // while a task that ended is still wanted
   modules.push_back(std::make_unique<Evictions>(ids));
   modules.push_back(std::make_unique<Restarts>(ids));
   modules.push_back(std::make_unique<Services>(ids));
+  modules.push_back(std::make_unique<Dependencies>());  // once a job has its next slots
   modules.push_back(std::make_unique<Addresses>());
   modules.push_back(std::make_unique<NodeKeys>());
   modules.push_back(std::make_unique<Placement>());
   modules.push_back(std::make_unique<Updates>(ids));
   modules.push_back(std::make_unique<VolumeHolds>(ids));
   modules.push_back(std::make_unique<Attachments>(ids));
-  modules.push_back(std::make_unique<Dependencies>());
   modules.push_back(std::make_unique<RootRotation>());
   modules.push_back(std::make_unique<FeatureLevels>());
   modules.push_back(std::make_unique<DataPaths>());
