@@ -361,7 +361,9 @@ void Attachments::decide(store::Draft& draft, model::WallTime now, Turn&) {
     displace(id);
   for (const model::TaskId id : std::exchange(returned_, {})) {
     const store::Row<model::Task> task = store::live_task(draft, {id});
-    if (task && (!draft.node(task->node) || !scheduler::enroll(draft, *task))) displace(id);
+    if (!task) continue;
+    const bool may_stay = draft.node(task->node) && !scheduler::has_lost_volume(draft, *task);
+    if (!may_stay || !scheduler::enroll(draft, *task)) displace(id);
   }
   for (const model::VolumeId id : std::exchange(due_, {})) {
     controlled_.erase(id);

@@ -124,17 +124,15 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
          view.spec_of(task)->task.container.mounts[mount].target;
 }
 
-// Whether a slot that had the volume still wants a task with such a mount, or will when its node
-// returns.
+// Whether a slot that had the volume still wants a task with such a mount.
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
     const auto service = view.service_by_name(owner.substr(0, owner.rfind('.', owner.find(':'))));
     if (!service) continue;
     view.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
-      if (!task->wanted() && !task->lost_node) return;
       const std::vector<model::Mount>& mounts = view.spec_of(*task)->task.container.mounts;
-      for (uint32_t mount = 0; mount < mounts.size(); ++mount) {
+      for (uint32_t mount = 0; task->wanted() && mount < mounts.size(); ++mount) {
         found |= mounts[mount].source.starts_with(model::kVolumeGroupPrefix) &&
                  owner_text(view, *task, mount) == owner;
       }
@@ -286,6 +284,19 @@ bool is_due_to_leave(const store::View& view, const Task& task) {
   if (!spec->task.placement) return false;
   const auto constraints = model::parse_constraints(spec->task.placement->constraints);
   return constraints && !model::matches_all(*constraints, *view.node(task.node));
+}
+
+bool has_lost_volume(const store::View& view, const Task& task) {
+  return std::ranges::any_of(task.volumes, [&](const model::TaskVolume& chosen) {
+    const store::Row<ClusterVolume> volume = view.get(chosen.id);
+    if (!volume || volume->spec.sharing != model::VolumeSharing::none) return false;
+    const VolumeAttachment* there = attachment_of(*volume, task.node);
+    if (there && std::ranges::count(there->users, task.id, &model::VolumeUser::id) > 0)
+      return false;
+    const model::Mount& mount = view.spec_of(task)->task.container.mounts.at(chosen.mount);
+    return mount.source.starts_with(model::kVolumeGroupPrefix) &&
+           std::ranges::count(volume->owners, owner_text(view, task, chosen.mount)) == 0;
+  });
 }
 
 bool enroll(store::Draft& draft, const Task& task) {

@@ -51,6 +51,10 @@ class VolumeChooser {
 // volume elsewhere. Otherwise replicas that share a volume would all wait for each other.
 bool is_due_to_leave(const store::View& view, const model::Task& task);
 
+// Whether a placed task is no user of a volume of a group any more, and another slot has taken that
+// for itself. This can happen while the task's node is down.
+bool has_lost_volume(const store::View& view, const model::Task& task);
+
 // Makes a placed task a user of its volumes. Returns false if one of them no longer exists.
 bool enroll(store::Draft& draft, const model::Task& task);
 
