@@ -217,7 +217,10 @@ void Evictions::check_on_drained_node(store::Draft& draft, const Task& task, mod
   const bool starts_first = spec && spec->update &&
                             spec->update->order == model::UpdateOrder::start_first &&
                             !model::is_canary(*service, task);
-  if (!starts_first || task.slot.node || task.status.state != TaskState::running ||
+  // A replacement that waits for a dependency can't start first.
+  const bool is_held = service && model::is_waiting(*service) &&
+                       !orchestrator::version_to_keep(draft, *service, task.spec_version);
+  if (!starts_first || is_held || task.slot.node || task.status.state != TaskState::running ||
       !orchestrator::may_restart(draft, task, now)) {
     return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
   }

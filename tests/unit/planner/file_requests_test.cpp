@@ -202,6 +202,20 @@ TEST_CASE_METHOD(SecretWorld, "a service that waits starts no old version withou
   CHECK(wanted_tasks == (is_global ? 3 : 2));
 }
 
+TEST_CASE_METHOD(SecretWorld, "a drain doesn't wait for a replacement that is held back") {
+  lose(0);
+  REQUIRE(use({next}));
+  REQUIRE(remove("old"));
+  wanted.labels["skep.depends-on"] = "missing";
+  wanted.update.emplace().order = model::UpdateOrder::start_first;
+  REQUIRE(use({}));
+  regain(0);
+  const uint64_t id_before = ids().next().low;
+  REQUIRE(set_availability(0, model::NodeAvailability::drain));
+  CHECK(ids().next().low - id_before == 3);  // one new task for each slot
+  for (const auto& task : tasks(db)) CHECK(task->wanted() == task->node.none());
+}
+
 TEST_CASE_METHOD(SecretWorld, "a rollback never leads to a spec whose secret is gone") {
   wanted.update.emplace().failure_action = model::UpdateFailureAction::rollback;
   REQUIRE(use({next}));
