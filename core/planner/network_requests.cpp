@@ -7,6 +7,7 @@
 #include "core/allocator/networks.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
@@ -57,7 +58,9 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   };
   if (!service.update_status || std::ranges::none_of(view.specs_of(service.id), names_it))
     return false;
-  bool used = false;
+  const store::Row<model::ServiceSpec> previous =
+      view.spec({service.id, service.previous_spec_version});
+  bool used = model::keeps_old_version(service) && previous && names_it(previous);
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
     const bool live = task->wanted() && !task->ended();
     used = used || (live && model::address_on(task->addresses, id) != nullptr);

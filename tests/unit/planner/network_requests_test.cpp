@@ -6,6 +6,7 @@
 #include "core/model/codec/required_level.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
+#include "core/planner/rollout_requests.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
 namespace skep::test {
@@ -373,6 +374,21 @@ TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and repor
   CHECK(world.tasks(web)[0]->node);
   world.regain(0);
   CHECK(world.tasks(db)[0]->node);
+}
+
+TEST_CASE("a network stays while a canary's other slots may get the version that has it") {
+  NetworkWorld world(1);
+  const model::NetworkId back = world.add_network("back").value();
+  const model::ServiceId web = world.add_service(world.attached("web", 1, {"back"})).value();
+  world.agents_obey();
+  REQUIRE(world.ask([&](store::Draft& draft) {
+    return planner::begin_canary(draft, web, draft.service(web)->meta.version,
+                                 world.attached("web", 1, {}), 1);
+  }));
+  for (int step = 0; step < 4; ++step) world.agents_obey();
+  CHECK(outcome(world.remove(back)) == "409 network back is in use by service web");
+  REQUIRE(world.ask([&](store::Draft& draft) { return planner::promote_canary(draft, web); }));
+  CHECK(world.remove(back));
 }
 
 }  // namespace skep::test
