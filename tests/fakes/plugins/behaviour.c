@@ -119,9 +119,11 @@ static skep_status sleeps(void* me, skep_op* op, skep_str request) {
   char reply[32];
   const int now = atomic_fetch_add(&self->inside, 1) + 1;
   int most = atomic_load(&self->inside_most);
-  (void)request;
   while (now > most && !atomic_compare_exchange_weak(&self->inside_most, &most, now)) {
   }
+  /* The request may say how many calls must have met here, however late their threads start. */
+  snprintf(reply, sizeof reply, "%.*s", (int)request.len, request.len ? request.ptr : "");
+  for (int ms = 0; ms < 5000 && atomic_load(&self->inside_most) < atoi(reply); ++ms) pause_ms(1);
   pause_ms(50);
   atomic_fetch_sub(&self->inside, 1);
   snprintf(reply, sizeof reply, "%d", atomic_load(&self->inside_most));

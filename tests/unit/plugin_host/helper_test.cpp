@@ -144,15 +144,15 @@ TEST_CASE("calls with one key run serially and in order, and others overlap") {
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == 4; }));
   CHECK(driver.ends[4].reply == "1");  // at most one was inside
   CHECK(driver.order == std::vector<uint64_t>{1, 2, 3, 4});
-  for (const char* key : {"a", "b", "c", "d"}) driver.begin(BEHAVIOUR(sleeps), "", key);
+  for (const char* key : {"a", "b", "c", "d"}) driver.begin(BEHAVIOUR(sleeps), "4", key);
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == 8; }));
   CHECK(driver.ends[8].reply == "4");
   // Read-only calls aren't serialised by key.
   auto reading = BEHAVIOUR(sleeps);
   reading.effect = Effect::reads;
-  for (int count = 0; count < 6; ++count) driver.begin(reading, "", "k");
+  for (int count = 0; count < 6; ++count) driver.begin(reading, "6", "k");
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == 14; }));
-  CHECK(std::stoi(driver.ends[14].reply) >= 5);
+  CHECK(driver.ends[14].reply == "6");
 }
 
 TEST_CASE("32 calls run at a time, and the rest queue") {
@@ -160,12 +160,10 @@ TEST_CASE("32 calls run at a time, and the rest queue") {
   driver.until_ready();
   constexpr uint64_t kCount = 80;
   for (uint64_t number = 0; number < kCount; ++number) {
-    driver.begin(BEHAVIOUR(sleeps), "", "k" + std::to_string(number));
+    driver.begin(BEHAVIOUR(sleeps), "32", "k" + std::to_string(number));
   }
   REQUIRE(driver.turn_until([&] { return driver.ends.size() == kCount; }));
-  const int most = std::stoi(driver.ends[kCount].reply);
-  CHECK(most <= 32);
-  CHECK(most > 20);  // on a busy machine not all may overlap
+  CHECK(driver.ends[kCount].reply == "32");
 }
 
 TEST_CASE("a hundred calls of one key keep their order") {
