@@ -44,8 +44,10 @@ def cause(output):
     """The lines of a failed test's output that report its first failure, or else the last ones."""
     lines = [line for line in output.splitlines() if line.strip("-=. ")]
     first = next((at for at, line in enumerate(lines) if FAILURE_LINE.search(line)), None)
-    # Catch2 names the case just before.
-    return lines[-CAUSE_LINES:] if first is None else lines[max(first - 3, 0):][:CAUSE_LINES]
+    if first is None:
+        return lines[-CAUSE_LINES:]
+    start = max(first - 3, 0)  # Catch2 names the case just before its failure
+    return lines[start:start + CAUSE_LINES]
 
 
 def count_case(case):
