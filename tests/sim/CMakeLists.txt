@@ -1,6 +1,6 @@
 # The simulator runs the shipped core as managers on virtual time, with seeded faults. Unlike the other tests it is
 # optimised, to cover more seeds.
-set_property(DIRECTORY PROPERTY COMPILE_OPTIONS -O2)
+add_compile_options(-O2)
 set(SKEP_HEADERS std)
 skep_library(skep_sim_runner SOURCES runner.cpp trace.cpp LINK skep_model)
 skep_library(skep_sim_parts
@@ -20,7 +20,7 @@ add_subdirectory(cluster)
 set(SKEP_HEADERS test)
 add_executable(test_sim journal_test.cpp linearizability_test.cpp)
 target_link_libraries(test_sim PRIVATE skep_sim_parts skep_test_main)
-target_compile_options(test_sim PRIVATE -O0)
+target_compile_options(test_sim PRIVATE "SHELL:-O0")  # CMake would drop a repeated plain option
 skep_warnings(test_sim)
 
 add_test(NAME sim_parts COMMAND test_sim)
