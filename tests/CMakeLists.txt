@@ -66,6 +66,7 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   bench/CMakeLists.txt
   integration/CMakeLists.txt
   integration/*/CMakeLists.txt
+  nodes/CMakeLists.txt
   apps/CMakeLists.txt
   endurance/CMakeLists.txt
   vm/CMakeLists.txt)

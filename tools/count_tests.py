@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Counts tests across all runners, from ctest's JUnit files.
 
-ctest sees a Catch2 or unittest program as one test, so we use the counts from the program's summary instead. A test
+ctest sees a Catch2, pytest or unittest program as one test, so we use the counts from its summary instead. A test
 that cannot run here prints a line "SKIP: reason", and a whole program also exits with 77. Skipped tests are listed with
 their reason, and never count as passed. Failed tests are listed with their cause, because a CI system may keep only the
 end of the output. The last line is the count, and the exit code is 1 if a test failed or none ran.
@@ -19,24 +19,28 @@ import xml.etree.ElementTree as ElementTree
 ALL_PASSED = re.compile(r"^All tests passed \(\d+ assertions? in (\d+) test cases?\)", re.M)
 SOME_FAILED = re.compile(r"^test cases:\s*(\d+)\s*\|(.*)$", re.M)
 UNITTEST_RAN = re.compile(r"^Ran (\d+) tests? in .*\n\n(.*)", re.M)
+PYTEST_RAN = re.compile(r"^((?:\d+ \w+(?:, )?)+) in [\d.]+s\b", re.M)
 # Inside a program the case's name follows in brackets. A case with sections or generators may say it several times.
 SKIP_LINE = re.compile(r"^\s*SKIP: *(.+?)(?: \[(.*)\])?$", re.M)
 # The conformance kit also skips the cases that don't apply to a driver. Those aren't tests that could run elsewhere.
 KIT_LACKS_ROOT = re.compile(r"^skip  \S+ +(.*(?:\broot\b|this machine's network).*)$", re.M)
-# How Catch2, the simulators, unittest, the scripts and the sanitizers begin to report a failure.
-FAILURE_LINE = re.compile(r"\bFAILED:|^(FAIL|ERROR)\b|Sanitizer:")
+# How Catch2, the simulators, pytest, unittest, the scripts and the sanitizers begin to report a failure.
+FAILURE_LINE = re.compile(r"\bFAILED:|^(FAIL|ERROR)\b|^=+ (FAILURES|ERRORS)|Sanitizer:")
 SLOWEST_SHOWN = 20
 CAUSE_LINES = 14
 
 
 def program_counts(output):
-    """(cases, failed cases) from the summary of a Catch2 or unittest program, or None for other programs."""
+    """(cases, failed cases) from the summary of a Catch2, pytest or unittest program, or None for other programs."""
     if ended := ALL_PASSED.search(output):
         return int(ended[1]), 0
     if ended := SOME_FAILED.search(output):
         return int(ended[1]), sum(map(int, re.findall(r"(\d+) failed", ended[2])))
     if ended := UNITTEST_RAN.search(output):
         return int(ended[1]), sum(map(int, re.findall(r"(?:failures|errors)=(\d+)", ended[2])))
+    if ended := PYTEST_RAN.search(output):
+        failed = sum(map(int, re.findall(r"(\d+) (?:failed|error)", ended[1])))
+        return failed + sum(map(int, re.findall(r"(\d+) (?:passed|skipped)", ended[1]))), failed
     return None
 
 

@@ -25,6 +25,7 @@ class Counts(unittest.TestCase):
         self.assertEqual(counted(skips + "test cases: 2 | 2 passed\nassertions: - none -"), (0, 0, twice))
         self.assertEqual(counted(skips + "test cases: 5 | 4 passed | 1 failed", "fail"), (2, 1, twice))
         self.assertEqual(counted(skips + "Ran 5 tests in 1.0s\n\nOK (skipped=2)"), (3, 0, twice))
+        self.assertEqual(counted(skips + "1 failed, 3 passed, 2 skipped, 1 error in 6.20s", "fail"), (3, 2, twice))
 
     def test_a_program_that_did_not_run_fails_unless_it_says_why(self):
         self.assertEqual(counted("SKIP: no tmux\n", "notrun"), (0, 0, ["no tmux"]))

@@ -1,0 +1,75 @@
+"""The fixtures of the tests on real nodes: a cluster, a node and a load.
+
+A test that only uses a cluster takes `cluster` or `node`. The tests of a file share that cluster, so each gives its
+objects names of its own. A test that damages nodes, or needs another shape, calls `new_cluster`. One playground is up
+at a time. A failed test prints the end of each node's log. `./dev nodes -k WORDS` runs tests by their names.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import os
+import shutil
+
+import pytest
+
+pytest.register_assert_rewrite("harness")
+from harness import DOCKER, Cluster, log_tails
+from traffic import Load
+
+
+@pytest.fixture(scope="module")
+def shared():
+    """The cluster that the tests of this file share, by its number of nodes. It has at most one entry."""
+    if os.geteuid() != 0:
+        pytest.skip("the playground needs root")
+    if not shutil.which(DOCKER):
+        pytest.skip("docker is not installed")
+    yield {}
+    Cluster.remove()
+
+
+def shared_cluster(shared, nodes):
+    if nodes not in shared:
+        shared.clear()
+        shared[nodes] = Cluster(nodes)
+    return shared[nodes]
+
+
+@pytest.fixture
+def cluster(shared):
+    """A manager, `cluster[1]`, and two workers."""
+    return shared_cluster(shared, 3)
+
+
+@pytest.fixture
+def node(shared):
+    """The manager of a cluster of one node."""
+    return shared_cluster(shared, 1)[1]
+
+
+@pytest.fixture
+def new_cluster(shared):
+    """`new_cluster(nodes, *options)` makes a cluster that no other test uses."""
+    shared.clear()
+    return Cluster
+
+
+@pytest.fixture
+def load():
+    """`with load(port, nodes) as client` requests a published port through these nodes, `rate` times a second.
+
+    Afterwards `client.failures` lists the requests that failed.
+    """
+    return lambda port, nodes, rate=50: Load.connections(port, rate, [one.number for one in nodes])
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    report = (yield).get_result()
+    if report.failed:
+        report.sections.extend(log_tails())
+
+
+def pytest_terminal_summary(terminalreporter):
+    """Names the skipped tests in the form that tools/count_tests.py reads."""
+    for report in terminalreporter.stats.get("skipped", []):
+        terminalreporter.write_line(f"SKIP: {report.longrepr[2].removeprefix('Skipped: ')} [{report.nodeid}]")
