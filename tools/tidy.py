@@ -420,8 +420,8 @@ def check_proto(path):
 
 
 # The fields of a service's spec that have no feature level: those of the first release, and those that an older node
-# may drop or that required_level.cpp covers. Raise the number only for such a field.
-SPEC_FIELDS_WITHOUT_LEVEL = 131
+# may drop or that kNewSettings covers. Raise the number only for such a field.
+SPEC_FIELDS_WITHOUT_LEVEL = 157
 
 
 def check_feature_levels(paths):

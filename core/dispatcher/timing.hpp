@@ -50,11 +50,10 @@ struct Timing {
   }
 };
 
-// `nodes` includes those that are down, since they may all return at once. There is no spread while
-// a manager is older than 1.0: as the next leader, it wouldn't wait for slower heartbeats.
+// `nodes` includes those that are down, since they may all return at once.
 inline Timing timing_of(const model::Cluster& cluster, uint64_t nodes) {
   std::chrono::seconds spread{};
-  if (nodes > kNodesWithoutSpread && cluster.feature_level >= model::FeatureLevel::scale) {
+  if (nodes > kNodesWithoutSpread) {
     spread = std::chrono::ceil<std::chrono::seconds>(
         kSpreadPerNode * static_cast<int64_t>(nodes - kNodesWithoutSpread));
   }

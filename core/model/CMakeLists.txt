@@ -8,3 +8,6 @@ skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constrain
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/codec/CMakeLists.txt)
   add_subdirectory(codec)
 endif()
+
+skep_library(skep_feature_level SOURCES feature_level.cpp)
+target_link_libraries(skep_model PUBLIC skep_feature_level)

@@ -13,46 +13,34 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string_view>
 
 namespace skep::model {
 
+struct ServiceSpec;
+
 // The numbers are persisted in rows: append only.
 enum class FeatureLevel : uint32_t {
-  base = 3,             // 0.4, the first release
-  node_loss_grace = 4,  // tasks with data wait for a silent node
-  stacks = 5,           // health checks, secrets, configs, templates, global services and jobs
-  operations = 6,       // tunnels to nodes, users, the last lines of a failed task
-  networks = 7,         // encrypted networks, nodes' tunnel addresses, filters on published ports
-  volumes = 8,          // claims on local volumes, cluster volumes, holds
-  deploys = 9,          // revisions of stacks, dependencies, canaries, shared local volumes
-  scale = 10,           // removed nodes have rows of their own
+  base = 10,  // 1.0
+};
+
+// A value in a service's spec that is newer than its field, such as a new label.
+struct NewSetting {
+  enum class ReadBy : uint8_t { managers, all_nodes };
+
+  std::string_view what;  // names it in errors: "the label skep.example"
+  FeatureLevel level;
+  ReadBy read_by;
+  bool (*is_set)(const ServiceSpec&);
 };
 
 // The highest level that this binary supports, and a new cluster's initial level.
-inline constexpr FeatureLevel kNewestFeatureLevel = FeatureLevel::scale;
+extern const FeatureLevel kNewestFeatureLevel;
+// All such values above the base level. New fields are marked in codec/tables.cpp instead.
+extern const std::span<const NewSetting> kNewSettings;
 
-// The first version of skep that reads the level.
-constexpr std::string_view first_version(FeatureLevel level) {
-  switch (level) {
-    case FeatureLevel::base:
-      return "0.4";
-    case FeatureLevel::node_loss_grace:
-      return "0.5";
-    case FeatureLevel::stacks:
-      return "0.6";
-    case FeatureLevel::operations:
-      return "0.7";
-    case FeatureLevel::networks:
-      return "0.8";
-    case FeatureLevel::volumes:
-      return "0.9";
-    case FeatureLevel::deploys:
-      return "0.10";
-    case FeatureLevel::scale:
-      return "1.0";
-  }
-  return "(a newer version than this one)";
-}
+// The first version of skep that reads the level. The text is static.
+std::string_view first_version(FeatureLevel level);
 
 }  // namespace skep::model

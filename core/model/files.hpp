@@ -22,19 +22,13 @@ struct FileKind {
   std::string_view folder;  // in the container; a relative target starts there
   size_t data_bytes_max;    // Docker's limit
   bool confidential;        // the API never shows the data
-  FeatureLevel level;       // that can store it
   std::vector<FileReference> ContainerSpec::*references;
 };
 
-inline constexpr FileKind kConfigs = {
-    "config", "Configs", "/", 1000 * 1024, false, FeatureLevel::base, &ContainerSpec::configs};
-inline constexpr FileKind kSecrets = {"secret",
-                                      "Secrets",
-                                      "/run/secrets",
-                                      500 * 1024,
-                                      true,
-                                      FeatureLevel::stacks,
-                                      &ContainerSpec::secrets};
+inline constexpr FileKind kConfigs = {"config",    "Configs", "/",
+                                      1000 * 1024, false,     &ContainerSpec::configs};
+inline constexpr FileKind kSecrets = {"secret",   "Secrets", "/run/secrets",
+                                      500 * 1024, true,      &ContainerSpec::secrets};
 
 // All kinds, as X(row type, noun) and as values. A new one is also added to kKindOf.
 #define SKEP_FILE_KINDS(X) X(Config, "config") X(Secret, "secret")

@@ -131,13 +131,6 @@ struct RootRotation {
   bool operator==(const RootRotation&) const = default;
 };
 
-// A removed node. Its certificate is rejected until it would have expired anyway.
-struct BlockedNode {
-  NodeId node;
-  WallTime until;
-  bool operator==(const BlockedNode&) const = default;
-};
-
 // Someone who may use the API over TCP (core/planner/user_requests.hpp).
 struct User {
   std::string name;
@@ -176,7 +169,6 @@ struct Cluster {
   Ipv4 last_subnet;
   uint32_t last_vxlan_id = 0;
   uint16_t last_published_port = 0;
-  std::vector<BlockedNode> blocked_nodes;
   std::optional<RootRotation> root_rotation;
   // The secret key with which managers encrypt their disks. Empty if and only if autolock is off.
   std::string unlock_key;
@@ -426,10 +418,9 @@ struct NetworkAttachment {
   std::string target;
   std::vector<std::string> aliases;                 // extra names for the service on this network
   std::map<std::string, std::string> options = {};  // of the interface; see attachments.hpp
-  // Copied from the network when the spec is stored, and never shown. With them the spec alone says
-  // which nodes can run a task, and whether it is confined.
+  // Copied from the network when the spec is stored, and never shown. With it the spec alone says
+  // whether a task is confined.
   bool internal = false;
-  bool several_subnets = false;
   Ipv4 address = {};  // plain containers only: the one that the user chose; none: any
   bool operator==(const NetworkAttachment&) const = default;
 };

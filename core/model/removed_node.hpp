@@ -1,7 +1,6 @@
 // A node that was removed. Its certificate is rejected until it would have expired anyway.
 //
-// Each has a row of its own, since a cluster of short-lived machines removes thousands. Below
-// FeatureLevel::scale they are listed in Cluster::blocked_nodes instead, so readers look in both.
+// Each has a row of its own, since a cluster of short-lived machines removes thousands.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

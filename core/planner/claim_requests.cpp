@@ -3,12 +3,10 @@
 #include "core/planner/claim_requests.hpp"
 
 #include "core/model/local_volumes.hpp"
-#include "core/planner/feature_level.hpp"
 
 namespace skep::planner {
 
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a volume's home"));
   for (const std::string* name : {&claim.service, &claim.volume, &claim.hostname}) {
     if (name->empty() || name->size() > 255)
       return fail(ErrorKind::invalid, "Service, Volume and Hostname need 1 to 255 characters each");

@@ -10,7 +10,7 @@
 namespace skep::planner {
 
 // Stores the claim's service, slot, volume and host name. That machine need not be a node yet.
-// Errors: invalid, conflict, and those of needs_level().
+// Errors: invalid, conflict.
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim);
 
 }  // namespace skep::planner

@@ -73,8 +73,6 @@ void DataPaths::follow(const store::View&, const store::RowChange& change) {
 }
 
 void DataPaths::decide(store::Draft& draft, model::WallTime, Turn&) {
-  const store::Row<model::Cluster> cluster = due_.empty() ? nullptr : draft.cluster();
-  if (!cluster || cluster->feature_level < model::FeatureLevel::networks) return;
   std::set<model::Ipv4> taken;
   std::vector<store::Row<model::Node>> nodes;
   for (const model::NodeId id : std::exchange(due_, {})) {

@@ -6,7 +6,6 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
-#include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
@@ -66,15 +65,10 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
 
 }  // namespace
 
-Status kind_is_readable(const store::View& view, const model::FileKind& kind) {
-  return needs_level(view, kind.level, "a " + std::string(kind.noun));
-}
-
 template <class File>
 Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids) {
   const model::FileKind& kind = model::kKindOf<File>;
-  SKEP_TRY(kind_is_readable(draft, kind));
   if (draft.by_name<File>(spec.name)) {
     return fail(ErrorKind::conflict,
                 "name conflicts with an existing object: " + std::string(kind.noun) + " " +

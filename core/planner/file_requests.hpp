@@ -17,11 +17,7 @@ namespace skep::planner {
 // A config's data can nearly fill a raft entry (1 MiB); its labels must fit in the rest.
 inline constexpr size_t kFileRowBytesMax = model::kConfigs.data_bytes_max + 16 * 1024;
 
-// Whether all managers can store this kind. Errors: those of needs_level().
-Status kind_is_readable(const store::View& view, const model::FileKind& kind);
-
-// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored), and those
-// of kind_is_readable().
+// Errors: conflict (the name is taken), invalid or too_large (the spec can't be stored).
 template <class File>
 Result<store::IdOf<File>> create_file(store::Draft& draft, model::FileSpec spec,
                                       model::IdSource& ids);

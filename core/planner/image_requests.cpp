@@ -7,7 +7,6 @@
 #include <set>
 
 #include "core/model/image_reference.hpp"
-#include "core/planner/feature_level.hpp"
 
 namespace skep::planner {
 namespace {
@@ -75,13 +74,8 @@ bool has_task_with_image(const store::View& view, model::NodeId node, const std:
   return has;
 }
 
-Status held_images_are_readable(const store::View& view) {
-  return needs_level(view, model::FeatureLevel::operations, "pushing an image to the managers");
-}
-
 Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
-  SKEP_TRY(held_images_are_readable(draft));
   model::Cluster cluster = *draft.cluster();
   std::set<std::string> needed;
   for (const auto& use : used_images(draft, ImageUse::present_or_rollback)) {

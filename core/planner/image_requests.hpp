@@ -25,10 +25,7 @@ const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& ima
 // Whether one of the node's tasks has the held image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
-// Whether all managers can store the list. Errors: those of needs_level().
-Status held_images_are_readable(const store::View& view);
-
-// Errors: exhausted, and those of held_images_are_readable().
+// Errors: exhausted.
 Status add_held_image(store::Draft& draft, const model::HeldImage& image);
 
 // Whose use of an image prevents its removal.

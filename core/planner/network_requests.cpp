@@ -76,44 +76,12 @@ Status may_be_ingress(const store::View& view, const model::NetworkSpec& spec) {
   if (spec.attachable || spec.internal) {
     return fail(ErrorKind::invalid, "the ingress network can't be attachable or internal");
   }
-  // An older node knows the ingress network by its name.
-  std::string old;
-  view.each_node([&](const store::Row<model::Node>& node) {
-    const model::FeatureLevel level = node->description.feature_level;
-    if (level >= model::FeatureLevel::base && level < model::FeatureLevel::stacks)
-      old = described(*node);
-  });
-  if (old.empty() || spec.name == "ingress") return {};
-  return fail(ErrorKind::precondition,
-              "the ingress network must be named ingress until " + old + " runs skep 0.6 or newer");
+  return {};
 }
 
 }  // namespace
 
-Status network_is_readable(const store::View& view, const model::NetworkSpec& spec) {
-  if (model::asks_for_encryption(spec))
-    return needs_level(view, model::FeatureLevel::networks, "an encrypted network");
-  const auto needs = [&](std::string_view what) {
-    return needs_level(view, model::FeatureLevel::stacks, what);
-  };
-  if (spec.internal) return needs("an internal network");
-  if (!spec.more_subnets.empty()) return needs("a network with several subnets");
-  if (!spec.auxiliary.empty()) return needs("an auxiliary address");
-  if (spec.options.contains(std::string(model::kVxlanIdOption))) return needs("a chosen VXLAN id");
-  return {};
-}
-
-Status ingress_is_replaceable(const store::View& view) {
-  return needs_level(view, model::FeatureLevel::stacks, "replacing the ingress network");
-}
-
-Status encryption_is_readable(const store::View& view, const model::ClusterSpec& spec) {
-  if (!spec.encrypt_networks && spec.network_key_generation == 0) return {};
-  return needs_level(view, model::FeatureLevel::networks, "encryption of networks");
-}
-
 Status settle_encryption(const store::View& view, model::ClusterSpec& spec) {
-  SKEP_TRY(encryption_is_readable(view, spec));
   const store::Row<model::Cluster> cluster = view.cluster();
   const model::ClusterSpec& present = cluster->spec;
   if (!spec.encrypt_networks) spec.encrypt_networks = present.encrypt_networks;
@@ -126,15 +94,14 @@ Status settle_encryption(const store::View& view, model::ClusterSpec& spec) {
     return !unable;
   });
   if (!unable) return {};
-  return fail(ErrorKind::precondition,
-              described(*unable) +
-                  " can't encrypt; give it skep 0.8 and the kernel module wireguard, or remove it");
+  return fail(
+      ErrorKind::precondition,
+      described(*unable) + " can't encrypt; give it the kernel module wireguard, or remove it");
 }
 
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
                                         model::IdSource& ids, NetworkRole role) {
   SKEP_TRY(model::validate_network_spec(spec));
-  SKEP_TRY(network_is_readable(draft, spec));
   const bool ingress = role == NetworkRole::ingress;
   if (ingress) SKEP_TRY(may_be_ingress(draft, spec));
   if (const std::string name = store::lower_case(spec.name);
@@ -162,7 +129,6 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
 Status remove_network(store::Draft& draft, model::NetworkId id) {
   const store::Row<model::Network> network = draft.network(id);
   if (!network) return no_network(id.str());
-  if (network->ingress) SKEP_TRY(ingress_is_replaceable(draft));
   store::Row<model::Service> user;
   draft.walk_services({}, [&](const store::Row<model::Service>& service) {
     if (network->ingress ? !service->ports.empty() : uses_network(draft, *service, id))
@@ -192,7 +158,6 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
   if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
   if (node->status.state == model::NodeState::down)
     return fail(ErrorKind::precondition, described(*node) + " is down");
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::operations, "a container on an overlay"));
   if (guests.size() > model::kGuestsMax) {
     return fail(ErrorKind::too_large, "a node's containers can have at most " +
                                           std::to_string(model::kGuestsMax) +
@@ -210,12 +175,6 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
     const store::Row<model::Network> network = draft.network(guest.network);
     if (!network || !network->spec.attachable || std::ranges::any_of(updated.guests, is_same))
       continue;
-    if (node->description.feature_level < model::FeatureLevel::networks &&
-        model::is_encrypted(network->spec, draft.cluster()->spec)) {
-      return fail(ErrorKind::precondition, "network " + network->spec.name +
-                                               " is encrypted; upgrade " + described(*node) +
-                                               " to skep 0.8");
-    }
     const auto known = std::ranges::find_if(node->guests, is_same);
     const bool stays = known != node->guests.end() &&
                        (!known->address || !guest.asked || guest.asked == known->address.address);
@@ -244,7 +203,6 @@ Status resolve_networks(const store::View& view, model::TaskSpec& task) {
     }
     attachment.target = network->id.str();
     attachment.internal = network->spec.internal;
-    attachment.several_subnets = !network->spec.more_subnets.empty();
   }
   return {};
 }

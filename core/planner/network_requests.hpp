@@ -15,33 +15,27 @@ namespace skep::planner {
 
 enum class NetworkRole : uint8_t { overlay, ingress };
 
-// Whether all managers understand everything that the spec sets, and a cluster without its first
-// ingress network. Errors: those of needs_level().
-Status network_is_readable(const store::View& view, const model::NetworkSpec& spec);
-Status ingress_is_replaceable(const store::View& view);
-Status encryption_is_readable(const store::View& view, const model::ClusterSpec& spec);
-
 // Gives an update of the cluster's spec the present settings for encryption where it has none.
-// Requires: the cluster exists. Errors: those of needs_level(); precondition (it turns encryption
-// on, and a node can't encrypt).
+// Requires: the cluster exists. Errors: precondition (it turns encryption on, and a node can't
+// encrypt).
 Status settle_encryption(const store::View& view, model::ClusterSpec& spec);
 
 // Errors: invalid (the spec, or a subnet that overlaps a network or a node's route), denied (a
 // predefined name), conflict (the name is taken; a second ingress network), not_found (the driver),
-// exhausted (the pools), precondition (a node is too old).
+// exhausted (the pools).
 Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec spec,
                                         model::IdSource& ids,
                                         NetworkRole role = NetworkRole::overlay);
 
 // Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
 // gone. Errors: not_found, conflict (a service or a wanted task uses it, or a plain container; a
-// service publishes a port through it), and those of ingress_is_replaceable().
+// service publishes a port through it).
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
 // Replaces the node's list of plain containers on overlays. One that is already listed keeps its id,
 // and its address unless it asks for another. One on a network that is gone or not attachable is left
 // out, so that it can't block the others. Errors: not_found; precondition (the node is down); invalid
-// and too_large (the limits in model/networks.hpp); those of needs_level().
+// and too_large (the limits in model/networks.hpp).
 Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
                   model::IdSource& ids);
 

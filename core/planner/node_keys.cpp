@@ -46,7 +46,6 @@ void NodeKeys::follow(const store::View&, const store::RowChange& change) {
 }
 
 void NodeKeys::decide(store::Draft& draft, model::WallTime, Turn&) {
-  if (waiting_.empty() || draft.cluster()->feature_level < model::FeatureLevel::networks) return;
   for (const model::NodeId id : waiting_) {
     model::Node node = *draft.node(id);
     if (!node.inner_address) node.inner_address = {free_.next_after(0).value_or(0)};

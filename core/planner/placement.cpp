@@ -110,9 +110,7 @@ void Placement::follow(const store::View& view, const store::RowChange& change) 
     retry_all_ = true;
   if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
     const auto& [before, after] = *cluster;
-    if (before && after &&
-        (before->spec.encrypt_networks != after->spec.encrypt_networks ||
-         before->feature_level != after->feature_level))
+    if (before && after && before->spec.encrypt_networks != after->spec.encrypt_networks)
       retry_all_ = true;
   }
 }

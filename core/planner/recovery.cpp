@@ -14,8 +14,6 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
   SKEP_ASSERT(survivor.manager.has_value(), "the survivor has a raft id");
   model::Cluster cluster = *present;
   cluster.last_raft_id = std::max(cluster.last_raft_id, survivor.manager->raft_id);
-  std::erase_if(cluster.blocked_nodes,
-                [&](const model::BlockedNode& blocked) { return blocked.node == survivor.id; });
   draft.erase(model::RemovedNodeId{survivor.id.bits});
   std::vector<model::Node> others;
   draft.each_node([&](const store::Row<model::Node>& node) {

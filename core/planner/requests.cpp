@@ -113,9 +113,6 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
 // Each removal also forgets the expired ones among a few others. Ids are random, so all get a turn.
 void block_certificate(store::Draft& draft, const model::Node& node, model::WallTime now) {
   constexpr size_t kOthersChecked = 8;
-  const auto has_expired = [now](const auto& blocked) {
-    return blocked.until + identity::kBackdate < now;  // a slow clock would still accept it
-  };
   const model::RemovedNodeId id{node.id.bits};
   std::vector<store::Row<model::RemovedNode>> others;
   draft.walk(id, [&](const store::Row<model::RemovedNode>& other) {
@@ -123,16 +120,10 @@ void block_certificate(store::Draft& draft, const model::Node& node, model::Wall
     return others.size() < kOthersChecked;
   });
   for (const store::Row<model::RemovedNode>& other : others) {
-    if (has_expired(*other)) draft.erase(other->id);
+    // A slow clock accepts a certificate for longer.
+    if (other->until + identity::kBackdate < now) draft.erase(other->id);
   }
-  model::Cluster cluster = *draft.cluster();
-  std::erase_if(cluster.blocked_nodes, has_expired);
-  if (cluster.feature_level < model::FeatureLevel::scale) {
-    cluster.blocked_nodes.push_back({node.id, node.certificate_expires_at});
-  } else {
-    draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
-  }
-  draft.put(std::move(cluster));
+  draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
 }
 
 // A task's node serves its host-mode ports from the template alone. A wrong label is refused next.
@@ -347,10 +338,6 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
   if (!cluster) return fail(ErrorKind::not_found, "there is no cluster");
   if (!cluster->meta.has_spec_of(version)) return out_of_sequence();
   SKEP_TRY(model::validate_cluster_spec(spec));
-  if (spec.default_log_driver != cluster->spec.default_log_driver ||
-      spec.default_log_options != cluster->spec.default_log_options) {
-    SKEP_TRY(needs_level(draft, model::FeatureLevel::stacks, "a default log driver"));
-  }
   SKEP_TRY(settle_encryption(draft, spec));
   model::Cluster updated = *cluster;
   updated.spec = std::move(spec);

@@ -3,7 +3,6 @@
 #include "core/planner/rollout_requests.hpp"
 
 #include "core/model/rollout.hpp"
-#include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
 #include "core/scheduler/spread.hpp"
 
@@ -33,7 +32,6 @@ Status check_settled(const model::Service& service) {
 
 Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
                     model::ServiceSpec spec, uint64_t slots) {
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a canary"));
   SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
   if (service.job) {
     return fail(ErrorKind::invalid,
@@ -71,7 +69,6 @@ Status promote_canary(store::Draft& draft, model::ServiceId id) {
 }
 
 Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model::WallTime now) {
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a rebalance"));
   SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
   if (!std::holds_alternative<model::Replicated>(draft.spec_of(service)->mode)) {
     return fail(ErrorKind::invalid,

@@ -8,7 +8,6 @@
 
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
-#include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
@@ -222,7 +221,6 @@ class StackSwitch {
 }  // namespace
 
 Status change_stack(store::Draft& draft, const model::StackChange& change, model::IdSource& ids) {
-  SKEP_TRY(needs_level(draft, model::FeatureLevel::deploys, "a deploy in one step"));
   store::Draft scratch = scratch_on(draft);
   SKEP_TRY(StackSwitch(scratch, change, ids).run());
   for (const store::RowChange& row : scratch.take_journal()) {

@@ -5,17 +5,11 @@
 #include <algorithm>
 
 #include "core/model/roles.hpp"
-#include "core/planner/feature_level.hpp"
 
 namespace skep::planner {
 
-Status users_are_readable(const store::View& view) {
-  return needs_level(view, model::FeatureLevel::operations, "a user");
-}
-
 Status add_user(store::Draft& draft, const NewUser& added) {
   if (!draft.cluster()) return fail(ErrorKind::not_found, "there is no cluster");
-  SKEP_TRY(users_are_readable(draft));
   const std::string& name = added.user.name;
   SKEP_TRY(model::validate_user_name(name));
   model::Cluster cluster = *draft.cluster();

@@ -22,11 +22,8 @@ struct NewUser {
   std::string root_key_pem;  // only if that root is new; secret
 };
 
-// Whether all managers can store users. Errors: those of needs_level().
-Status users_are_readable(const store::View& view);
-
 // Errors: invalid (the name), conflict (the name is taken, or the root has changed since the
-// certificate was signed), exhausted, and those of users_are_readable().
+// certificate was signed), exhausted.
 Status add_user(store::Draft& draft, const NewUser& added);
 
 // Errors: not_found.

@@ -31,8 +31,6 @@ void update_claim(store::Draft& draft, const std::string& volume,
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
   const store::Row<model::Node> node = draft.node(task.node);
   if (at_home != users.end() || !node) return;
-  // An older node wouldn't tell if the volume were a share.
-  if (!before && node->description.feature_level < model::FeatureLevel::volumes) return;
   VolumeClaim claim{.id = id,
                     .service = task.service_name,
                     .slot = task.slot.number,
@@ -79,15 +77,6 @@ void VolumeClaims::follow(const store::View& view, const store::RowChange& chang
     follow_task(view, task->after ? *task->after : *task->before);
   } else if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
     added_ += !claim->before;
-  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    const auto& [before, after] = *node;
-    if (before && after && before->description.feature_level != after->description.feature_level)
-      view.each_task_of_node(after->id, [&](const auto& its) { follow_task(view, *its); });
-  } else if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-    const auto& [before, after] = *cluster;
-    if (before && after && before->feature_level < model::FeatureLevel::volumes &&
-        before->feature_level != after->feature_level)
-      view.each_task([&](const store::Row<Task>& one) { load_task(view, one); });
   }
 }
 
@@ -105,7 +94,6 @@ void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
     return true;
   });
   for (const auto& [service, slot] : std::exchange(due_, {})) {
-    if (draft.cluster()->feature_level < model::FeatureLevel::volumes) break;
     std::map<std::string, std::vector<store::Row<Task>>> users;
     draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
       const bool runs = task->desired == TaskState::running;

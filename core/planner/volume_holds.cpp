@@ -191,7 +191,6 @@ void VolumeHolds::decide(store::Draft& draft, model::WallTime now, Turn&) {
 
 Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold hold, model::IdSource& ids,
                                          model::WallTime now) {
-  SKEP_TRY(volumes_are_readable(draft));
   if (hold.id) {
     const store::Row<VolumeHold> known = draft.get(hold.id);
     if (!known) return hold_has_expired();

@@ -5,7 +5,6 @@
 #include "core/model/mounts.hpp"
 #include "core/model/templates/template.hpp"
 #include "core/model/volume_steps.hpp"
-#include "core/planner/feature_level.hpp"
 #include "core/store/transaction_codec.hpp"
 #include "core/store/volumes.hpp"
 
@@ -209,14 +208,9 @@ bool is_only_forgotten(const ClusterVolume& volume, bool force) {
 
 }  // namespace
 
-Status volumes_are_readable(const store::View& view) {
-  return needs_level(view, model::FeatureLevel::volumes, "this use of volumes");
-}
-
 Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,
                                       model::IdSource& ids, model::WallTime now) {
   using Kind = model::VolumeChange::Kind;
-  SKEP_TRY(volumes_are_readable(draft));
   if (change.kind == Kind::create) return create_volume(draft, change.spec, ids);
   const store::Row<ClusterVolume> row = draft.get(change.volume);
   if (!row) return fail(ErrorKind::not_found, "volume " + change.volume.str() + " not found");

@@ -13,9 +13,6 @@
 
 namespace skep::planner {
 
-// Errors: those of needs_level().
-Status volumes_are_readable(const store::View& view);
-
 // Returns the volume's id. Creating a volume again with the same spec changes nothing. Errors:
 // invalid; not_found, also for the driver; conflict for a name, a version or a volume in use.
 Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeChange& change,

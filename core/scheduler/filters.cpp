@@ -166,7 +166,7 @@ constexpr Filter kFilters[] = {
     {&reads_spec, "skep is too old on {}"},
     {&has_grants, "not allowed by services_may_use on {}"},
     {&has_tunnels, "no working tunnel to other nodes on {}"},
-    {&has_encryption, "an encrypted network needs WireGuard and skep 0.8 on {}"},
+    {&has_encryption, "an encrypted network needs WireGuard on {}"},
     {&can_have_volumes, "a volume can't be used on {}"},
     {&has_few_enough_tasks, "the limit of 10000 tasks is reached on {}"},
 };
@@ -196,8 +196,7 @@ Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
   demand.copies_max = spec.task.placement->max_replicas_per_node;
   demand.platforms = spec.task.placement->platforms;
   for (const std::string& text : spec.task.placement->constraints) {
-    // Constraints were validated with the spec. An invalid one that an older version accepted never
-    // matches.
+    // Constraints were validated with the spec. An invalid one would never match.
     demand.constraints.push_back(
         model::parse_constraint(text).value_or(model::Constraint{"node.id", true, text}));
   }

@@ -257,8 +257,6 @@ Result<store::Row<ClusterVolume>> VolumeChooser::volume_of(const Task& task,
   const char* const unstable = "is a cluster volume, so its templates can't name the task or node";
   if (name.empty()) return wait_because(mount.source, unstable);
   if (!driver) return wait_because(name, "is not a cluster volume; create it with --scope");
-  if (draft_.cluster()->feature_level < model::FeatureLevel::volumes)
-    return wait_because(name, "needs skep 0.9 on all managers");
   SKEP_TRY(store::check_new_volume_name(draft_, name));
   SKEP_TRY(check_no_local_data(draft_, task, name));
   ClusterVolume volume{.id = {{task.id.bits.high ^ model::claim_id(task, name).bits.low,

@@ -161,7 +161,7 @@ class Control {
   virtual asio::awaitable<ImageCopies> image_copies() = 0;
 
   // Opens a tunnel on which `node` serves its Engine API for `principal`. Any node can open one to
-  // itself. Errors don't name the node: unavailable if it is down, not connected or too old, if it
+  // itself. Errors don't name the node: unavailable if it is down or not connected, if it
   // doesn't dial within 5 s, without a leader, or with too many tunnels; not_found.
   virtual asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(
       model::NodeId node, model::Principal principal) = 0;

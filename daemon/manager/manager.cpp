@@ -137,17 +137,8 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
     : options_(std::move(options)), events_(std::move(events)), readiness_(loop.get_executor()) {
   transport::ServerOptions server;
   server.credentials = options_.credentials;
-  // Called for every request, so the set is rebuilt only when the cluster row changes.
-  server.removed = [this, row = store::Row<model::Cluster>(),
-                    blocked = std::set<model::NodeId>()](model::NodeId node) mutable {
-    if (store::Row<model::Cluster> present = queue_->store().cluster(); present != row) {
-      row = std::move(present);
-      blocked.clear();
-      if (row) {
-        for (const model::BlockedNode& entry : row->blocked_nodes) blocked.insert(entry.node);
-      }
-    }
-    return blocked.contains(node) || queue_->store().get(model::RemovedNodeId{node.bits});
+  server.removed = [this](model::NodeId node) {
+    return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
   server.on_crowded = [this] { dispatcher_->detector().note_crowd(); };
   server.is_manager_address = [this](const std::string& address) {

@@ -130,7 +130,7 @@ def a_node_without_wireguard_forms_only_a_clear_cluster():
 def a_node_without_wireguard_gets_no_task_of_an_encrypted_network():
     docker("stack", "deploy", "--resolve-image=never", "-c", "-", "s", text=STACK)
     if not IN_KERNEL:
-        wait_until(60, "the reason", lambda: "an encrypted network needs WireGuard and skep 0.8 on 2 nodes"
+        wait_until(60, "the reason", lambda: "an encrypted network needs WireGuard on 2 nodes"
                    not in (shown := skep("service ps --no-trunc s_web")) and shown)
         status, answer = engine().exchange("POST", f"/swarm/update?version={engine().get('/swarm')['Version']['Index']}",
                                            {"EncryptionConfig": {"EncryptNetworks": True}})

@@ -5,7 +5,16 @@ add_subdirectory(conformance)
 foreach(name balancer_guide driver_guide upgrade)
   skep_isolated_test(release_${name} 1800 bash ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.sh)
 endforeach()
-set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # it compiles the last release first
+set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
+
+# The skepd that this test upgrades to: the same libraries, with an invented feature level.
+add_executable(skepd-next ${CMAKE_SOURCE_DIR}/daemon/main.cpp ${CMAKE_SOURCE_DIR}/daemon/base/memory.cpp
+  ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp)
+target_compile_definitions(skepd-next PRIVATE SKEP_VERSION="1.1.0")
+get_target_property(libraries skepd LINK_LIBRARIES)
+target_link_libraries(skepd-next PRIVATE ${libraries})
+set(SKEP_HEADERS daemon)
+skep_warnings(skepd-next)
 
 # These isolate themselves. The second downloads packages first.
 foreach(name installed_sdk package)

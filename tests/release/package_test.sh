@@ -54,7 +54,7 @@ check_manual() {
   expect_match '^web$' inside "zsh -c 'words=(skep service update w); $zsh'"
 }
 
-# The next version is this one with a higher number. upgrade_test.sh tests real releases against each other.
+# The next version is this one with a higher number. upgrade_test.sh tests a cluster of mixed versions.
 upgrade() {
   local pid='systemctl show --value -p MainPID skepd' before
   before=$(inside "$pid")

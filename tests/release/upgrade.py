@@ -1,13 +1,12 @@
-"""Upgrades three managers and a worker from an old release to the current build, node by node, under load.
+"""Upgrades three managers and a worker to the next version, node by node, under load.
 
 `upgrade.py FOLDER` takes the new programs from FOLDER/bin and the new drivers from FOLDER/lib. The users come from
 managers_chaos.py. They call managers of any version, and their acknowledged state is finally compared with the machines.
 
 In the first round the new daemons load the old drivers. In the second they restart with the new ones. An untouched
 service must keep its processes throughout, and no connection or request through a published port or a virtual IP may fail.
-In the end the nodes' UDP port 4790 is closed, which the old release needed.
 
-The feature level rises when the last manager is upgraded. Only then can a service get the label skep.publish.allow,
+The feature level rises when the last manager is upgraded. Only then can a service get the label next-level,
 and an old node can no longer become a manager. So the worker is upgraded last.
 
 SPDX-License-Identifier: Apache-2.0
@@ -29,7 +28,7 @@ from managers_chaos import MANAGERS, PATIENCE_S, SETTLE_S, User, settle, toleran
 from playground import DIR, NODES, PREFIX, Reality, container_id, engine, pid_of, playground, service_spec, wait_until
 from traffic import OUTSIDE, Load, address_of, expect, skep, socket_in, virtual_ip
 
-LABEL = "skep.publish.allow"
+LABEL = "next-level"
 WORKER = 4
 STEADY = 4  # replicas of the service that is left alone
 MIXED_S = 3  # load time for each mix of versions
@@ -39,17 +38,13 @@ USER_PAUSE_MAX_S = 4  # faster users ask for more containers than two cores can 
 def install(paths, folder):
     """Replaces the files as a package does: a running process keeps its old file until it restarts."""
     for path in paths:
-        target = os.path.join(DIR, folder, os.path.basename(path))
+        target = os.path.join(DIR, folder, os.path.basename(path).removesuffix("-next"))
         shutil.copy(path, target + ".new")
         os.replace(target + ".new", target)
 
 
 def nodes(asked):
     return {row["Description"]["Hostname"]: row for row in engine(asked).get("/nodes")}
-
-
-def version(asked, node):
-    return nodes(asked)[f"{PREFIX}{node}"]["Description"]["Engine"]["EngineVersion"]
 
 
 def unless(holds, complaint_text):
@@ -85,11 +80,6 @@ def steady_processes():
 
 def steady_is_there():
     return tolerant(lambda: unless(len(steady_processes()) == STEADY, "not all run"))
-
-
-def unfiltered_ports(node):
-    return playground("exec", node, "--", "sh", "-c", """for port in $(ip link | grep -o 'skv[0-9a-f]*'); do
-        tc filter show dev $port ingress | grep -q bytecode || echo $port; done""")
 
 
 def greet_clients(server):
@@ -147,18 +137,6 @@ class Traffic(contextlib.ExitStack):
             expect(f"failures of {name} {when}", load.failures[:5], [])
 
 
-def unshared_addresses(node):
-    """The other nodes to which this one still sends on port 4790."""
-    rules = playground("exec", node, "--", "nft", "list ruleset")
-    shared = rules.partition("set sharing {")[2].partition("}")[0]
-    return [address_of(other) for other in NODES if other != node and address_of(other) not in shared]
-
-
-def close_old_tunnel_port(node):
-    playground("exec", node, "--", "nft", """table ip closed {
-        chain arrivals { type filter hook prerouting priority -500; udp dport 4790 drop; }; }""")
-
-
 def stop_gracefully(node):
     """Stops gracefully, as a package upgrade does, so the cluster waits for the node (decisions/0006)."""
     os.kill(pid_of(node, "skepd"), signal.SIGTERM)
@@ -173,7 +151,7 @@ def restart(node, users, traffic, wanted):
     playground("start", node)
     took = time.monotonic() - stopped
     wait_until(90, f"node {node} as {wanted}",
-               lambda: tolerant(lambda: unless(version(asked, node) == wanted, "not yet")))
+               lambda: tolerant(lambda: unless(engine(node).get("/version")["Version"] == wanted, "not yet")))
     if node in MANAGERS:
         wait_until(90, f"node {node} among the managers", lambda: tolerant(lambda: unless(
             nodes(asked)[f"{PREFIX}{node}"].get("ManagerStatus", {}).get("Reachability") == "reachable",
@@ -187,11 +165,11 @@ def restart(node, users, traffic, wanted):
 
 
 def use_new_feature(asked, name):
-    """Requests a label that the old release doesn't know, and new tasks. Returns (status, answer)."""
+    """Requests a label that the old version doesn't know, and new tasks. Returns (status, answer)."""
     service = engine(asked).get(f"/services/{name}")
     spec = service["Spec"]
     spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["UPGRADED=yes"]
-    spec["Labels"] = {LABEL: "192.0.2.0/24"}
+    spec["Labels"] = {LABEL: "yes"}
     return engine(asked, PATIENCE_S).exchange(
         "POST", f"/services/{service['ID']}/update?version={service['Version']['Index']}", spec)
 
@@ -213,13 +191,13 @@ def main():
     users = [User(number, "upgrade", USER_PAUSE_MAX_S) for number in range(3)]
     for user in users:
         user.start()
-    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd", "skep-archive", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
-    new = subprocess.run([f"{sys.argv[1]}/bin/skepd", "--version"], text=True, check=True,
+    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd-next", "skep-archive", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
+    new = subprocess.run([f"{sys.argv[1]}/bin/skepd-next", "--version"], text=True, check=True,
                          stdout=subprocess.PIPE).stdout.split()[-1]
     for node in MANAGERS:
-        # An old leader doesn't know the label. A new one refuses because old managers couldn't read it.
-        wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*use_new_feature(MANAGERS[0], "changed"))))
         restart(node, users, traffic, new)
+        if node != MANAGERS[-1]:  # the upgraded manager refuses, also if an old one leads
+            wait_until(20, "a refusal", lambda: tolerant(lambda: refused(*use_new_feature(MANAGERS[0], "changed"))))
     wait_until(20, "the new label", lambda: tolerant(lambda: accepted(*use_new_feature(MANAGERS[0], "changed"))))
     status, answer = promote(WORKER)
     if status != 503 or b"too old" not in answer:
@@ -228,11 +206,6 @@ def main():
     install(glob.glob(f"{sys.argv[1]}/lib/skep/plugins/*"), "plugins")
     for node in (*MANAGERS, WORKER):
         restart(node, users, traffic, new)
-    for node in NODES:
-        wait_until(30, f"the shared port on node {node}", lambda: unshared_addresses(node))
-    for node in NODES:
-        close_old_tunnel_port(node)
-    traffic.check("without port 4790")
     traffic.close()  # waits for the requests that are under way
     for name, load in traffic.loads.items():
         load.expect_no_failure(name)
@@ -253,9 +226,6 @@ def main():
         for task in engine(1).get('/tasks?filters={"service":["steady"]}'):
             print(task["ID"], task["Slot"], task["NodeID"], task["DesiredState"], task["Status"])
         sys.exit(f"FAIL: the steady service had {steady}, and has {steady_processes()}")
-    for node in NODES:
-        # The port of an ended container gets none, and may wait long for its removal.
-        wait_until(SETTLE_S, f"filters for the old containers of node {node}", lambda: unfiltered_ports(node))
     status, answer = promote(WORKER)
     if status != 200:
         sys.exit(f"FAIL: promoting the upgraded node: {status} {answer}")

@@ -31,10 +31,10 @@
 // A row of a table: a member of `value`, and its field in the message if that has another name.
 #define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
 #define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
-// The row of a field that a service's spec has had since FeatureLevel::`level`. A spec in which it
+// The row of a field that a service's spec has had since the FeatureLevel `level`. A spec in which it
 // isn't zero, empty or absent needs that level on managers and nodes. `what` names it in the error.
 #define SKEP_NEW_FIELD(member, level, what) \
-  visit(value.member, ::skep::codec::since(SKEP_WIRE(member), model::FeatureLevel::level, what))
+  visit(value.member, ::skep::codec::since(SKEP_WIRE(member), level, what))
 
 // The three functions of codec.hpp for one type.
 #define SKEP_DEFINE_CODEC(Type, name)                                                     \

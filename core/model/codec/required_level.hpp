@@ -3,7 +3,7 @@
 // An older program drops the fields that it doesn't know (feature_level.hpp). The managers refuse a
 // spec until all of them can read it, and the scheduler keeps its tasks off nodes that can't. Both
 // ask here. A new field has its level in its row of tables.cpp (SKEP_NEW_FIELD). A new value of an
-// old field is a row in required_level.cpp.
+// old field is a row in model::kNewSettings.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -35,7 +35,7 @@ void fields(auto& visit, Is<model::Resources> auto& value) {
   SKEP_FIELD(nano_cpus);
   SKEP_FIELD(memory_bytes);
   SKEP_FIELD(pids);
-  SKEP_NEW_FIELD(generic, stacks, "a generic resource");
+  SKEP_FIELD(generic);
 }
 
 void fields(auto& visit, Is<model::Issuer> auto& value) {
@@ -109,11 +109,6 @@ void fields(auto& visit, Is<model::RootRotation> auto& value) {
   SKEP_FIELD(manager_token);
 }
 
-void fields(auto& visit, Is<model::BlockedNode> auto& value) {
-  SKEP_FIELD(node);
-  SKEP_FIELD_AS(until, until_unix_ns);
-}
-
 void fields(auto& visit, Is<model::RemovedNode> auto& value) {
   SKEP_FIELD(id);
   SKEP_FIELD(meta);
@@ -153,7 +148,6 @@ void fields(auto& visit, Is<model::Cluster> auto& value) {
   SKEP_FIELD(last_subnet);
   SKEP_FIELD(last_vxlan_id);
   SKEP_FIELD(last_published_port);
-  SKEP_FIELD(blocked_nodes);
   SKEP_FIELD(root_rotation);
   SKEP_FIELD(unlock_key);
   SKEP_FIELD(users);
@@ -279,22 +273,22 @@ void fields(auto& visit, Is<model::VolumeDriverConfig> auto& value) {
 
 void fields(auto& visit, Is<model::VolumeOptions> auto& value) {
   SKEP_FIELD(no_copy);
-  SKEP_NEW_FIELD(subpath, stacks, "this option of a mount");
+  SKEP_FIELD(subpath);
   SKEP_FIELD(labels);
   SKEP_FIELD(driver);
 }
 
 void fields(auto& visit, Is<model::BindOptions> auto& value) {
   SKEP_FIELD(propagation);
-  SKEP_NEW_FIELD(non_recursive, stacks, "this option of a mount");
-  SKEP_NEW_FIELD(create_mountpoint, stacks, "this option of a mount");
-  SKEP_NEW_FIELD(read_only_non_recursive, stacks, "this option of a mount");
-  SKEP_NEW_FIELD(read_only_force_recursive, stacks, "this option of a mount");
+  SKEP_FIELD(non_recursive);
+  SKEP_FIELD(create_mountpoint);
+  SKEP_FIELD(read_only_non_recursive);
+  SKEP_FIELD(read_only_force_recursive);
 }
 
 void fields(auto& visit, Is<model::TmpfsOptions> auto& value) {
   SKEP_FIELD(size_bytes);
-  SKEP_NEW_FIELD(options, stacks, "this option of a mount");
+  SKEP_FIELD(options);
   SKEP_FIELD(mode);
 }
 
@@ -322,9 +316,7 @@ void fields(auto& visit, Is<model::Privileges> auto& value) {
   SKEP_FIELD(seccomp_profile);
   SKEP_FIELD(apparmor);
   SKEP_FIELD(no_new_privileges);
-  // Without a label, a spec is stored as 0.4 stored it.
-  if (kReads<decltype(visit)> || value.selinux != model::SelinuxContext())
-    SKEP_NEW_FIELD(selinux, stacks, "an SELinux label");
+  SKEP_FIELD(selinux);
 }
 
 void fields(auto& visit, Is<model::FileReference> auto& value) {
@@ -377,18 +369,18 @@ void fields(auto& visit, Is<model::ContainerSpec> auto& value) {
   SKEP_FIELD(oom_score_adj);
   SKEP_FIELD(mounts);
   SKEP_FIELD(privileges);
-  SKEP_NEW_FIELD(health_check, stacks, "a health check");
-  SKEP_NEW_FIELD(configs, stacks, "a config");
-  SKEP_NEW_FIELD(secrets, stacks, "a secret");
-  SKEP_NEW_FIELD(swap_bytes, stacks, "a swap setting");
-  SKEP_NEW_FIELD(swappiness, stacks, "a swap setting");
-  SKEP_NEW_FIELD(devices, operations, "the label skep.device");
-  SKEP_NEW_FIELD(privileged, operations, "the label skep.privileged");
-  SKEP_NEW_FIELD(host_pid, operations, "the label skep.pid");
-  SKEP_NEW_FIELD(cpu_shares, operations, "a share of the processors");
-  SKEP_NEW_FIELD(cpuset_cpus, operations, "a set of processors");
-  SKEP_NEW_FIELD(memory_reservation_bytes, operations, "a soft memory limit");
-  SKEP_NEW_FIELD(router, networks, "the label skep.router");
+  SKEP_FIELD(health_check);
+  SKEP_FIELD(configs);
+  SKEP_FIELD(secrets);
+  SKEP_FIELD(swap_bytes);
+  SKEP_FIELD(swappiness);
+  SKEP_FIELD(devices);
+  SKEP_FIELD(privileged);
+  SKEP_FIELD(host_pid);
+  SKEP_FIELD(cpu_shares);
+  SKEP_FIELD(cpuset_cpus);
+  SKEP_FIELD(memory_reservation_bytes);
+  SKEP_FIELD(router);
 }
 
 void fields(auto& visit, Is<model::RestartPolicy> auto& value) {
@@ -413,9 +405,8 @@ void fields(auto& visit, Is<model::LogDriver> auto& value) {
 void fields(auto& visit, Is<model::NetworkAttachment> auto& value) {
   SKEP_FIELD(target);
   SKEP_FIELD(aliases);
-  SKEP_NEW_FIELD(options, stacks, "an option of a network attachment");
-  SKEP_NEW_FIELD(internal, stacks, "an internal network");
-  SKEP_NEW_FIELD(several_subnets, stacks, "a network with several subnets");
+  SKEP_FIELD(options);
+  SKEP_FIELD(internal);
   SKEP_FIELD(address);  // never set in a service
 }
 
@@ -426,15 +417,15 @@ void fields(auto& visit, Is<model::TaskSpec> auto& value) {
   SKEP_FIELD(restart);
   SKEP_FIELD(placement);
   SKEP_FIELD(log_driver);
-  SKEP_NEW_FIELD(cluster_log_driver, stacks, "this log driver or option");
+  SKEP_FIELD(cluster_log_driver);
   SKEP_FIELD(networks);
   SKEP_FIELD(force_update);
   SKEP_FIELD(runtime);
   SKEP_FIELD(registry_auth);
-  SKEP_NEW_FIELD(maps_docker_paths, stacks, "a bind of Docker's socket or data folder");
-  SKEP_NEW_FIELD(reads_api_only, operations, "the label skep.api=read");
+  SKEP_FIELD(maps_docker_paths);
+  SKEP_FIELD(reads_api_only);
   SKEP_FIELD(host_ports);
-  SKEP_NEW_FIELD(allowed_clients, networks, "the label skep.publish.allow");
+  SKEP_FIELD(allowed_clients);
 }
 
 void fields(auto& visit, Is<model::UpdateConfig> auto& value) {

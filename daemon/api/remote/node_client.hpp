@@ -42,7 +42,7 @@ class NodeReply {
 
 // Sends `request` to `node` for the user who sent `asker`, and returns once the status and the
 // headers have arrived, whatever the status. Errors name the node:
-//   unavailable   it is down, not connected or too old, or there is no leader (all at once); it
+//   unavailable   it is down or not connected, or there is no leader (all at once); it
 //                 doesn't dial within 5 s, or doesn't answer within 15 s; too many tunnels are open
 //   not_found     no such node
 //   precondition  this node isn't a manager, and `node` is another one

@@ -55,14 +55,13 @@ asio::awaitable<Result<std::string>> load_pushed_image(Context& context, Exchang
 
 asio::awaitable<Result<Response>> push_held_image(Context& context, const Request& request,
                                                   Exchange& exchange) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const model::ImageReference reference,
                      model::parse_image_reference(request.parameter("name")));
   if (!reference.digest.empty() || model::is_image_id(request.parameter("name"))) {
     co_return fail(ErrorKind::invalid, "an image is pushed under a name and a tag");
   }
   const std::string name = reference.full();
-  SKEP_CO_TRY(planner::held_images_are_readable(*store));
   std::string image = request.parameter("name");
   if (request.query_flag("load")) {
     SKEP_CO_TRY_ASSIGN(image, co_await load_pushed_image(context, exchange, name));
@@ -82,9 +81,8 @@ asio::awaitable<Result<Response>> push_held_image(Context& context, const Reques
 
 asio::awaitable<Result<Response>> remove_held_image(Context& context, const Request& request,
                                                     Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY(need_store(context));
   const manager::RemoveImage remove{request.parameter("name"), request.query_flag("force")};
-  SKEP_CO_TRY(planner::held_images_are_readable(*store));
   SKEP_CO_TRY(co_await context.control.write(remove));
   co_return Response::empty(204);
 }

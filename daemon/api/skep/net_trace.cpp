@@ -351,11 +351,6 @@ class Tracer {
   // Whether the port on this node lets the client in.
   bool admits(const std::vector<std::string>& allowed) {
     if (allowed.empty()) return true;
-    if (store_.node(here_)->description.feature_level < model::FeatureLevel::networks) {
-      say("Node {} is older than 0.8, so it keeps ports with the label {} closed.", hostname(here_),
-          model::kAllowLabel);
-      return false;
-    }
     const bool listed = model::is_allowed(allowed, source_);
     say("The client comes from {}, which the label {} {}.", source_.str(), model::kAllowLabel,
         listed ? "allows" : "doesn't allow");

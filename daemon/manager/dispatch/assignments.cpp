@@ -6,7 +6,6 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
-#include "core/model/encryption.hpp"
 #include "core/store/files.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
@@ -47,15 +46,6 @@ AssignmentFeed::~AssignmentFeed() {
   for (const auto& [topic, subscription] : topics_) {
     if (subscription.open) sources_.endpoints.unsubscribe(topic, stream_);
   }
-}
-
-// An older node would send an encrypted network's packets in clear.
-bool AssignmentFeed::is_withheld(endpoints::Topic topic) const {
-  if (can_encrypt_ || topic == endpoints::kDirectory) return false;
-  const store::Row<model::Cluster> cluster = sources_.view.cluster();
-  const store::Row<model::Network> network = sources_.view.network(topic);
-  return cluster &&
-         model::is_encrypted(network ? network->spec : model::NetworkSpec(), cluster->spec);
 }
 
 // Other nodes' attachments matter to the controller alone.
@@ -118,10 +108,8 @@ bool AssignmentFeed::follow_node(const model::Node& node) {
   for (const model::OverlayGuest& guest : node.guests) {
     if (guest.address) networks.insert(guest.network);
   }
-  const bool can_encrypt = node.description.feature_level >= model::FeatureLevel::networks;
-  if (networks == guest_networks_ && can_encrypt == can_encrypt_) return false;
+  if (networks == guest_networks_) return false;
   guest_networks_ = std::move(networks);
-  can_encrypt_ = can_encrypt;
   topics_stale_ = true;
   return true;
 }
@@ -243,16 +231,14 @@ bool AssignmentFeed::add_pages(rpc::AssignmentsItem& item, size_t bytes) {
 
 void AssignmentFeed::choose_topics(rpc::AssignmentsItem& item) {
   EndpointFeed& endpoints = sources_.endpoints;
-  // Encryption may be switched on at any time, so an older node's topics are always chosen again.
-  if (!topics_stale_ && can_encrypt_ && ingress_ == endpoints.index().ingress()) return;
+  if (!topics_stale_ && ingress_ == endpoints.index().ingress()) return;
   topics_stale_ = false;
   ingress_ = endpoints.index().ingress();
   std::set<endpoints::Topic> without_tasks = guest_networks_;
   without_tasks.insert({endpoints::kDirectory, ingress_});
   for (const endpoints::Topic topic : without_tasks) topics_[topic];
   for (auto& [topic, subscription] : topics_) {
-    const bool wanted =
-        (subscription.tasks > 0 || without_tasks.contains(topic)) && !is_withheld(topic);
+    const bool wanted = subscription.tasks > 0 || without_tasks.contains(topic);
     if (wanted == subscription.open) continue;
     subscription = {.tasks = subscription.tasks, .open = wanted};
     if (wanted) {

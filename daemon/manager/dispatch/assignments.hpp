@@ -97,7 +97,6 @@ class AssignmentFeed {
   void count(const model::Task& task, int by);
   void drop_spec(const model::SpecKey& key);
   void choose_topics(rpc::AssignmentsItem& item);
-  bool is_withheld(endpoints::Topic topic) const;
 
   FeedSources& sources_;
   StreamId stream_;
@@ -116,7 +115,6 @@ class AssignmentFeed {
   // What the choice of topics depends on, besides the tasks.
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> guest_networks_;
-  bool can_encrypt_ = true;
   bool topics_stale_ = true;
 };
 

@@ -30,11 +30,6 @@ Status Tunnels::admit(model::NodeId node, model::Role role) {
   if (row->status.state == model::NodeState::down) {
     return fail(ErrorKind::unavailable, "the node is down");
   }
-  // A node that has never reported has no hostname, and its level is unknown.
-  if (!row->description.hostname.empty() &&
-      row->description.feature_level < model::FeatureLevel::operations) {
-    return fail(ErrorKind::unavailable, "the node's skepd is too old: this needs 0.7 or newer");
-  }
   size_t to_node = 0;
   std::erase_if(entries_, [&](const auto& one) {
     const std::shared_ptr<Entry> entry = one.second.lock();
@@ -61,10 +56,7 @@ asio::awaitable<Status> Tunnels::order(model::NodeId node, std::string ticket,
   const Result<std::string> answer =
       co_await leader_.forward(identity::Method::open_tunnel, std::move(payload), kOrderLimit);
   if (answer) co_return Status();
-  const bool old = answer.error().kind == ErrorKind::unimplemented;
-  co_return fail(
-      ErrorKind::unavailable,
-      old ? "the leader's skepd is too old: this needs 0.7 or newer" : answer.error().message);
+  co_return fail(ErrorKind::unavailable, answer.error().message);
 }
 
 asio::awaitable<Result<transport::OwnedTunnel>> Tunnels::open(model::NodeId node,

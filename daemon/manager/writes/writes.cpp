@@ -214,30 +214,13 @@ Result<std::string> perform(const Write& write, store::Draft& draft, const Group
 }
 
 Status readable_by_all(const Write& write, const store::View& view) {
-  if (std::holds_alternative<AddUser>(write)) return planner::users_are_readable(view);
-  if (std::holds_alternative<model::VolumeChange>(write) ||
-      std::holds_alternative<HoldVolumes>(write))
-    return planner::volumes_are_readable(view);
   if (const auto* create = std::get_if<CreateService>(&write)) {
     return planner::spec_is_readable(view, create->spec);
   }
   if (const auto* update = std::get_if<UpdateService>(&write)) {
-    if (update->canary != 0)
-      SKEP_TRY(planner::needs_level(view, model::FeatureLevel::deploys, "a canary"));
     return planner::spec_is_readable(view, update->spec);
   }
-  if (const auto* create = std::get_if<CreateNetwork>(&write)) {
-    if (create->ingress) SKEP_TRY(planner::ingress_is_replaceable(view));
-    return planner::network_is_readable(view, create->spec);
-  }
-  if (const auto* update = std::get_if<UpdateCluster>(&write)) {
-    return planner::encryption_is_readable(view, update->spec);
-  }
-  const model::FileKind* created = nullptr;
-  model::each_file_type([&]<class File>() {
-    if (std::holds_alternative<CreateFile<File>>(write)) created = &model::kKindOf<File>;
-  });
-  return created ? planner::kind_is_readable(view, *created) : Status();
+  return {};
 }
 
 }  // namespace skep::manager

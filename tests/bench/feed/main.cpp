@@ -79,7 +79,6 @@ struct FeedBench {
       model::Node& node = nodes.emplace_back(model::Node{{{random(), 1}}});
       node.status = {.state = model::NodeState::ready,
                      .address = model::Ipv4{0x0a000000 + number}.str()};
-      node.description.feature_level = model::FeatureLevel::scale;
       node.description.clear_tunnel = model::TunnelState::cut_off;  // so it is probed
       apply({store::upsert(node)});
     }

@@ -1,10 +1,9 @@
-// Tests what binds of Docker's socket and data folder get, and that an upgrade doesn't change it.
+// Tests what binds of Docker's socket and data folder get.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/docker_paths.hpp"
 
 #include <catch2/catch.hpp>
 
-#include "core/model/codec/required_level.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -87,28 +86,6 @@ struct SocketWorld : ApiWorld {
   const model::ServiceSpec& stored() const { return cluster.updated_service; }
 };
 
-TEST_CASE("a service from 0.5 keeps the machine's socket until its container changes") {
-  const model::ServiceSpec old = service_binding("/run/docker.sock");
-  SocketWorld world(old);
-  CHECK(world.update(R"("Mode":{"Replicated":{"Replicas":3}},)") == R"(200 {"Warnings":null})");
-  CHECK((world.stored().task == old.task));
-  CHECK(codec::required_level(world.stored()).managers == model::FeatureLevel::base);
-
-  CHECK(world.update(R"("Labels":{"skep.api":"host"},)") == R"(200 {"Warnings":null})");
-  CHECK((world.stored().task == old.task));
-  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::base);
-
-  CHECK_THAT(world.update("", R"("ForceUpdate":1,)"), Catch::Contains("now get skep's"));
-  CHECK(world.stored().task.maps_docker_paths);
-  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::stacks);
-}
-
-TEST_CASE("a service from 0.5 loses the machine's socket with the label skep.api=read") {
-  SocketWorld world(service_binding("/run/docker.sock"));
-  world.update(R"("Labels":{"skep.api":"read"},)");
-  CHECK(world.stored().task.maps_docker_paths);
-}
-
 TEST_CASE("the label skep.api changes the template, and has two values") {
   model::ServiceSpec spec = service_binding("/run/docker.sock");
   spec.task.maps_docker_paths = true;
@@ -120,7 +97,6 @@ TEST_CASE("the label skep.api changes the template, and has two values") {
   world.update(R"("Labels":{"skep.api":"read"},)");
   CHECK(world.stored().task.maps_docker_paths);
   CHECK(world.stored().task.reads_api_only);
-  CHECK(codec::required_level(world.stored()).nodes == model::FeatureLevel::operations);
   CHECK(world.update(R"("Labels":{"skep.api":"Docker"},)") ==
         "400 Labels: label 'skep.api' is 'Docker'; expected host or read");
 }

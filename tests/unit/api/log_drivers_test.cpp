@@ -4,7 +4,6 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/codec/required_level.hpp"
 #include "core/store/draft.hpp"
 #include "tests/unit/api/api_world.hpp"
 
@@ -79,7 +78,6 @@ struct SyslogWorld : ApiWorld {
                         image + R"("}}})"));
   }
   model::LogDriver driver() const { return model::log_driver_of(cluster.updated_service.task); }
-  model::FeatureLevel level() const { return codec::required_level(cluster.updated_service).nodes; }
 
   const std::string image = "app@sha256:" + std::string(64, 'a');
 };
@@ -88,18 +86,12 @@ TEST_CASE("a service takes the cluster's log driver when its tasks are replaced 
   SyslogWorld world;
   REQUIRE(world.update("").starts_with("200"));
   CHECK(world.driver().name == "json-file");
-  CHECK(world.level() == model::FeatureLevel::base);
 
   world.update(R"("ForceUpdate":1,"LogDriver":{},)");
   CHECK((world.driver() == model::LogDriver{"syslog", {{"tag", "x"}}}));
-  CHECK(world.level() == model::FeatureLevel::stacks);
 
   world.update(R"("LogDriver":{"Options":{"max-file":"2"}},)");
   CHECK((world.driver() == model::LogDriver{"json-file", {{"max-file", "2"}}}));
-  CHECK(world.level() == model::FeatureLevel::base);
-
-  world.update(R"("LogDriver":{"Options":{"tag":"y"}},)");
-  CHECK(world.level() == model::FeatureLevel::stacks);
 }
 
 TEST_CASE("an option that asks to wait for the log server is accepted with a warning") {

@@ -178,7 +178,7 @@ TEST_CASE("a manager that doesn't lead shows the lease too, and it grows with th
   ModeWorld world{model::Global()};
   CHECK(world.get("/info")["Swarm"]["NodeLease"] == 3'000'000'000);
   world.change([](store::Draft& draft) {
-    draft.put(model::Cluster{.id = {{1, 1}}, .feature_level = model::FeatureLevel::scale});
+    draft.put(model::Cluster{.id = {{1, 1}}});
     for (uint64_t i = 5; i <= 10'000; ++i) draft.put(skep::test::node(i, "", ""));
   });
   CHECK(world.get("/info")["Swarm"]["NodeLease"] == 30'000'000'000);

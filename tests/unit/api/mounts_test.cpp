@@ -5,7 +5,6 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "core/model/codec/required_level.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/tables.hpp"
@@ -196,19 +195,6 @@ TEST_CASE("a bind that must be read-only throughout can't gain writable mounts")
     mount.bind->read_only_non_recursive = true;
   }
   CHECK_THAT(mount_refusal(mount), Catch::Contains("ReadOnlyForceRecursive excludes"));
-}
-
-TEST_CASE("only the mount options that 0.5 lacked need newer nodes") {
-  const auto is_new = [](const std::string& options) {
-    const auto spec = parse_service_spec(service_with("[{" + options + "}]"));
-    return codec::required_level(spec.value()).nodes == model::FeatureLevel::stacks;
-  };
-  CHECK_FALSE(is_new(R"("BindOptions":{"Propagation":"rprivate"})"));
-  CHECK_FALSE(is_new(R"("VolumeOptions":{"NoCopy":true},"TmpfsOptions":{"Mode":1})"));
-  CHECK(is_new(R"("BindOptions":{"Propagation":"rslave"})"));
-  CHECK(is_new(R"("BindOptions":{"NonRecursive":true})"));
-  CHECK(is_new(R"("VolumeOptions":{"Subpath":"a"})"));
-  CHECK(is_new(R"("TmpfsOptions":{"Options":[["exec"]]})"));
 }
 
 TEST_CASE("mount keywords may be upper case, and the default type is bind") {

@@ -20,9 +20,7 @@ struct RefusingWorld : ApiWorld {
       ++asked;
       return fail(ErrorKind::unavailable, "no answer");
     };
-    change([](store::Draft& draft) {
-      draft.put(model::Cluster{.id = {{1, 1}}, .feature_level = model::FeatureLevel::scale});
-    });
+    change([](store::Draft& draft) { draft.put(model::Cluster{.id = {{1, 1}}}); });
   }
 
   void change(const std::function<void(store::Draft&)>& edit) {

@@ -4,7 +4,6 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/codec/required_level.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -40,7 +39,6 @@ TEST_CASE("environment, host name and mounts are expanded, and nothing else") {
                       VolumeOptions{.labels = slot, .driver = VolumeDriverConfig{"nfs", slot}}}},
   });
   CHECK(validate_service_spec(spec).has_value());
-  CHECK(skep::codec::required_level(spec).nodes == FeatureLevel::stacks);
 
   ContainerSpec wanted = spec.task.container;
   wanted.env = {"A=" + task.service.str() + " " + task.node.str() + " " + task.id.str() + " " +

@@ -6,6 +6,7 @@
 
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
+#include "core/model/codec/fields.hpp"
 #include "core/model/codec/file.pb.h"
 #include "core/model/codec/network.pb.h"
 #include "core/model/codec/node.pb.h"
@@ -198,27 +199,39 @@ TEST_CASE("absent optional parts stay absent") {
   survives<proto::Node>(node);
 }
 
-TEST_CASE("every mode survives, and a replicated service and its task are stored as in 0.4") {
+TEST_CASE("every mode survives") {
   model::ServiceSpec spec;
   spec.mode = GENERATE(model::Mode(model::Replicated{0}), model::Mode(model::Global()),
                        model::Mode(model::ReplicatedJob{0, 0}), model::Mode(model::GlobalJob()));
   survives<proto::ServiceSpec>(spec);
-
-  proto::ServiceSpec old;
-  old.set_replicas(3);
-  old.mutable_task()->mutable_container()->mutable_privileges();
-  spec.mode = model::Replicated{3};
-  CHECK(to_bytes<proto::ServiceSpec>(spec) == old.SerializeAsString());
-  CHECK(codec::decode(old).value() == spec);
-
-  model::Task task = samples::task();
-  task.slot = 2;
-  proto::Task stored;
-  codec::encode(task, &stored);
-  CHECK(stored.slot() == 2);
-  CHECK(stored.slot_node().empty());
-  survives<proto::Task>(task);
 }
+
+namespace next_version {
+
+constexpr model::FeatureLevel kLevel{11};
+
+struct Part {
+  std::string colour;
+  std::vector<Part> parts = {};
+};
+
+void fields(codec::LevelFinder& visit, const Part& value) {
+  SKEP_NEW_FIELD(colour, kLevel, "a colour");
+  SKEP_FIELD(parts);
+}
+
+TEST_CASE("a new field needs its level only when it is set, at any depth") {
+  Part whole{.parts = std::vector<Part>(2)};
+  codec::LevelFinder finder;
+  fields(finder, whole);
+  CHECK(finder.level == model::FeatureLevel::base);
+  whole.parts[1].colour = "red";
+  fields(finder, whole);
+  CHECK(finder.level == kLevel);
+  CHECK(std::string(finder.what) == "a colour");
+}
+
+}  // namespace next_version
 
 TEST_CASE("every task state survives") {
   for (int number = 0; number <= 832; number += 32) {

@@ -40,7 +40,6 @@ inline model::Cluster cluster() {
   c.last_subnet = {0x0a010040};
   c.last_vxlan_id = 4100;
   c.last_published_port = 30002;
-  c.blocked_nodes = {{{{3, 4}}, {99}}};
   c.root_rotation = model::RootRotation{"root", "its key", "crossed", {"name", "spki"}, "w2", "m2"};
   c.users = {{"alice", model::Role::deploy, "digest", {98}}};
   c.user_root_pem = "users' root";
@@ -157,7 +156,7 @@ inline model::ServiceSpec service_spec() {
   s.task.container.memory_reservation_bytes = 7;
   s.task.host_ports = {kPort};
   s.task.allowed_clients = {"192.0.2.0/24"};
-  s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true, true}};
+  s.task.networks = {{kAddress.network.str(), {"www"}, {{"k", "v"}}, true}};
   s.task.runtime = "container";
   s.task.registry_auth = "e30=";
   s.mode = model::ReplicatedJob{2, 5};

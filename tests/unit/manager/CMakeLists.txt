@@ -4,4 +4,5 @@ add_executable(manager_test assignments_test.cpp demotion_test.cpp endpoint_feed
   tunnels_test.cpp upgrade_test.cpp writes_test.cpp catch_up_test.cpp)
 target_link_libraries(manager_test PRIVATE skep_session skep_manager skep_test_main skep_faulty_disk)
 skep_warnings(manager_test)
+target_sources(manager_test PRIVATE ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp)
 add_test(NAME unit.manager COMMAND manager_test)

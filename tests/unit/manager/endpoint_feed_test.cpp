@@ -155,10 +155,7 @@ TEST_CASE_METHOD(FedNode, "a node follows the ingress network when it is replace
   check_against_rows();
 }
 
-TEST_CASE_METHOD(FedNode, "encryption reaches every entry, and an old node loses the endpoints") {
-  const bool is_old = GENERATE(false, true);
-  here.description.feature_level =
-      is_old ? model::FeatureLevel::operations : model::FeatureLevel::networks;
+TEST_CASE_METHOD(FedNode, "encryption reaches every entry") {
   apply({store::upsert(here), store::upsert(task(2, there)), store::upsert(task(3, here))});
   deliver();
   model::Cluster cluster = *rows.cluster();
@@ -173,11 +170,6 @@ TEST_CASE_METHOD(FedNode, "encryption reaches every entry, and an old node loses
   CHECK(directory.find<endpoints::NetworkEntry>(net.id.bits)->encrypted);
   CHECK(directory.find<endpoints::NodeEntry>(here.id.bits)->key_generation == 4);
   CHECK(directory.find<endpoints::NodeEntry>(there.id.bits)->public_key == "a");
-  CHECK(tables.contains(net.id) == !is_old);
-  CHECK(tables.contains(ingress.id) == !is_old);
-  cluster.spec.encrypt_networks = false;
-  apply({store::upsert(cluster)});
-  deliver();
   CHECK(tables.at(net.id).find<TaskEntry>(task(2, there).id.bits)->node.inner_address ==
         there.inner_address);
 }

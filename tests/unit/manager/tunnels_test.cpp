@@ -17,13 +17,12 @@ struct TunnelCluster : ManagerFixture {
   }
 
   // Starts the session of worker 2.
-  void start_worker(model::FeatureLevel level = model::kNewestFeatureLevel) {
+  void start_worker() {
     put_node(2, Role::worker);
     agent::SessionOptions options;
     options.credentials = node(2, Role::worker);
     options.managers = {{id(1), row(1)->manager->address}};
     options.description.hostname = "two";
-    options.description.feature_level = level;
     agent::SessionEvents events;
     events.on_tunnel = [this](transport::OwnedTunnel tunnel, model::Principal principal) {
       served.push_back(std::move(tunnel));
@@ -91,8 +90,6 @@ TEST_CASE_METHOD(TunnelCluster, "a node that can't serve a tunnel is refused wit
   CHECK(refusal_of(9) == "there is no such node");
   put_node(3, Role::worker);
   CHECK(refusal_of(3) == "the node isn't connected to the leader");
-  start_worker(model::FeatureLevel::stacks);
-  CHECK(refusal_of(2) == "the node's skepd is too old: this needs 0.7 or newer");
 }
 
 TEST_CASE_METHOD(TunnelCluster, "a tunnel ends when its node stops or is declared down") {

@@ -12,7 +12,7 @@ using model::FeatureLevel;
 
 namespace {
 
-constexpr FeatureLevel kBeyond{static_cast<uint32_t>(model::kNewestFeatureLevel) + 1};
+const FeatureLevel kBeyond{static_cast<uint32_t>(model::kNewestFeatureLevel) + 1};
 
 Queue::Request set_level(FeatureLevel level) {
   return [level](store::Draft& draft) -> Status {

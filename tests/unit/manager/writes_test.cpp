@@ -213,7 +213,7 @@ TEST_CASE("a write that an old manager can't read is detected before it is forwa
   const model::ServiceId id = *model::ServiceId::parse(*made);
   ++std::get<model::Replicated>(spec.mode).replicas;
   CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
-  spec.labels["skep.node-loss-grace"] = "1m";
+  spec.labels["next-level"] = "yes";
   CHECK_FALSE(readable_by_all(UpdateService{id, 0, spec}, group.store));
   CHECK_FALSE(readable_by_all(CreateService{spec}, group.store));
   model::Cluster cluster = *group.store.cluster();

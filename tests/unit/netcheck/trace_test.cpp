@@ -123,10 +123,6 @@ TEST_CASE_METHOD(TracedCluster, "a trace says whether a port's label allows the 
   draft.put_spec({web.id, 2}, spec);
   draft.put(web);
   rows.apply(++index, draft.transaction({1}));
-  ends({"n1", "n2:8080"}, Outcome::fails, "Node n2 is older than 0.8");
-  model::Node node = *rows.node(n2);
-  node.description.feature_level = model::FeatureLevel::networks;
-  put(node);
   ends({"n1", "n2:8080"}, Outcome::arrives, "on the same node");
   ends({"web.2", "8080"}, Outcome::fails, "comes from 192.0.2.2, which the label");
   ends({"n2", "localhost:8080"}, Outcome::fails, "comes from 127.0.0.1");

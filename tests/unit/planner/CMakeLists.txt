@@ -5,4 +5,5 @@ add_executable(planner_test addresses_test.cpp data_paths_test.cpp encryption_te
   scale_test.cpp tunnels_test.cpp turns_test.cpp user_requests_test.cpp volume_claims_test.cpp world.cpp)
 target_link_libraries(planner_test PRIVATE skep_planner skep_test_main)
 skep_warnings(planner_test)
+target_sources(planner_test PRIVATE ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp)
 add_test(NAME unit.planner COMMAND planner_test)

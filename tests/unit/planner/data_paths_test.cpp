@@ -20,14 +20,6 @@ struct Claimants {
     });
     REQUIRE(ready);
   }
-  void set_level(model::FeatureLevel level) {
-    world.ask([&](store::Draft& draft) {
-      model::Cluster cluster = *draft.cluster();
-      cluster.feature_level = level;
-      draft.put(std::move(cluster));
-      return 0;
-    });
-  }
   std::string tunnel_of(size_t node) const {
     return model::tunnel_address(*world.store().node(world.node(node))).str();
   }
@@ -77,13 +69,4 @@ TEST_CASE_METHOD(Claimants, "a refused claim is granted when its holder moves or
   }
   CHECK(tunnel_of(2) == "192.0.2.1");
   CHECK(tunnel_of(1) != "192.0.2.1");
-}
-
-TEST_CASE_METHOD(Claimants, "claims wait until all managers can store them") {
-  connect(0, "", "10.0.0.100");  // it reports the first level, so the cluster's doesn't rise
-  set_level(model::FeatureLevel::operations);
-  connect(1, "192.0.2.1");
-  CHECK(tunnel_of(1) == "10.0.0.1");
-  set_level(model::FeatureLevel::networks);
-  CHECK(tunnel_of(1) == "192.0.2.1");
 }

@@ -60,30 +60,12 @@ TEST_CASE_METHOD(KeyedCluster, "a malformed key, or another node's, is not accep
   CHECK_FALSE(row(1).inner_address);
 }
 
-TEST_CASE_METHOD(KeyedCluster, "nothing of encryption is stored while a manager is too old") {
-  world.edit(world.node(0), [](model::Node& node) {
-    node.description.feature_level = model::FeatureLevel::operations;
-  });
-  world.ask([](store::Draft& draft) {
-    model::Cluster cluster = *draft.cluster();
-    cluster.feature_level = model::FeatureLevel::operations;
-    draft.put(std::move(cluster));
-    return 0;
-  });
-  report(1, "a");
-  CHECK(row(1).public_key.empty());
-  CHECK_THAT(test::outcome(add_secret()), Catch::EndsWith("node node1 doesn't yet"));
-  CHECK_THAT(test::outcome(update(true)), Catch::EndsWith("node node1 doesn't yet"));
-  world.regain(0);
-  CHECK(row(1).public_key == "a");
-}
-
 TEST_CASE_METHOD(KeyedCluster, "a task of an encrypted network waits for a node with a key") {
   const std::string value = GENERATE(as<std::string>(), "", "true", "false");
   REQUIRE(add_secret(value));
   const model::ServiceId db = world.create(world.attached("db", 1, {"secret"}));
   CHECK(world.tasks(db)[0]->status.error ==
-        "no suitable node (an encrypted network needs WireGuard and skep 0.8 on 2 nodes)");
+        "no suitable node (an encrypted network needs WireGuard on 2 nodes)");
   report(1, "a");
   CHECK(world.tasks(db)[0]->node == world.node(1));
 }
@@ -113,20 +95,6 @@ TEST_CASE_METHOD(KeyedCluster, "in an encrypted cluster a published port needs a
   CHECK(world.tasks(world.create("plain", 1))[0]->node);
   REQUIRE(update(false));
   CHECK(world.tasks(web)[0]->node);
-}
-
-TEST_CASE_METHOD(KeyedCluster, "a container on an old node can't join an encrypted network") {
-  model::OverlayGuest guest;
-  guest.container = "c";
-  guest.network = add_secret().value();
-  guest.names = {"db"};
-  world.edit(world.node(1), [](model::Node& node) {
-    node.description.feature_level = model::FeatureLevel::operations;
-  });
-  const Status joined = world.ask([&](store::Draft& draft) {
-    return planner::set_guests(draft, world.node(1), {guest}, world.ids());
-  });
-  CHECK_THAT(test::outcome(joined), Catch::EndsWith("upgrade node node2 to skep 0.8"));
 }
 
 TEST_CASE_METHOD(KeyedCluster, "the port of encrypted networks can't be published") {

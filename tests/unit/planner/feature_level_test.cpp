@@ -14,7 +14,7 @@ using skep::test::World;
 namespace {
 
 constexpr FeatureLevel kOld = FeatureLevel::base;
-constexpr FeatureLevel kNew = FeatureLevel::stacks;
+const FeatureLevel kNew = model::kNewestFeatureLevel;  // invented: tests/fakes/next_level.cpp
 
 // Simulates a cluster created by the first release. Node 0 is already a manager.
 void begin_old(World& world) {
@@ -74,25 +74,13 @@ TEST_CASE("the level rises in the entry that records the last manager's upgrade"
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.starts_with(
-      "this needs all managers to run skep 0.6 or newer; node "));
+      "this needs all managers to run skep 1.1 or newer; node "));
   CHECK(refused.error().message.ends_with(" doesn't yet"));
   const uint64_t before = world.entries();
   runs(world, 2, kNew);  // node 3 is a worker and doesn't count
   CHECK(world.entries() == before + 1);
   CHECK(level(world) == kNew);
   CHECK(planner::needs_level(world.store(), kNew, "this"));
-}
-
-TEST_CASE("a default log driver waits for the last manager's upgrade") {
-  World world(1);
-  begin_old(world);
-  runs(world, 0, kOld);
-  store::Draft draft(world.store());
-  model::ClusterSpec spec = draft.cluster()->spec;
-  spec.default_log_options["max-file"] = "2";
-  const Status refused = planner::update_cluster(draft, draft.cluster()->meta.version, spec, {});
-  REQUIRE_FALSE(refused);
-  CHECK(refused.error().message.starts_with("a default log driver needs all managers"));
 }
 
 TEST_CASE("a refusal names every manager that is too old") {
@@ -102,7 +90,7 @@ TEST_CASE("a refusal names every manager that is too old") {
   runs(world, 0, kOld);
   runs(world, 1, kOld);
   CHECK(planner::needs_level(world.store(), kNew, "this").error().message ==
-        "this needs all managers to run skep 0.6 or newer; node host-0, node host-1 don't yet");
+        "this needs all managers to run skep 1.1 or newer; node host-0, node host-1 don't yet");
 }
 
 TEST_CASE("an old manager that is down holds the level back until it is demoted") {
@@ -123,19 +111,21 @@ TEST_CASE("the level never falls, and a node below it can't become a manager") {
   CHECK(planner::can_manage(world.store(), model::kNewestFeatureLevel, "node b"));
   CHECK(planner::can_manage(world.store(), kOld, "node b").error().message ==
         "node b can't be a manager of this cluster: its skep is too old to read what the managers "
-        "write; upgrade it to 1.0 or newer first");
+        "write; upgrade it to 1.1 or newer first");
 }
 
-TEST_CASE("a global service waits for the managers' upgrade, and each task for its node's") {
+TEST_CASE("a new setting waits for the managers' upgrade, and each task for its node's") {
   World world(2);
   begin_old(world);
   model::ServiceSpec spec = World::spec("monitor", 1);
   spec.mode = model::Global();
+  spec.labels["next-level"] = "yes";
   const auto create = [&] {
     return world.ask(
         [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
   };
-  CHECK(create().error().message.starts_with("a global mode needs all managers to run skep 0.6"));
+  CHECK(create().error().message.starts_with(
+      "the label next-level needs all managers to run skep 1.1"));
   runs(world, 0, kNew);
   const model::ServiceId monitor = create().value();
   CHECK(world.tasks(monitor).at(1)->status.error == "no suitable node (skep is too old on 1 node)");
@@ -154,25 +144,25 @@ TEST_CASE("a new leader recounts the managers") {
   CHECK(level(world) == kNew);
 }
 
-TEST_CASE("a grace for lost nodes can be set once every manager would keep to it") {
+TEST_CASE("an update can add a new setting once every manager reads it") {
   World world(2);
   begin_old(world);
   runs(world, 0, kOld);
   const model::ServiceId web = world.create("web", 1);
-  const auto set_grace = [&] {
+  const auto set_label = [&] {
     return world.ask([&](store::Draft& draft) {
       const auto row = draft.service(web);
       model::ServiceSpec spec = *draft.spec_of(*row);
-      spec.labels["skep.node-loss-grace"] = "1m";
+      spec.labels["next-level"] = "yes";
       return planner::update_service(draft, web, row->meta.version, spec);
     });
   };
-  const Status refused = set_grace();
+  const Status refused = set_label();
   REQUIRE_FALSE(refused);
   CHECK(refused.error().kind == ErrorKind::precondition);
   CHECK(refused.error().message.find("host-0") != std::string::npos);
   CHECK(world.scale(web, 2));
   CHECK(world.tasks(web).size() == 2);
   runs(world, 0, kNew);
-  CHECK(set_grace());
+  CHECK(set_label());
 }

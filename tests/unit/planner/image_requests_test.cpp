@@ -18,7 +18,6 @@ struct ImageDraft {
   ImageDraft() {
     model::Cluster cluster;
     cluster.id = {{1, 1}};
-    cluster.feature_level = model::FeatureLevel::operations;
     draft.put(cluster);
   }
 
@@ -125,13 +124,9 @@ TEST_CASE_METHOD(ImageDraft, "a task keeps its held image, and only its node may
   CHECK(remove("app:1", planner::ImageUse::present) == "image app:1 is used by service web");
 }
 
-TEST_CASE_METHOD(ImageDraft, "held images need upgraded managers, and their number is limited") {
+TEST_CASE_METHOD(ImageDraft, "the number of held images is limited") {
   for (size_t i = 0; i < planner::kHeldImagesMax; ++i) {
     REQUIRE(push("app:" + std::to_string(i), 'a') == "");
   }
   CHECK(push("app:more", 'a').starts_with("the managers can hold 256 images at most"));
-  model::Cluster old = *draft.cluster();
-  old.feature_level = model::FeatureLevel::stacks;
-  draft.put(old);
-  CHECK(push("app:0", 'a').starts_with("pushing an image to the managers will be possible"));
 }

@@ -128,10 +128,8 @@ TEST_CASE("a node that announces downtime keeps its lease that long") {
   CHECK(leader.deaths == Deaths{{1, 60s}});
 }
 
-TEST_CASE("the lease grows with the number of nodes, once all managers know of that") {
+TEST_CASE("the lease grows with the number of nodes") {
   model::Cluster cluster;
-  CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 3s);
-  cluster.feature_level = model::FeatureLevel::scale;
   CHECK(dispatcher::timing_of(cluster, 200).first_lease() == 4s);
   CHECK(dispatcher::timing_of(cluster, 1'200).lease() == 3s);
   CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 30s);
@@ -140,7 +138,6 @@ TEST_CASE("the lease grows with the number of nodes, once all managers know of t
   CHECK(dispatcher::timing_of(cluster, 10'000).lease() == 60s);
 }
 
-// A node before 1.0 sleeps for the old period once more after it has heard the new one.
 TEST_CASE("a shorter period doesn't shorten a lease that was granted") {
   LeaseHolder leader(3);
   leader.leases.set_timing({10s, 10s});

@@ -3,7 +3,6 @@
 #include <catch2/catch.hpp>
 
 #include "core/model/attachments.hpp"
-#include "core/model/codec/required_level.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/rollout_requests.hpp"
@@ -186,16 +185,12 @@ TEST_CASE("ingress is removed while no port is published, and no port is publish
   CHECK(outcome(world.roll_back(web)).starts_with("400 a port can't be published without"));
   CHECK(outcome(world.add_service(publishing("b", {port(81)}))).starts_with("400 a port can't"));
   CHECK(add_ingress({.name = "mesh", .internal = true}).starts_with("400"));
-  world.edit(world.node(1), [](model::Node& node) {
-    node.description.feature_level = model::FeatureLevel::node_loss_grace;
-  });
-  CHECK(add_ingress({"mesh"}).find("must be named ingress until node") != std::string::npos);
   REQUIRE(add_ingress({"ingress"}) == "ok");
   CHECK(world.store().network_by_name("ingress")->vxlan_id == 0);
   CHECK(world.add_service(publishing("b", {port(81)})));
 }
 
-TEST_CASE("only a task on internal networks alone is confined, and old nodes get neither kind") {
+TEST_CASE("only a task on internal networks alone is confined") {
   NetworkWorld world(1);
   REQUIRE(world.add_network({.name = "in", .internal = true}));
   REQUIRE(world.add_network("out"));
@@ -205,10 +200,8 @@ TEST_CASE("only a task on internal networks alone is confined, and old nodes get
   };
   const model::ServiceSpec both = stored("both", {"in", "out"});
   CHECK_FALSE(model::is_confined(both.task));
-  CHECK(codec::required_level(both).nodes == model::FeatureLevel::stacks);
   CHECK(model::is_confined(stored("db", {"in"}).task));
   CHECK_FALSE(model::is_confined(stored("none", {}).task));
-  CHECK(codec::required_level(stored("web", {"out"})).nodes == model::FeatureLevel::base);
 }
 
 TEST_CASE("an attachment names its interface and sets its sysctls, and has no other options") {

@@ -17,22 +17,13 @@ model::ServiceSpec sharer_spec(const std::string& name) {
   return spec;
 }
 
-TEST_CASE("a port on one address needs no admin, but a node that knows the label") {
-  World world(1);
-  world.ask([&](store::Draft& draft) {
-    model::Node old = *draft.node(world.node(0));
-    old.description.feature_level = model::FeatureLevel::volumes;
-    draft.put(old);
-    return 0;
-  });
+TEST_CASE("a port on one address needs no admin") {
   model::ServiceSpec spec = World::spec("db", 1);
   spec.endpoint.emplace().ports = {{.target = 80, .published = 80}};
   spec.labels["skep.publish.address"] = "127.0.0.1:80";
   CHECK_FALSE(model::validate_service_spec(spec));  // it would be in the mesh
   spec.endpoint->ports[0].mode = model::PublishMode::host;
   CHECK(model::host_access(spec).empty());
-  CHECK(world.tasks(world.create(spec)).at(0)->status.error ==
-        "no suitable node (skep is too old on 1 node)");
 }
 
 TEST_CASE("a drain warns of every sharer") {

@@ -613,7 +613,6 @@ TEST_CASE(
   REQUIRE(remove(true));
   CHECK(world.store().node(world.node(1)) == nullptr);
   CHECK(world.store().get(model::RemovedNodeId{world.node(1).bits}));
-  CHECK(world.store().cluster()->blocked_nodes.empty());
   CHECK(world.spread(web).count(1) == 0);
   CHECK(world.spread(web)[0] + world.spread(web)[2] == 3);
 }

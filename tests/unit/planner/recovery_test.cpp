@@ -58,16 +58,16 @@ TEST_CASE("old raft ids are not reused, and the survivor is unblocked") {
   world.ask([&](store::Draft& draft) {
     model::Cluster cluster = *draft.cluster();
     cluster.last_raft_id = 4;
-    cluster.blocked_nodes = {{world.node(1), world.now() + std::chrono::hours(1)},
-                             {model::NodeId{{9, 9}}, world.now() + std::chrono::hours(1)}};
+    for (const model::IdBits id : {world.node(1).bits, model::IdBits{9, 9}})
+      draft.put(model::RemovedNode{{id}, {}, world.now() + std::chrono::hours(1)});
     draft.put(std::move(cluster));
     return 0;
   });
   REQUIRE(begin_anew(world, 1, 5));
   const store::Row<model::Cluster> cluster = world.store().cluster();
   CHECK(cluster->last_raft_id == 6);
-  REQUIRE(cluster->blocked_nodes.size() == 1);
-  CHECK(cluster->blocked_nodes[0].node == model::NodeId{{9, 9}});
+  CHECK_FALSE(world.store().get(model::RemovedNodeId{world.node(1).bits}));
+  CHECK(world.store().get(model::RemovedNodeId{{9, 9}}));
 }
 
 TEST_CASE("a new group can't be forced without a cluster") {

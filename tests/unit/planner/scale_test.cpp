@@ -316,7 +316,7 @@ TEST_CASE("a node takes 10 000 tasks, and the next one waits for another node") 
   CHECK(world.spread(web).at(1) == 1);
 }
 
-TEST_CASE("a removed node gets a row of its own only if all managers can read it, and expires") {
+TEST_CASE("a removed node gets a row of its own, which expires") {
   World world(4);
   store::Draft draft(world.store());
   const auto has_row = [&](size_t node) {
@@ -325,13 +325,9 @@ TEST_CASE("a removed node gets a row of its own only if all managers can read it
   REQUIRE(planner::remove_node(draft, world.node(3), true, world.now()));
   REQUIRE(planner::remove_node(draft, world.node(2), true, world.now()));
   CHECK(has_row(3));
-  model::Cluster cluster = *draft.cluster();
-  cluster.feature_level = model::FeatureLevel::deploys;
-  draft.put(cluster);
   REQUIRE(planner::remove_node(draft, world.node(1), true, world.now() + 48h));
   CHECK_FALSE(has_row(3));
-  CHECK_FALSE(has_row(1));
-  CHECK(draft.cluster()->blocked_nodes.size() == 1);
+  CHECK(has_row(1));
 }
 
 }  // namespace

@@ -14,7 +14,6 @@ struct UserDraft {
   UserDraft() {
     model::Cluster cluster;
     cluster.id = {{1, 1}};
-    cluster.feature_level = model::FeatureLevel::operations;
     draft.put(cluster);
   }
 
@@ -46,7 +45,7 @@ TEST_CASE("the users' root comes with the first user and goes with the last") {
   CHECK(users.add("eve", "first") == crossed);
 }
 
-TEST_CASE("users need a plain name and upgraded managers, and their number is limited") {
+TEST_CASE("users need a plain name, and their number is limited") {
   UserDraft users;
   for (const std::string& name :
        std::vector<std::string>{"", "../x", "a b", "-a", std::string(65, 'a')}) {
@@ -56,9 +55,4 @@ TEST_CASE("users need a plain name and upgraded managers, and their number is li
     REQUIRE(users.add("u" + std::to_string(i), "root", "key") == "");
   }
   CHECK(users.add("more", "root") == "a cluster can have 256 users at most");
-
-  model::Cluster old = *users.draft.cluster();
-  old.feature_level = model::FeatureLevel::stacks;
-  users.draft.put(old);
-  CHECK(users.add("more", "root").starts_with("a user will be possible"));
 }

@@ -1,4 +1,4 @@
-// Claims across removed services, nodes that join again, and upgrades. tests/script/volumes has the
+// Claims across removed services and nodes that join again. tests/script/volumes has the
 // rules for one service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_claims.hpp"
@@ -27,11 +27,9 @@ struct ClaimsWorld : World {
     REQUIRE(ask([&](store::Draft& draft) { return planner::remove_service(draft, id); }));
     agents_obey();
   }
-  void describe(size_t index, const std::string& hostname,
-                model::FeatureLevel level = model::kNewestFeatureLevel) {
+  void describe(size_t index, const std::string& hostname) {
     model::NodeDescription description = store().node(node(index))->description;
     description.hostname = hostname;
-    description.feature_level = level;
     REQUIRE(ask([&](store::Draft& draft) {
       return planner::node_describes(draft, node(index), description);
     }));
@@ -66,25 +64,10 @@ TEST_CASE_METHOD(ClaimsWorld,
   CHECK(spread(db)[2] == 1);
 }
 
-TEST_CASE_METHOD(ClaimsWorld,
-                 "a running task is claimed once the managers and its node are upgraded") {
-  describe(0, "node1", model::FeatureLevel::networks);
-  describe(1, "node2", model::FeatureLevel::networks);
-  ask([](store::Draft& draft) {
-    model::Cluster cluster = *draft.cluster();
-    cluster.feature_level = model::FeatureLevel::networks;
-    draft.put(cluster);
-    return 0;
-  });
+TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume is a share") {
   const store::Row<model::Task> task = tasks(run("db")).at(0);
-  const size_t first = GENERATE(0U, 1U);
-  for (const size_t index : {first, 1 - first}) {
-    CHECK(claims(store()).empty());
-    describe(index, "node" + std::to_string(index + 1));
-  }
   CHECK(claims(store()) == Names{"db@node2"});
 
-  INFO("unless the node then finds that the volume is a share");
   model::TaskStatus status = task->status;
   status.nonlocal_volumes = {"data", "more than it has mounts"};
   ask([&](store::Draft& draft) {
