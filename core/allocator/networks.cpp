@@ -41,7 +41,7 @@ std::vector<UsedRange> used_ranges(const store::View& view) {
   return used;
 }
 
-// Older versions stored pools unchecked. An invalid pool has no subnets.
+// An invalid pool has no subnets.
 std::vector<Cidr> pools_of(const model::Cluster& cluster) {
   std::vector<Cidr> pools;
   for (const std::string& text : cluster.address_pools) {

@@ -25,7 +25,7 @@ struct Dependency {
 
 // Those of a service's labels, in their order. Errors: invalid.
 Result<std::vector<Dependency>> parse_dependencies(const Labels& labels);
-// Those of a stored spec. An invalid label that an older version accepted names none.
+// Those of a stored spec. An invalid label names none.
 std::vector<Dependency> dependencies_of(const ServiceSpec& spec);
 
 // "waiting for service db to be healthy"

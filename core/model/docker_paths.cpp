@@ -47,35 +47,24 @@ std::string api_label(const ServiceSpec& spec) {
   return found == spec.labels.end() ? "" : found->second;
 }
 
-bool wants_docker_paths(const ServiceSpec& spec) {
-  return api_label(spec) != "host" &&
+}  // namespace
+
+bool wants_host_paths(const ServiceSpec& spec) {
+  return api_label(spec) == "host" &&
          std::ranges::any_of(spec.task.container.mounts, [](const Mount& mount) {
            const std::string path = bound_path(mount);
            return counterpart_of(path) || is_within(path, kDockerFolder);
          });
 }
 
-}  // namespace
-
-bool predates_docker_paths(const ServiceSpec& spec) {
-  return wants_docker_paths(spec) && !spec.task.maps_docker_paths;
-}
-
 bool wants_read_api(const ServiceSpec& spec) {
   return api_label(spec) == "read";
-}
-
-bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before) {
-  const bool stays_old = before && !wants_read_api(spec) && predates_docker_paths(*before) &&
-                         before->task.container == spec.task.container &&
-                         before->task.force_update == spec.task.force_update;
-  return wants_docker_paths(spec) && !stays_old;
 }
 
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
   std::vector<Mount> mounts;
   for (const Mount& mount : task.container.mounts) {
-    const std::string path = task.maps_docker_paths ? bound_path(mount) : "";
+    const std::string path = task.binds_host_paths ? "" : bound_path(mount);
     if (path != kDockerFolder) {
       mounts.push_back(mount);
       if (const Counterpart* one = counterpart_of(path)) {
@@ -126,7 +115,7 @@ std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string
 
 std::string docker_paths_warning(const TaskSpec& task) {
   for (const Mount& mount : task.container.mounts) {
-    const std::string path = task.maps_docker_paths ? bound_path(mount) : "";
+    const std::string path = task.binds_host_paths ? "" : bound_path(mount);
     if (!is_within(path, kDockerFolder) || counterpart_of(path)) continue;
     return "of Docker's data folder, skep has only containers (the logs) and volumes" +
            (path == kDockerFolder ? "" : ", so " + path + " is the machine's own path");

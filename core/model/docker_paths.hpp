@@ -6,8 +6,7 @@
 //   /var/lib/docker                          those two, each below the bind's target
 //
 // Any other path below /var/lib/docker is the machine's own. So are all of them with the service
-// label `skep.api=host`, and in a spec that skep 0.5 stored. TaskSpec::maps_docker_paths records
-// which meaning a spec has (docs/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
+// label `skep.api=host` (docs/decisions/0040-dockers-paths-lead-to-skep.md). Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,13 +24,9 @@ struct NodePaths {
   std::string volumes;
 };
 
-// Whether skep 0.5 or older stored this spec, and its binds still get the machine's own paths.
-bool predates_docker_paths(const ServiceSpec& spec);
-
-// The value of `maps_docker_paths` for a spec that is about to be stored. `before` is the service's
-// present spec, or null. An old spec keeps its meaning until its container is changed or forced to
-// restart, so an unchanged deploy after an upgrade replaces no task.
-bool should_map_docker_paths(const ServiceSpec& spec, const ServiceSpec* before);
+// The value of `binds_host_paths` for a spec that is about to be stored. It is false without such a
+// bind, so that the label alone replaces no task.
+bool wants_host_paths(const ServiceSpec& spec);
 
 // The value of `reads_api_only` for a spec that is about to be stored.
 bool wants_read_api(const ServiceSpec& spec);

@@ -274,13 +274,6 @@ LogDriver log_driver_of(const TaskSpec& task) {
   return driver;
 }
 
-bool is_basic(const LogDriver& driver) {
-  return (driver.name.empty() || driver.name == kDefaultLogDriver) &&
-         std::ranges::all_of(driver.options, [](const auto& option) {
-           return option.first == "max-size" || option.first == "max-file";
-         });
-}
-
 Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& facts) {
   using templates::Object;
   using templates::Value;

@@ -59,8 +59,6 @@ Result<LogSettings> log_settings(const LogDriver& driver);
 bool is_chosen(const std::optional<LogDriver>& driver);
 // The task's own driver, or else the cluster's default, or else json-file. It has a name.
 LogDriver log_driver_of(const TaskSpec& task);
-// Whether skep 0.5 does all that it asks for: json-file with only a size and a number of files.
-bool is_basic(const LogDriver& driver);
 
 // What a tag can name.
 struct LogTagFacts {

@@ -440,9 +440,9 @@ struct TaskSpec {
   uint64_t force_update = 0;
   std::string runtime;        // "" or "container"
   std::string registry_auth;  // base64url JSON as the client sent it; never shown
-  // Binds of Docker's socket and data folder get skep's (docker_paths.hpp). Set by the API, never
-  // shown.
-  bool maps_docker_paths = false;
+  // Binds of Docker's socket and data folder get the machine's own, not skep's (docker_paths.hpp).
+  // Set by the API, never shown.
+  bool binds_host_paths = false;
   bool reads_api_only = false;  // that socket has the role `read`. Likewise
   // The service's host-mode ports, which are part of what a task runs. Set by the planner
   // (host_ports_of() in networks.hpp), never shown.

@@ -38,7 +38,7 @@ std::string waits_for_log_server(const LogDriver& driver) {
 
 }  // namespace
 
-std::vector<std::string> service_warnings(const ServiceSpec& spec, const ServiceSpec* before) {
+std::vector<std::string> service_warnings(const ServiceSpec& spec) {
   std::vector<std::string> warnings;
   const bool chose_drain = spec.labels.contains(std::string(kDrainLabel));
   if (traefik_routes_to_tasks(spec.labels) && !chose_drain && stops_all_at_once(spec)) {
@@ -68,11 +68,6 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec, const Service
     warnings.push_back("the log option " + option +
                        " has no effect: a container never waits for its log server; its lines wait "
                        "in its log files");
-  }
-  if (before && predates_docker_paths(*before) && spec.task.maps_docker_paths) {
-    warnings.emplace_back(
-        "binds of Docker's socket and data folder now get skep's; to keep the machine's own, add "
-        "the service label skep.api=host");
   }
   if (std::string text = docker_paths_warning(spec.task); !text.empty()) {
     warnings.push_back(std::move(text));

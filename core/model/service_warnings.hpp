@@ -12,9 +12,8 @@
 
 namespace skep::model {
 
-// One sentence each. `spec` is as it will be stored; `before` is the service's present spec, or
-// null.
-std::vector<std::string> service_warnings(const ServiceSpec& spec, const ServiceSpec* before);
+// One sentence each. `spec` is as it will be stored.
+std::vector<std::string> service_warnings(const ServiceSpec& spec);
 
 // The sentence for a service or plain container whose label skep.router has no effect, or "". It is no
 // error, because a network can be added later.

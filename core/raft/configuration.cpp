@@ -1,7 +1,6 @@
 // Members and their history; see the header. The encoding is the version (3); then voters, learners
 // and outgoing voters, each a count followed by ids; then the disks, a count followed by (id,
-// incarnation) pairs. Each number is 8 bytes, little-endian. Version 2 had no disks and version 1
-// no outgoing voters; both are still readable.
+// incarnation) pairs. Each number is 8 bytes, little-endian.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/configuration.hpp"
 
@@ -11,8 +10,6 @@ namespace skep::raft {
 namespace {
 
 constexpr uint64_t kVersion = 3;
-constexpr uint64_t kVersionWithoutDisks = 2;
-constexpr uint64_t kVersionWithoutOutgoing = 1;
 
 void put(uint64_t number, std::string* to) {
   for (int shift = 0; shift < 64; shift += 8) to->push_back(static_cast<char>(number >> shift));
@@ -60,19 +57,15 @@ bool holds(const std::vector<RaftId>& members, RaftId id) {
 
 Result<Configuration> parse(std::string_view bytes) {
   SKEP_TRY_ASSIGN(const uint64_t version, take(&bytes));
-  if (version > kVersion || version < kVersionWithoutOutgoing) {
+  if (version != kVersion) {
     return fail(ErrorKind::unimplemented,
                 "raft configuration: version " + std::to_string(version) + " is not known here");
   }
   Configuration configuration;
   SKEP_TRY_ASSIGN(configuration.voters, take_members(&bytes));
   SKEP_TRY_ASSIGN(configuration.learners, take_members(&bytes));
-  if (version >= kVersionWithoutDisks) {
-    SKEP_TRY_ASSIGN(configuration.outgoing, take_members(&bytes));
-  }
-  if (version >= kVersion) {
-    SKEP_TRY_ASSIGN(configuration.disks, take_disks(&bytes));
-  }
+  SKEP_TRY_ASSIGN(configuration.outgoing, take_members(&bytes));
+  SKEP_TRY_ASSIGN(configuration.disks, take_disks(&bytes));
   if (!bytes.empty()) return fail(ErrorKind::invalid, "raft configuration: bytes left over");
   return configuration;
 }

@@ -130,7 +130,8 @@ Result<State> decode_state(std::string_view bytes) {
   const uint32_t format = get_number(bytes.substr(kMark.size()));
   if (format != kStateFormat) {
     return fail(ErrorKind::unimplemented,
-                "state: format " + std::to_string(format) + " is not known to this version");
+                "state: format " + std::to_string(format) +
+                    " is not known to this version; use the version of skep that wrote it");
   }
   bytes.remove_prefix(kHeadBytes);
   State state;

@@ -19,7 +19,7 @@
 namespace skep::store {
 
 // Incremented when older binaries could no longer read the format.
-inline constexpr uint32_t kStateFormat = 1;
+inline constexpr uint32_t kStateFormat = 2;
 
 // Streams the encoding in pieces of about kStatePieceBytes. Stops if the sink returns an error.
 inline constexpr size_t kStatePieceBytes = 256 << 10;
@@ -29,7 +29,7 @@ Status encode(const State& state, const Sink& sink);
 // Returns the whole encoding as one string.
 std::string encode(const State& state);
 
-// Errors: `invalid` for truncated or malformed data, `unimplemented` for data from a newer version.
+// Errors: `invalid` for truncated or malformed data, `unimplemented` for data from another version.
 Result<State> decode_state(std::string_view bytes);
 
 }  // namespace skep::store

@@ -178,7 +178,6 @@ asio::awaitable<Status> Agent::Core::start() {
   static constexpr std::array kDataFolders = {"/containers", "/copies", "/logs"};
   static constexpr std::array kRunFolders = {"/balancers", "/exec", "/images", "/netns"};
   SKEP_CO_TRY(remove_folder(options_.run_dir + "/images"));  // FIFOs of interrupted transfers
-  // At every start, because versions up to 0.4 left them open.
   for (const char* name : kDataFolders) {
     SKEP_CO_TRY(base::make_folder(options_.data_dir + name, base::FolderMode::closed));
   }

@@ -30,16 +30,20 @@ using storage::Text;
 constexpr const char* kVfs = "unix-excl";
 // In this mode only a checkpoint waits for the disk. checkpoint() runs off the loop, because a slow
 // disk there would cost the node its lease.
-constexpr const char* kSchema =
+constexpr const char* kDbSettings =
     "PRAGMA busy_timeout=2000;"  // in ms; a dying daemon may still hold the file
-    "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;"
+    "PRAGMA journal_mode=WAL; PRAGMA synchronous=NORMAL; PRAGMA wal_autocheckpoint=0;";
+constexpr uint64_t kDbFormat = 1;
+constexpr const char* kSchema =
+    "BEGIN; PRAGMA user_version=1;"
     "CREATE TABLE IF NOT EXISTS task(id TEXT PRIMARY KEY, task BLOB NOT NULL, spec BLOB NOT NULL,"
     " status BLOB NOT NULL, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS plain(id TEXT PRIMARY KEY, spec BLOB NOT NULL, more TEXT NOT NULL);"
     "CREATE TABLE IF NOT EXISTS network(id TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS counter(name TEXT PRIMARY KEY, value INTEGER) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS volume(name TEXT PRIMARY KEY, more TEXT NOT NULL) WITHOUT ROWID;"
-    "CREATE TABLE IF NOT EXISTS volume_driver(name TEXT PRIMARY KEY) WITHOUT ROWID;";
+    "CREATE TABLE IF NOT EXISTS volume_driver(name TEXT PRIMARY KEY) WITHOUT ROWID;"
+    "COMMIT;";
 // Number of generations reserved per write.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
@@ -52,6 +56,12 @@ void reserve_log_space(const std::string& path) {
   const Descriptor log(::open((path + "-wal").c_str(), O_WRONLY | O_CLOEXEC));
   if (log && ::fallocate(log.get(), FALLOC_FL_KEEP_SIZE, 0, kReservedLogBytes) == 0) return;
   base::log_info("agent", path + " has no reserve for a full disk: " + std::strerror(errno));
+}
+
+Status set_up_database(storage::Connection& connection) {
+  SKEP_TRY(connection.execute(kDbSettings));
+  SKEP_TRY_ASSIGN(const bool is_new, connection.needs_schema(kDbFormat));
+  return is_new ? connection.execute(kSchema) : Status();
 }
 
 template <class Message, class Value>
@@ -342,8 +352,8 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
     return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
   }
   Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
-  const Status ready = connection ? connection->execute(kSchema) : fail(connection.error());
-  if (!ready) return fail(ErrorKind::internal, path + ": " + ready.error().message);
+  const Status ready = connection ? set_up_database(*connection) : fail(connection.error());
+  if (!ready) return fail(ready.error().within(path));
   reserve_log_space(path);
   return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection)));
 }

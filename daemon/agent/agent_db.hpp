@@ -44,9 +44,9 @@ struct StoredContainer {
   // The runtime was asked, or was about to be asked, to create the container.
   bool intended = false;
   std::string handle;        // empty until the driver returns it
-  std::string image_config;  // JSON; empty until the image is on the node, and before 0.5
-  // Absent if it has no check, or was prepared before 0.6. Saved when its condition or its count of
-  // failures changes, so the log may be older.
+  std::string image_config;  // JSON; empty until the image is on the node
+  // Absent if it has no check. Saved when its condition or its count of failures changes, so the log
+  // may be older.
   std::optional<health::State> health;
 };
 
@@ -98,8 +98,8 @@ struct StoredVolume {
 
 class AgentDb {
  public:
-  // Creates the file and its tables if missing. An unreadable row (corrupt, or from a newer
-  // version) causes an error that names the task, network or volume.
+  // Creates the file and its tables if missing. A file of another format is `unimplemented`. An
+  // unreadable row causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;

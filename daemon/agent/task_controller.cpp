@@ -109,9 +109,6 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       container_(node_, *this, stored_.container, std::move(container.config)) {
   // The transaction that stops a task also assigns its successor, so a port passes without a gap.
   if (!unwanted()) node_.networks.keep_ports(stored_.assigned);
-  // A task from before 0.9 has never reported them.
-  stored_.status.nonlocal_volumes =
-      nonlocal_volumes(container_.config().spec.container, node_.volumes);
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;

@@ -43,21 +43,18 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
   if (before) keep_template(before->task, spec);
   // The template's JSON doesn't show what labels grant, so a kept template has the old grants.
   SKEP_TRY(model::apply_host_labels(spec.labels, spec.task.container));
-  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, before);
+  spec.task.binds_host_paths = model::wants_host_paths(spec);
   spec.task.reads_api_only = model::wants_read_api(spec);
   // A change of the cluster's default must not make an unchanged service replace its tasks.
   std::optional<model::LogDriver>& logs = spec.task.cluster_log_driver;
   if (before) logs = before->task.cluster_log_driver;
   if (!before || update::replaces_tasks(before->task, spec.task)) {
     logs = model::LogDriver{cluster.default_log_driver, cluster.default_log_options};
-    const bool is_nodes_own = model::is_basic(*logs) && logs->options.empty();
+    const bool is_nodes_own =
+        (logs->name.empty() || logs->name == model::kDefaultLogDriver) && logs->options.empty();
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
-    if (logs && !model::log_settings(*logs)) {  // skep 0.5 stored any name
-      warnings.push_back("the cluster's log driver " + logs->name + " is unknown, and isn't used");
-      logs.reset();
-    }
   }
-  for (std::string& one : model::service_warnings(spec, before)) warnings.push_back(std::move(one));
+  for (std::string& one : model::service_warnings(spec)) warnings.push_back(std::move(one));
   return {};
 }
 

@@ -11,7 +11,7 @@
 namespace skep::storage {
 namespace {
 
-constexpr uint64_t kFormat = 2;
+constexpr uint64_t kFormat = 3;
 // Limits for one compaction step. Each step is a transaction that other work may have to wait for.
 constexpr uint64_t kSliceRows = 1000;
 constexpr uint64_t kSliceBytes = 4 << 20;
@@ -32,7 +32,7 @@ constexpr const char* kSchema = R"(
     one INTEGER PRIMARY KEY CHECK (one = 1), idx INTEGER NOT NULL, term INTEGER NOT NULL,
     file INTEGER NOT NULL, size INTEGER NOT NULL, key INTEGER NOT NULL,
     configuration BLOB NOT NULL, checksum INTEGER NOT NULL);
-  PRAGMA user_version = 2;
+  PRAGMA user_version = 3;
 )";
 
 // CRC-32 of the numbers (8 bytes each, least significant first) and then of the bytes.
@@ -73,23 +73,9 @@ std::string entry_about(raft::Index index, raft::Term term, uint64_t kind) {
   return about(RecordKind::entry, {index.value, term.value, kind});
 }
 
-Result<uint64_t> single_number(Connection& connection, std::string_view sql) {
-  SKEP_TRY_ASSIGN(Statement statement, connection.prepare(sql));
-  SKEP_TRY_ASSIGN(const bool row, statement.next());
-  return row ? statement.number(0) : uint64_t{0};
-}
-
 Status make_or_check(Connection& connection) {
-  SKEP_TRY_ASSIGN(const uint64_t format, single_number(connection, "PRAGMA user_version"));
-  if (format == kFormat) return {};
-  SKEP_TRY_ASSIGN(const uint64_t tables,
-                  single_number(connection, "SELECT count(*) FROM sqlite_schema"));
-  if (tables != 0) {
-    // Format 1 didn't record its version.
-    return fail(ErrorKind::unimplemented,
-                "the raft log is of format " + std::to_string(format == 0 ? 1 : format) +
-                    "; this version of skep reads format " + std::to_string(kFormat) + " only");
-  }
+  SKEP_TRY_ASSIGN(const bool is_new, connection.needs_schema(kFormat));
+  if (!is_new) return {};
   SKEP_TRY(connection.execute("BEGIN IMMEDIATE"));
   SKEP_TRY(connection.execute(kSchema));
   return connection.execute("COMMIT");

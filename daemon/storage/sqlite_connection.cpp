@@ -112,6 +112,20 @@ Result<Statement> Connection::prepare(std::string_view sql) {
   return statement;
 }
 
+Result<bool> Connection::needs_schema(uint64_t format) {
+  SKEP_TRY_ASSIGN(
+      Statement row,
+      prepare(
+          "SELECT (SELECT count(*) FROM sqlite_schema), user_version FROM pragma_user_version"));
+  SKEP_TRY(row.next());
+  const bool is_empty = row.number(0) == 0;
+  if (is_empty || row.number(1) == format) return is_empty;
+  return fail(ErrorKind::unimplemented,
+              "the file has format " + std::to_string(row.number(1)) +
+                  ", but this skep reads only format " + std::to_string(format) +
+                  "; run the version that wrote it, or start with an empty data folder");
+}
+
 bool Connection::in_transaction() const {
   return sqlite3_get_autocommit(connection_.get()) == 0;
 }

@@ -65,6 +65,9 @@ class Connection {
     (statement.bind(++position, values), ...);
     return statement.run();
   }
+  // Whether the file has no tables yet. Errors: unimplemented if it has some, and its user_version
+  // isn't `format`.
+  Result<bool> needs_schema(uint64_t format);
   // SQLite ends a transaction automatically when it can't write, after which ROLLBACK is an error.
   bool in_transaction() const;
 

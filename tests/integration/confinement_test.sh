@@ -79,7 +79,7 @@ run writer 'Mounts: [{Type: "volume", Source: "data", Target: "/data"}]'
 inside writer sh -c 'touch /data/file && chmod 4777 /data/file /etc/hostname /etc/hosts /etc/resolv.conf'
 chmod 755 "$node"  # like the parent of a real data folder
 expect '' open_to_nobody
-# The modes that 0.4 left behind are corrected.
+# Modes that are too open are corrected.
 playground kill 1
 on 1 chmod 755 "$node"/data/{,containers,containers/*,logs} "$node"/run/{,netns}
 expect_match /hostname open_to_nobody

@@ -497,7 +497,6 @@ asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
 }  // namespace
 
 std::string current_log_file(const std::string& folder) {
-  if (const std::string old = folder + "/json.log"; inode_of(old) != 0) return old;
   return folder + folder.substr(folder.rfind('/')) + "-json.log";
 }
 

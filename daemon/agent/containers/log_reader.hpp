@@ -43,8 +43,7 @@ struct LogSource {
   std::shared_ptr<FolderWatch::Shared> watches;  // required to follow
 };
 
-// The path of the current file in a container's log folder: ID-json.log, as in Docker, or json.log
-// if that exists. Runtime drivers up to 0.5 write that one.
+// The path of the current file in a container's log folder: ID-json.log, as in Docker.
 std::string current_log_file(const std::string& folder);
 
 using LogSink = std::function<boost::asio::awaitable<bool>(const LogLine&)>;

@@ -95,7 +95,6 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   record.image_id = image && !image->id.empty() ? image->id : model::full_image_name(reference);
   record.created_at = options.clock();
   model::TaskSpec& task = record.spec.task;
-  task.maps_docker_paths = true;
   if (task.container.hostname.empty() && model::joins(task, model::kHostNetwork))
     task.container.hostname = options.hostname;
   const ImageConfig config = parse_image_config(image ? image->config_json : "");

@@ -10,10 +10,8 @@
 namespace skep::api {
 namespace {
 
-// Only a change is checked: skep 0.5 stored any name, and clients send the whole spec back.
-Status check_default_log_driver(const model::ClusterSpec& spec, const model::ClusterSpec& before) {
+Status check_default_log_driver(const model::ClusterSpec& spec) {
   const model::LogDriver driver{spec.default_log_driver, spec.default_log_options};
-  if (driver == model::LogDriver{before.default_log_driver, before.default_log_options}) return {};
   const std::string field = "TaskDefaults.LogDriver";
   const Result<model::LogSettings> settings = model::log_settings(driver);
   if (!settings) return fail(ErrorKind::invalid, field + "." + settings.error().message);
@@ -26,7 +24,7 @@ asio::awaitable<Result<Response>> init(Context& context, const Request& request,
   SKEP_CO_TRY_ASSIGN(const docker_json::SwarmInit body,
                      docker_json::parse_swarm_init(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(body.spec));
-  SKEP_CO_TRY(check_default_log_driver(body.spec, model::ClusterSpec()));
+  SKEP_CO_TRY(check_default_log_driver(body.spec));
   manager::InitRequest wanted;
   wanted.listen_address = body.listen_address;
   wanted.advertise_address = body.advertise_address;
@@ -80,11 +78,11 @@ asio::awaitable<Result<Response>> inspect_swarm(Context& context, const Request&
 
 asio::awaitable<Result<Response>> update_swarm(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
+  SKEP_CO_TRY(need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::ClusterSpec spec, docker_json::parse_cluster_spec(request.body));
   SKEP_CO_TRY(model::validate_cluster_spec(spec));
-  SKEP_CO_TRY(check_default_log_driver(spec, store->cluster()->spec));
+  SKEP_CO_TRY(check_default_log_driver(spec));
   manager::TokenRotation rotate;
   rotate.worker = request.query_flag("rotateWorkerToken");
   rotate.manager = request.query_flag("rotateManagerToken");

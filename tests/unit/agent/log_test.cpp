@@ -41,16 +41,20 @@ struct Folder {
     path = pattern;
   }
   ~Folder() { fs::remove_all(path); }
+  // A log's name begins with the container's id, which is the folder's name.
+  std::string file(const std::string& ending) const {
+    return path + path.substr(path.rfind('/')) + "-" + ending;
+  }
   void append(const std::string& name, const std::string& text) const {
-    std::ofstream(path + "/" + name, std::ios::app) << text;
+    std::ofstream(file(name), std::ios::app) << text;
   }
   void rotate() const {
-    if (fs::exists(path + "/json.log.1")) fs::rename(path + "/json.log.1", path + "/json.log.2");
-    fs::rename(path + "/json.log", path + "/json.log.1");
+    if (fs::exists(file("json.log.1"))) fs::rename(file("json.log.1"), file("json.log.2"));
+    fs::rename(file("json.log"), file("json.log.1"));
   }
   // As the logger does it.
   void compress(const std::string& name) const {
-    const std::string plain = path + "/" + name;
+    const std::string plain = file(name);
     std::string text;
     std::getline(std::ifstream(plain), text, '\0');
     const gzFile packed = gzopen((plain + ".gz").c_str(), "wb");
@@ -103,14 +107,13 @@ struct Reading {
   bool ok = false;
 };
 
-TEST_CASE("rotated files are read oldest first, under Docker's name and under that of 0.5") {
+TEST_CASE("rotated files are read oldest first") {
   const Folder folder;
-  const std::string dockers = fs::path(folder.path).filename().string() + "-json.log";
-  const std::string name = GENERATE(false, true) ? dockers : "json.log";
+  const std::string name = "json.log";
   folder.append(name + ".2", line(1, "a"));
   folder.append(name + ".1", line(2, "b") + "damage\n" + line(3, "c", "stderr"));
   folder.append(name, line(4, "d") + "{\"time\":\"half");
-  CHECK(current_log_file(folder.path) == folder.path + "/" + name);
+  CHECK(current_log_file(folder.path) == folder.file(name));
   Reading reading(folder, {});
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.ok);
@@ -139,7 +142,7 @@ TEST_CASE("compressed files are read, also for a tail and if one is compressed m
   std::string many;
   for (int i = 0; i < 3000; ++i) many += line(1, "a");
   folder.append("json.log.2", many + line(1, "z"));
-  fs::last_write_time(folder.path + "/json.log.2",
+  fs::last_write_time(folder.file("json.log.2"),
                       fs::file_time_type::clock::now() - std::chrono::hours(1));
   folder.compress("json.log.2");
   folder.append("json.log.1", line(2, "b"));
@@ -216,7 +219,7 @@ TEST_CASE("a follower says when it has caught up, and outlasts another watch of 
 TEST_CASE("a short tail doesn't read the whole file") {
   const Folder folder;
   folder.append("json.log", "");
-  fs::resize_file(folder.path + "/json.log", uintmax_t{1} << 32);  // a hole
+  fs::resize_file(folder.file("json.log"), uintmax_t{1} << 32);  // a hole
   for (int i = 0; i < 200; ++i) folder.append("json.log", line(1, std::to_string(i)));
   Reading reading(folder, {.tail = 2});
   REQUIRE(reading.until([&] { return reading.done; }));
@@ -307,7 +310,7 @@ TEST_CASE("a follower waits a second for the writer even if it can't detect one"
   skep::testing::need_root();
   const Folder folder;
   folder.append("json.log", line(1, "a"));
-  REQUIRE(chown((folder.path + "/json.log").c_str(), 65534, 65534) == 0);
+  REQUIRE(chown(folder.file("json.log").c_str(), 65534, 65534) == 0);
   __user_cap_header_struct about{_LINUX_CAPABILITY_VERSION_3, 0};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
   REQUIRE(syscall(SYS_capget, &about, sets) == 0);

@@ -21,7 +21,7 @@ model::ServiceSpec service_binding(const std::string& source) {
 std::string bound_on_node(const std::string& source, model::Labels labels = {}) {
   model::ServiceSpec spec = service_binding(source);
   spec.labels = std::move(labels);
-  spec.task.maps_docker_paths = model::should_map_docker_paths(spec, nullptr);
+  spec.task.binds_host_paths = model::wants_host_paths(spec);
   std::string text;
   for (const model::Mount& mount : model::node_mounts(spec.task, {"/api", "/logs", "/volumes"})) {
     text += mount.source + " at " + mount.target + ". ";
@@ -88,14 +88,13 @@ struct SocketWorld : ApiWorld {
 
 TEST_CASE("the label skep.api changes the template, and has two values") {
   model::ServiceSpec spec = service_binding("/run/docker.sock");
-  spec.task.maps_docker_paths = true;
   SocketWorld world(spec);
   CHECK(world.update("") == R"(200 {"Warnings":null})");
   CHECK((world.stored().task == spec.task));
   world.update(R"("Labels":{"skep.api":"host"},)");
-  CHECK_FALSE(world.stored().task.maps_docker_paths);
+  CHECK(world.stored().task.binds_host_paths);
   world.update(R"("Labels":{"skep.api":"read"},)");
-  CHECK(world.stored().task.maps_docker_paths);
+  CHECK_FALSE(world.stored().task.binds_host_paths);
   CHECK(world.stored().task.reads_api_only);
   CHECK(world.update(R"("Labels":{"skep.api":"Docker"},)") ==
         "400 Labels: label 'skep.api' is 'Docker'; expected host or read");

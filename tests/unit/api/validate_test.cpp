@@ -56,7 +56,7 @@ TEST_CASE("a service drains for 20 s if Traefik sends requests straight to its t
 
 TEST_CASE("a service behind Traefik gets a warning if an update stops all its tasks at once") {
   ServiceSpec spec = good();
-  const auto warns = [&] { return !service_warnings(spec, nullptr).empty(); };
+  const auto warns = [&] { return !service_warnings(spec).empty(); };
   CHECK_FALSE(warns());
   spec.labels["traefik.enable"] = "true";
   CHECK(warns());
@@ -71,13 +71,13 @@ TEST_CASE("a service behind Traefik gets a warning if an update stops all its ta
 TEST_CASE("a router gets a warning while it has only networks on which its label has no effect") {
   ServiceSpec spec = good();
   spec.task.container.router = true;
-  CHECK(service_warnings(spec, nullptr).at(0).starts_with("the label skep.router has no effect"));
+  CHECK(service_warnings(spec).at(0).starts_with("the label skep.router has no effect"));
   for (const char* network : {"bridge", "host", "none"}) {
     spec.task.networks.assign(1, NetworkAttachment{network});
     CHECK_FALSE(router_warning(spec.task).empty());
   }
   spec.task.networks.assign(1, NetworkAttachment{"front"});
-  CHECK(service_warnings(spec, nullptr).empty());
+  CHECK(service_warnings(spec).empty());
 }
 
 TEST_CASE("a plain service is accepted, named or not") {

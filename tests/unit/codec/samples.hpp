@@ -146,7 +146,7 @@ inline model::ServiceSpec service_spec() {
   s.task.log_driver = model::LogDriver{"json-file", {{"max-size", "10m"}}};
   s.task.cluster_log_driver = model::LogDriver{"syslog", {{"tag", "x"}}};
   s.task.force_update = 3;
-  s.task.maps_docker_paths = true;
+  s.task.binds_host_paths = true;
   s.task.reads_api_only = true;
   s.task.container.devices = {{"/dev/sda", "/dev/xvda", "r"}};
   s.task.container.privileged = s.task.container.host_pid = true;

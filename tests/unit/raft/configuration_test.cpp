@@ -19,16 +19,9 @@ TEST_CASE("a configuration round-trips through bytes") {
   CHECK(back->members() == std::vector<RaftId>{{1}, {2}, {7}, {9}});
 }
 
-TEST_CASE("older encodings without disks or outgoing voters are decoded") {
+TEST_CASE("an encoding of another version is refused") {
   std::string bytes = encode(Configuration{{{4}}, {{5}}});
-  for (const char version : {2, 1}) {
-    bytes.resize(bytes.size() - 8);  // drop the disk count, then the outgoing count
-    bytes[0] = version;
-    const Result<Configuration> back = decode_configuration(bytes);
-    REQUIRE(back.has_value());
-    CHECK(*back == Configuration{{{4}}, {{5}}});
-  }
-  bytes[0] = 4;
+  bytes[0] = static_cast<char>(GENERATE(2, 4));
   CHECK(decode_configuration(bytes).error().kind == ErrorKind::unimplemented);
 }
 

@@ -247,13 +247,12 @@ TEST_CASE("a log in the previous format is refused and left unchanged") {
   {
     Result<Connection> raw = Connection::open(path);
     REQUIRE(raw->execute("CREATE TABLE identity (one INTEGER PRIMARY KEY, format INTEGER)"));
-    REQUIRE(raw->execute("INSERT INTO identity VALUES (1, 1)"));
+    REQUIRE(raw->execute("PRAGMA user_version = 2"));
   }
   const Result<std::unique_ptr<LogStore>> store = open_sqlite_log_store(path);
   REQUIRE_FALSE(store.has_value());
-  CHECK(store.error() == Error{ErrorKind::unimplemented,
-                               path + ": the raft log is of format 1; this version of skep reads "
-                                      "format 2 only"});
+  CHECK(store.error().kind == ErrorKind::unimplemented);
+  CHECK(store.error().message.starts_with(path + ": the file has format 2, but this skep reads"));
 }
 
 TEST_CASE("a batch that does not follow the log is refused") {

@@ -90,7 +90,7 @@ TEST_CASE("an unknown format is refused by its number") {
   REQUIRE(store::decode_state(bytes));
   bytes[11] = 9;
   CHECK(store::decode_state(bytes).error().message ==
-        "state: format 9 is not known to this version");
+        "state: format 9 is not known to this version; use the version of skep that wrote it");
 }
 
 TEST_CASE("a copy of the state is unaffected by later entries") {
