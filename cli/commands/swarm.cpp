@@ -58,11 +58,9 @@ struct SwarmSettings {
     if (!encrypt_networks && !rotate_network_keys) return {};
     SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
     const std::string name = text_at(server, "/Platform/Name");
-    const std::string version = text_at(server, "/Version");
-    if (name == "skep" && strverscmp(version.c_str(), "0.8") >= 0) return {};
-    return fail(ErrorKind::precondition,
-                "encryption of networks needs skepd 0.8, but this daemon is " + name + " " +
-                    version + ": upgrade it");
+    if (name == "skep") return {};
+    return fail(ErrorKind::precondition, "encryption of networks needs skepd, but this daemon is " +
+                                             name + "; name skepd's socket with -H");
   }
 
   void apply(Json& spec) const {

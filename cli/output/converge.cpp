@@ -140,7 +140,7 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
   SKEP_TRY_ASSIGN(const Json tasks,
                   daemon.get("/tasks?fold=1&filters=" + url_escape(compact(question))));
   add_tasks(tasks, view);
-  if (!tasks.empty() && !tasks[0].contains("NodeDown")) {  // a manager before 1.0
+  if (!tasks.empty() && !tasks[0].contains("NodeDown")) {  // the daemon is Docker's
     SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
     for (const Json& node : nodes) {
       if (text_at(node, "/Status/State") != "down") view.live_nodes.insert(text_at(node, "/ID"));

@@ -77,7 +77,6 @@ struct TaskEntry {
   // The ports in the spec of such a task, if they differ from the service's. In `ingress` only. A
   // port whose number the allocator chose has `published` 0.
   std::optional<std::vector<model::PortConfig>> own_ports = {};
-  bool limited = false;  // its service has allowed clients, so old nodes must not see `own_ports`
   bool operator==(const TaskEntry&) const = default;
 };
 

@@ -427,7 +427,6 @@ Index::Entries Index::entries_of(const model::Task& task) const {
   if (service->ports.empty() && !ports) return entries;
   // The balancer on the backend's own node handles the last hop for a published port.
   TaskEntry& published = add(ingress_, task.status.local_address, has_balancer(host));
-  published.limited = ports && present->labels.contains(std::string(model::kAllowLabel));
   published.own_ports = std::move(ports);
   return entries;
 }

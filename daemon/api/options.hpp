@@ -15,7 +15,7 @@ inline constexpr char kApiVersion[] = "1.47";
 inline constexpr char kMinApiVersion[] = "1.24";
 
 struct Options {
-  std::string version;                   // of skep, "0.1.0"
+  std::string version;                   // of skep, "1.0.0"
   std::string git_commit;                // may be empty
   std::string data_dir;                  // shown as the docker root directory
   std::string hostname;                  // empty: the machine's

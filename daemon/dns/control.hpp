@@ -18,7 +18,7 @@ namespace skep::dns {
 
 // skep-dns is started with its listening control socket as this descriptor.
 inline constexpr int kControlDescriptor = 3;
-// Before 1.0 a zone travelled as one line. This is 1 KiB for each address of a /16.
+// Far more than any part of a zone needs.
 inline constexpr size_t kControlLineBytesMax = 64 << 20;
 
 struct RemoveZone {

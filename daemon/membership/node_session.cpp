@@ -70,21 +70,15 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
   co_return Status{};
 }
 
-// A new claim comes with a new session, so the row is never older than the claim. A leader before
-// 0.8 drops it.
+// A new claim comes with a new session, so the row is never older than the claim.
 Status NodeSession::data_path_granted() const {
   const std::string& claim = addresses_.get().data_path_address;
   if (claim.empty() || !state_.member() || !state_.member()->row) return {};
   const model::Node& row = *state_.member()->row;
   if (model::tunnel_address(row).str() == claim) return {};
-  if (!row.description.data_path) {
-    return fail(ErrorKind::conflict,
-                "tunnels can end at " + claim + " only once all managers run skep 0.8 or newer");
-  }
   return fail(ErrorKind::conflict,
               "the data path address " + claim +
-                  " belongs to another node: choose another one, or remove that node (or a "
-                  "manager is older than 0.8: upgrade it)");
+                  " belongs to another node: choose another one, or remove that node");
 }
 
 model::NodeDescription NodeSession::description() const {

@@ -24,7 +24,6 @@ uint64_t digest_of(const endpoints::Table& table) {
   for (const auto* service : table.all<endpoints::ServiceEntry>()) {
     add({service->id.str(), service->virtual_ip.str(), service->stack});
     add(service->names);
-    if (!service->allowed_clients.empty()) continue;  // a node before 0.8 doesn't see its ports
     for (const model::PortConfig& port : service->ports) {
       add({model::port_text({port.published, port.protocol}), std::to_string(port.target)});
     }

@@ -41,9 +41,7 @@ void add_entry(const endpoints::ServiceEntry& service, rpc::TopicPage& page) {
   out->set_stack(service.stack);
   out->set_virtual_ip(service.virtual_ip.bits);
   codec::encode(service.allowed_clients, out->mutable_allowed_clients());
-  const bool limited = !service.allowed_clients.empty();
-  for (const model::PortConfig& port : service.ports)
-    codec::encode(port, limited ? out->add_limited_ports() : out->add_ports());
+  for (const model::PortConfig& port : service.ports) codec::encode(port, out->add_ports());
 }
 
 void add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
@@ -58,10 +56,8 @@ void add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
   out->set_hostname(task.hostname);
   codec::encode(task.former_names, out->mutable_former_names());
   out->set_has_own_ports(task.own_ports.has_value());
-  out->set_limited(task.limited);
   if (task.own_ports) {
-    for (const model::PortConfig& port : *task.own_ports)
-      codec::encode(port, task.limited ? out->add_limited_ports() : out->add_own_ports());
+    for (const model::PortConfig& port : *task.own_ports) codec::encode(port, out->add_own_ports());
   }
 }
 
@@ -88,8 +84,7 @@ Result<endpoints::ServiceEntry> read_entry(const rpc::ServiceEntry& from) {
   endpoints::ServiceEntry service{
       id, codec::decode_texts(from.names()), from.stack(), {from.virtual_ip()}};
   service.allowed_clients = codec::decode_texts(from.allowed_clients());
-  const bool limited = !service.allowed_clients.empty();
-  for (const proto::PortConfig& port : limited ? from.limited_ports() : from.ports()) {
+  for (const proto::PortConfig& port : from.ports()) {
     SKEP_TRY_ASSIGN(service.ports.emplace_back(), codec::decode(port));
   }
   return service;
@@ -104,10 +99,9 @@ Result<endpoints::TaskEntry> read_entry(const rpc::TaskEntry& from) {
   task.starting = from.starting();
   task.hostname = from.hostname();
   task.former_names = codec::decode_texts(from.former_names());
-  task.limited = from.limited();
   if (!from.has_own_ports()) return task;
   task.own_ports.emplace();
-  for (const proto::PortConfig& port : task.limited ? from.limited_ports() : from.own_ports()) {
+  for (const proto::PortConfig& port : from.own_ports()) {
     SKEP_TRY_ASSIGN(task.own_ports->emplace_back(), codec::decode(port));
   }
   return task;

@@ -98,18 +98,18 @@ def expect_no_forged(what, forger, server, sender, address):
 
 
 @step
-def an_older_daemon_is_not_asked_to_encrypt():
-    class Older(http.server.BaseHTTPRequestHandler):
+def another_daemon_is_not_asked_to_encrypt():
+    class Dockerd(http.server.BaseHTTPRequestHandler):
         def do_GET(self):
             self.send_response_only(200)
             self.end_headers()
-            self.wfile.write(json.dumps({"Platform": {"Name": "skep"}, "Version": "0.7.0"}).encode())
+            self.wfile.write(json.dumps({"Platform": {"Name": "Docker"}}).encode())
         do_POST = do_GET
-    with socketserver.UnixStreamServer(f"{DIR}/scratch.sock", Older) as daemon:
+    with socketserver.UnixStreamServer(f"{DIR}/scratch.sock", Dockerd) as daemon:
         threading.Thread(target=daemon.serve_forever, args=(0.01,), daemon=True).start()
         for command in ("init --encrypt-networks", "update --encrypt-networks", "update --rotate-network-keys"):
             (line,) = refusal(f"swarm {command}", daemon.server_address)
-            expect(line, "needs skepd 0.8, but this daemon is skep 0.7.0" in line, True)
+            expect(line, "needs skepd, but this daemon is Docker" in line, True)
         daemon.shutdown()
 
 

@@ -23,7 +23,7 @@ class AssignmentsRequest;
 namespace skep::agent {
 
 // The digests of the topics that the node has. They outlast a stream, so that the next one can go on
-// from them. A leader before 1.0 sends none, and ignores them.
+// from them.
 class HeldTopics {
  public:
   // Call for each item. Its digests count once its state is complete.

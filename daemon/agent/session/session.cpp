@@ -662,12 +662,7 @@ asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
   std::string payload = request.SerializeAsString();
   const Result<std::string> answer =
       co_await link->client->call(Method::status, std::move(payload), status_deadline());
-  rpc::StatusReply reply;
-  if (!answer) {
-    link->close(answer.error());
-  } else if (link->open() && !(reply.ParseFromString(*answer) && reply.described())) {
-    reconnect("this node's description has changed");
-  }
+  if (!answer) link->close(answer.error());
 }
 
 // The address comes from the list of managers, so no other node is ever dialled.

@@ -119,7 +119,7 @@ class AgentSession {
 
   // Queues the reports without waiting. The latest report for a task wins.
   void report(std::vector<TaskReport> reports);
-  // Sends a changed description, without waiting. For a leader before 0.7 that takes a new session.
+  // Sends a changed description, without waiting.
   void describe(model::NodeDescription description);
   // Opens a new session, which begins with the full state.
   void reconnect(const std::string& why);

@@ -63,7 +63,6 @@ asio::awaitable<void> add_history(Context& context, const Request& request, mode
       co_await fetch_from_node(context, request, node, "GET", target, kHistoryBytesMax);
   if (!body) {
     sum.missing[node] = body.error().message;
-    if (body.error().kind == ErrorKind::not_found) sum.missing[node] += " (is its skepd too old?)";
     co_return;
   }
   try {

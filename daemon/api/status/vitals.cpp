@@ -19,9 +19,7 @@ namespace {
 constexpr size_t kVitalsBytesMax = 4096;
 
 status::Vitals parse_vitals(const Result<std::string>& body) {
-  if (!body)
-    return {body.error().kind == ErrorKind::not_found ? "its skepd is too old"
-                                                      : body.error().message};
+  if (!body) return {body.error().message};
   try {
     return nlohmann::json::parse(*body).get<status::Vitals>();
   } catch (const nlohmann::json::exception&) {

@@ -271,9 +271,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   // A description must keep its order with that of the node's next session.
   const Queue::Lane lane = description ? Queue::Lane::nodes : Queue::Lane::reports;
   SKEP_CO_TRY(co_await queue_.submit(std::move(report), lane, reads));
-  rpc::StatusReply reply;
-  reply.set_described(description.has_value());
-  co_return reply.SerializeAsString();
+  co_return std::string();
 }
 
 asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,

@@ -67,10 +67,6 @@ asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageRefer
   request.set_reference(name.full());
   const Result<std::string> answer = co_await session_.call(
       transport::Method::find_image, request.SerializeAsString(), kFindImageDeadline);
-  // A leader that lacks the method is too old to hold images.
-  if (!answer && answer.error().kind == ErrorKind::unimplemented) {
-    co_return agent::HeldByManagers::no;
-  }
   rpc::FindImageReply reply;
   if (!answer || !reply.ParseFromString(*answer)) co_return agent::HeldByManagers::unknown;
   if (!reply.has_image()) co_return agent::HeldByManagers::no;

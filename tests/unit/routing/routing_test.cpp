@@ -231,19 +231,6 @@ TEST_CASE_METHOD(RoutedService, "a list of clients reaches the balancer, and rep
   CHECK(newest() == old);
 }
 
-TEST_CASE_METHOD(RoutedService,
-                 "a node before 0.8 sees no port of a service that lists its clients") {
-  spec.labels["skep.publish.allow"] = "192.0.2.0/24";
-  update_image([&] { spec.endpoint->ports[0].published = 8081; });
-  CHECK(routes().contains("8080/tcp old:80"));
-  rpc::TopicPage page;
-  REQUIRE(page.ParseFromString(page_of(endpoints::Snapshot(world.store()).full(index.ingress()))));
-  REQUIRE(page.services_size() == 1);
-  REQUIRE(page.tasks_size() == 1);
-  CHECK(page.services(0).ports_size() == 0);
-  CHECK(page.tasks(0).own_ports_size() == 0);
-}
-
 TEST_CASE_METHOD(RoutedService, "the tasks of a host-mode port carry its list of clients") {
   spec.endpoint->ports[0].mode = model::PublishMode::host;
   spec.labels["skep.publish.allow"] = "192.0.2.0/24";

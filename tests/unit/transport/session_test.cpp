@@ -43,7 +43,6 @@ struct Stage {
   std::vector<raft::Generation> generations;  // for the node to persist
   bool gap_once = false;
   bool fail_status = false;
-  bool is_before_0_7 = false;
   int sessions = 0;
   int beats = 0;
   int streams = 0;
@@ -152,10 +151,8 @@ struct Stage {
     for (const rpc::TaskStatusUpdate& update : request.updates()) {
       states[update.task()] = update.status().state();
     }
-    rpc::StatusReply reply;
-    reply.set_described(request.has_description() && !is_before_0_7);
-    if (reply.described()) hostname = request.description().hostname();
-    return reply.SerializeAsString();
+    if (request.has_description()) hostname = request.description().hostname();
+    return std::string();
   }
 
   std::unique_ptr<AgentSession> session(const std::string& own_address = "") {
@@ -350,9 +347,8 @@ TEST_CASE("a removed node is notified once, and reconnects when it is accepted a
   CHECK(stage.refusals.size() == 1);
 }
 
-TEST_CASE("a changed description needs a new session only with an old leader, and away arrives") {
+TEST_CASE("a changed description needs no new session, and away arrives") {
   Stage stage;
-  stage.is_before_0_7 = GENERATE(false, true);
   stage.serve();
   const auto session = stage.session();
   stage.world.until([&] { return session->connected(); });
@@ -361,7 +357,7 @@ TEST_CASE("a changed description needs a new session only with an old leader, an
   session->describe(description);
   stage.world.until([&] { return stage.hostname == "second" && session->connected(); });
   CHECK(stage.world.run(session->away(5000)));
-  CHECK(stage.sessions == (stage.is_before_0_7 ? 2 : 1));
+  CHECK(stage.sessions == 1);
   CHECK(stage.away_ms == 5000);
   session->stop();
   CHECK_FALSE(session->connected());
