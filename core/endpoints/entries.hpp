@@ -24,10 +24,7 @@ inline constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
 
 struct NodeEntry {
   model::NodeId id;
-  model::Ipv4 address;  // its tunnel endpoint
-  // In the directory only. Between two such nodes the packets of `ingress` travel on the overlays'
-  // UDP port, which is the one before its own.
-  bool shares_port = false;
+  model::Ipv4 address;             // its tunnel endpoint
   model::Ipv4 inner_address = {};  // in encrypted networks; none: it never had a key
   // These two are in the directory only.
   std::string public_key = {};

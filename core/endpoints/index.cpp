@@ -344,8 +344,7 @@ void Index::find_ingress() {
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
   if (!address || lacks_overlay_driver(node.description)) return {};
-  NodeEntry entry{node.id, address, node.description.shares_port, node.inner_address,
-                  node.public_key};
+  NodeEntry entry{node.id, address, node.inner_address, node.public_key};
   if (const auto cluster = view_.cluster())
     entry.key_generation = cluster->spec.network_key_generation;
   const auto probed = [&node](model::TunnelState state) {

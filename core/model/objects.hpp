@@ -240,8 +240,7 @@ struct NodeDescription {
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
   std::vector<Port> ports_in_use;  // published ports held by a process on the machine, sorted
   Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
-  bool shares_port = false;  // it takes published ports' packets on the overlays' UDP port too
-  std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
+  std::string public_key{};        // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
   bool operator==(const NodeDescription&) const = default;

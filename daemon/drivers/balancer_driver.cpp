@@ -77,10 +77,6 @@ asio::awaitable<Result<T>> ask_about_scope(Plugin& plugin, const host::Operation
   return ask<T>(plugin, operation, scope, to_text({{"scope", scope}}), std::move(options), read);
 }
 
-bool has_exception(const BalancedService& service) {
-  return std::ranges::any_of(service.ports, [](const auto& port) { return !port.except.empty(); });
-}
-
 bool has_allow_lists(const json& capabilities) {
   return capabilities.value("allow_lists", false);
 }
@@ -124,30 +120,10 @@ asio::awaitable<Result<int64_t>> BalancerDriver::apply(std::string scope,
     SKEP_CO_TRY_ASSIGN(const bool honoured, co_await has_port_addresses());
     if (!honoured) co_return fail(ErrorKind::unimplemented, kNoPortAddresses);
   }
-  SKEP_CO_TRY(co_await drop_unknown_exceptions(change));
   if (scope == kIngressScope) SKEP_CO_TRY(co_await close_unchecked_ports(change));
   auto applying = apply_documents(*plugin_, BALANCER_CALL(apply), {"scope", std::move(scope)},
                                   as_documents(std::move(change), &service_document));
   co_return co_await std::move(applying);
-}
-
-// A driver without the capability gets a port as it did in 0.7: closed, unless only loopback is excepted.
-asio::awaitable<Status> BalancerDriver::drop_unknown_exceptions(
-    NumberedChange<BalancedService>& change) {
-  if (std::ranges::none_of(change.upsert, has_exception)) co_return Status();
-  SKEP_CO_TRY_ASSIGN(const bool known, co_await has_port_exceptions());
-  if (known) co_return Status();
-  const auto is_loopback = [](const std::string& address) { return address.starts_with("127."); };
-  for (BalancedService& service : change.upsert) {
-    std::vector<BalancedService::Port> open;
-    for (BalancedService::Port& port : service.ports) {
-      const bool stays = std::ranges::all_of(port.except, is_loopback);
-      port.except.clear();
-      (stays ? open : service.closed_ports).push_back(std::move(port));
-    }
-    service.ports = std::move(open);
-  }
-  co_return Status();
 }
 
 asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
@@ -175,11 +151,6 @@ asio::awaitable<Status> BalancerDriver::close_unchecked_ports(
 asio::awaitable<Result<bool>> BalancerDriver::has_port_addresses() {
   return ask_balancer_capability(
       *plugin_, [](const json& reply) { return reply.value("port_addresses", false); });
-}
-
-asio::awaitable<Result<bool>> BalancerDriver::has_port_exceptions() {
-  return ask_balancer_capability(
-      *plugin_, [](const json& reply) { return reply.value("port_exceptions", false); });
 }
 
 asio::awaitable<Status> BalancerDriver::cut(std::string scope, std::string task) {

@@ -90,8 +90,6 @@ class BalancerDriver {
   virtual Reply<void> endpoint_detach(std::string scope, std::string endpoint);
   // Whether apply() honours a port's address. A driver without that would open it on all.
   virtual Reply<bool> has_port_addresses();
-  // Whether apply() honours a port's exceptions. Only such a driver knows the reserving sockets.
-  virtual Reply<bool> has_port_exceptions();
   // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
   // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
   // as closed ones, and check() names them.
@@ -115,7 +113,6 @@ class BalancerDriver {
 
  private:
   Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);
-  Reply<void> drop_unknown_exceptions(NumberedChange<BalancedService>& change);
 
   Plugin* plugin_ = nullptr;
   std::map<std::string, std::string> kept_closed_;  // a port of each such service

@@ -151,11 +151,6 @@ asio::awaitable<Result<bool>> NetworkDriver::is_global() {
              &read_is_global);
 }
 
-asio::awaitable<Result<std::set<std::string>>> NetworkDriver::capabilities() {
-  return ask(*plugin_, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities), {}, "{}", usual(),
-             &read_true_members);
-}
-
 asio::awaitable<Result<CreatedNetwork>> NetworkDriver::create(NetworkRequest request) {
   json document = json::object();
   document["network"] = request.network;

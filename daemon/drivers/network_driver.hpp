@@ -169,8 +169,6 @@ class NetworkDriver {
 
   // Whether its networks span the cluster (capability "scope").
   virtual Reply<bool> is_global();
-  // The names of its capabilities that are true.
-  Reply<std::set<std::string>> capabilities();
 
   // create and join fail with `unimplemented` if the request needs a capability that the driver
   // lacks.

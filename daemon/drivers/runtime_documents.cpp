@@ -54,32 +54,6 @@ constexpr std::array<std::pair<std::string_view, ContainerMount::Type>, 2> kMoun
     {"tmpfs", ContainerMount::Type::tmpfs},
 }};
 
-// The members of create that a driver must name in its capability "members".
-constexpr std::string_view kLaterMembers[] = {
-    "mounts.exec",
-    "selinux",
-    "devices",
-    "host_pid",
-    "keep_files",
-    "dormant",
-    "resources.reservation_bytes",
-    "resources.cpu_shares",
-    "resources.cpuset",
-    "resources.swap_bytes",
-    "resources.swappiness",
-    "mounts.subpath",
-    "mounts.propagation",
-    "mounts.non_recursive",
-    "mounts.create_source",
-    "mounts.writable_below",
-    "log.discard",
-    "log.compress",
-    "log.buffer_bytes",
-    "log.tag",
-    "log.attrs",
-    "log.forward",
-};
-
 json ulimit_json(const model::Ulimit& ulimit) {
   json document = json::object();
   document["name"] = ulimit.name;
@@ -229,22 +203,11 @@ std::vector<std::string> optional_members(const json& create) {
   for (const char* name : {"init", "no_new_privileges", "seccomp_profile"}) {
     if (create.contains(name)) used.emplace_back(name);
   }
-  const auto note = [&](const std::string& prefix, const json& object) {
-    for (const auto& member : object.items()) {
-      const std::string name = prefix + member.key();
-      if (std::ranges::count(kLaterMembers, name) > 0) used.push_back(name);
-    }
-  };
-  note("", create);
-  note("log.", create.value("log", json::object()));
-  note("resources.", create.value("resources", json::object()));
-  for (const json& mount : create.value("mounts", json::array())) note("mounts.", mount);
   return used;
 }
 
 std::vector<std::string> honoured_members(const json& capabilities) {
   std::vector<std::string> names;
-  get(capabilities, "members", names);
   if (capabilities.value("init", false)) names.emplace_back("init");
   if (capabilities.value("confinement", false)) {
     names.insert(names.end(), {"no_new_privileges", "seccomp_profile"});

@@ -157,7 +157,6 @@ asio::awaitable<Status> RuntimeDriver::pause(std::string id, bool paused) {
 asio::awaitable<Status> RuntimeDriver::update(ContainerRequest request) {
   json document = id_document(request.id);
   document["resources"] = to_json(request).value("resources", json::object());
-  SKEP_CO_TRY(co_await check_members(*plugin_, optional_members(document)));
   co_return co_await call_for_status(*plugin_, RUNTIME_CALL(update), request.id, to_text(document),
                                      CallOptions());
 }

@@ -42,7 +42,7 @@ struct ContainerMount {
   bool operator==(const ContainerMount&) const = default;
 };
 
-// What only a driver does that names it among its "members". sdk/schema/runtime.json has the meanings.
+// Further settings of a log. sdk/schema/runtime.json has the meanings.
 struct LogExtras {
   bool discard = false;
   bool compress = false;

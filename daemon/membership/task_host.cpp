@@ -130,9 +130,6 @@ asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
     } else if (!overlay) {
       overlay = driver;
       overlay_driver_ = id;
-      const Result<std::set<std::string>> has = co_await driver->capabilities();
-      if (!has) base::log_warning("node", "network driver " + id + ": " + has.error().message);
-      shares_port_ = has && has->contains("shared_port");
       resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
       reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
     }
@@ -271,7 +268,6 @@ model::NodeDescription TaskHost::description() const {
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.trouble += (description.trouble.empty() || trouble.empty() ? "" : "; ") + trouble;
-  description.shares_port = shares_port_;  // the kernel does it also while the driver is unhealthy
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;

@@ -76,7 +76,6 @@ class TaskHost {
   std::unique_ptr<dns::Resolver> resolver_;            // null without an overlay driver
   std::unique_ptr<ports::Reservations> reservations_;  // likewise
   std::string overlay_driver_;                         // its plugin's id
-  bool shares_port_ = false;                           // that driver's capability
   std::unique_ptr<agent::Agent> agent_;
 };
 

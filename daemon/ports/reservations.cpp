@@ -224,7 +224,6 @@ class SocketTable {
   }
 
   Status reserve(model::Port port, PortState& state, bool has_relay) {
-    if (!state.wanted->binds && state.sockets.empty()) return {};
     const Address any4 = asio::ip::address_v4::any();
     const Address any6 = asio::ip::address_v6::any();
     SKEP_TRY_ASSIGN(const std::set<Address> ipv4, addresses_for(state, any4));

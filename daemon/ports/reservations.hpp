@@ -24,7 +24,6 @@ namespace skep::ports {
 struct Wanted {
   model::Ipv4 address = {};  // the node's only one at which it answers; none: all, IPv6 too
   std::vector<std::string> ipv6_clients = {"::/0"};  // CIDRs
-  bool binds = true;  // false: a port that has no socket gets none, and is only watched
   bool operator==(const Wanted&) const = default;
 };
 using WantedPorts = std::map<model::Port, Wanted>;

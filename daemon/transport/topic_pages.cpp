@@ -14,7 +14,6 @@ namespace {
 void write_node(const endpoints::NodeEntry& node, rpc::NodeEntry* out) {
   out->set_id(codec::encode_id(node.id));
   out->set_address(node.address.bits);
-  out->set_shares_port(node.shares_port);
   out->set_inner_address(node.inner_address.bits);
   out->set_public_key(node.public_key);
   out->set_key_generation(node.key_generation);
@@ -63,7 +62,7 @@ void add_entry(const endpoints::TaskEntry& task, rpc::TopicPage& page) {
 
 Result<endpoints::NodeEntry> read_entry(const rpc::NodeEntry& from) {
   SKEP_TRY_ASSIGN(const auto id, codec::decode_id<model::NodeId>(from.id(), "node"));
-  endpoints::NodeEntry node{id, {from.address()}, from.shares_port()};
+  endpoints::NodeEntry node{id, {from.address()}};
   node.inner_address = {from.inner_address()};
   node.public_key = from.public_key();
   node.key_generation = from.key_generation();

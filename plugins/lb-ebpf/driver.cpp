@@ -62,8 +62,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
             .needs_fabric = true,
             .max_backends = kLargeTableSlots,
             .port_addresses = true,
-            .allow_lists = true,
-            .port_exceptions = true};
+            .allow_lists = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

@@ -28,7 +28,7 @@ constexpr uint32_t kFragmentsMax = 4'096;
 // Clients whose growth is counted. One that is forgotten gets a new share.
 constexpr uint32_t kClientsMax = 4'096;
 
-// The overlays have the names that all flows had before 0.8.
+// The files of the overlays' tables have no prefix.
 constexpr const char* kPortsPrefix = "ports-";
 constexpr const char* kOpenFlowsFile = "open-flows.id";
 constexpr const char* kExcessFlowsFile = "excess-flows.id";
@@ -36,8 +36,6 @@ constexpr const char* kBriefFlowsFile = "brief-flows.id";
 constexpr const char* kHalfOpenFlowsFile = "half-open-flows.id";
 constexpr const char* kFlowCountsFile = "flow-counts.id";
 constexpr const char* kTargetPortsFile = "target-ports.id";
-constexpr const char* kFlowsApartFile =
-    "flows-apart";  // the overlays' tables have no others' flows
 
 bpf_map_info describe_map(int map) {
   bpf_map_info info = {};
@@ -194,9 +192,7 @@ SharedMaps::SharedMaps(std::filesystem::path run_dir, uint32_t flows_max)
       targets("skep_targets", BPF_MAP_TYPE_HASH, kTargetsMax),
       ranges("skep_ranges"),
       run_dir_(std::move(run_dir)),
-      flows_max_(flows_max) {
-  if (!adopted) write_number(run_dir_ / kFlowsApartFile, 1);
-}
+      flows_max_(flows_max) {}
 
 void SharedMaps::forget(const std::filesystem::path& run_dir) {
   for (const char* const file :
@@ -205,7 +201,6 @@ void SharedMaps::forget(const std::filesystem::path& run_dir) {
     std::filesystem::remove(run_dir / (std::string(kPortsPrefix) + file));
   }
   std::filesystem::remove(run_dir / kTargetPortsFile);
-  std::filesystem::remove(run_dir / kFlowsApartFile);
 }
 
 FlowTables& SharedMaps::port_flows() {
@@ -216,29 +211,6 @@ FlowTables& SharedMaps::port_flows() {
 FlowTables& SharedMaps::overlay_flows() {
   if (!overlay_flows_) overlay_flows_.emplace((run_dir_ / "").string(), flows_max_);
   return *overlay_flows_;
-}
-
-bool SharedMaps::has_former_flows() const {
-  return !std::filesystem::exists(run_dir_ / kFlowsApartFile);
-}
-
-void SharedMaps::copy_former_flows(uint32_t scope) {
-  for (const flow_phase phase : {phase_open, phase_brief}) {
-    overlay_flows().table(phase).for_each([&](const flow_key& key, const flow_state& state) {
-      if (key.scope == scope) port_flows().add(phase, key, state);
-    });
-  }
-}
-
-void SharedMaps::move_former_flows(uint32_t scope) {
-  copy_former_flows(scope);
-  for (const flow_phase phase : {phase_open, phase_brief}) {
-    Map<flow_key, flow_state>& former = overlay_flows().table(phase);
-    former.for_each([&](const flow_key& key, const flow_state&) {
-      if (key.scope == scope) former.erase(key);  // not counted, as it never was
-    });
-  }
-  write_number(run_dir_ / kFlowsApartFile, 1);
 }
 
 }  // namespace skep::lb_ebpf

@@ -155,13 +155,6 @@ class SharedMaps {
   FlowTables& port_flows();
   FlowTables& overlay_flows();
 
-  // Whether the overlays' tables are from before 0.8, and still have the published ports' flows.
-  bool has_former_flows() const;
-  // Copies those, which have this number in their keys, to port_flows().
-  void copy_former_flows(uint32_t scope);
-  // The same for the last time. Requires: no program adds any more of them.
-  void move_former_flows(uint32_t scope);
-
   bool adopted;  // there may be flows that this driver's backends have not counted
   Map<uint32_t, port_flags> target_ports;
   Map<frontend_key, frontend> frontends;

@@ -126,8 +126,6 @@ int64_t Mesh::port_max() const {
 void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::scoped_lock lock(mutex_);
   node_ = settings_of(fabric, bridge);
-  node_->inherits = maps_.has_former_flows() ? 1 : 0;
-  if (node_->inherits != 0) maps_.copy_former_flows(node_->scope);
   write_number(options_.run_dir / kAttachedFile, 1);
   for (const auto& [name, value] : kLoopbackSwitches) {
     const uint32_t before = number_in(switch_path(name));
@@ -136,10 +134,6 @@ void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
     write_number(switch_path(name), value);
   }
   reconcile_devices();
-  if (node_->inherits == 0) return;
-  maps_.move_former_flows(node_->scope);
-  node_->inherits = 0;
-  settings_.put(0, *node_);
 }
 
 void Mesh::detach(const std::filesystem::path& run_dir) {

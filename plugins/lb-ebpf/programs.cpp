@@ -32,7 +32,6 @@ Programs::Programs(Object object, SharedMaps& shared, std::map<std::string, int>
   checked(object_ ? 0 : -1, "read the embedded eBPF programs");
   const FlowTables& flows =
       object == Object::overlay ? shared.overlay_flows() : shared.port_flows();
-  const FlowTables& former = shared.has_former_flows() ? shared.overlay_flows() : flows;
   maps.insert({{"open_flows", flows.open.descriptor()},
                {"excess_flows", flows.excess.descriptor()},
                {"total_growth", flows.total_growth.descriptor()},
@@ -41,8 +40,6 @@ Programs::Programs(Object object, SharedMaps& shared, std::map<std::string, int>
                {"half_open_flows", flows.unproven.descriptor()},
                {"flow_counts", flows.counts.get()},
                {"fragments", flows.fragments.descriptor()},
-               {"former_open", former.open.descriptor()},
-               {"former_brief", former.brief.descriptor()},
                {"target_ports", shared.target_ports.descriptor()},
                {"targets", shared.targets.descriptor()},
                {"ranges", shared.ranges.descriptor()},

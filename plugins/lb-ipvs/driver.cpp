@@ -34,8 +34,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .connection_count = true,
             .needs_fabric = true,
             .port_addresses = true,
-            .allow_lists = true,
-            .port_exceptions = true};
+            .allow_lists = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {

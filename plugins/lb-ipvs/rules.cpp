@@ -37,16 +37,6 @@ std::string element_commands(const std::string& verb, const Elements& elements,
   return commands;
 }
 
-// Version 0.7 had two maps without time-outs under other names. Its idle flows need the senders.
-std::string upgrade_commands(const Rules::Listing& present) {
-  if (!present.learned.contains("senders")) return "";
-  Elements senders;
-  for (const std::string& text : present.learned.at("senders"))
-    senders.insert({"entry_nodes", text});
-  return element_commands("add", senders, {}) +
-         "delete map ip skep_ipvs senders\ndelete map ip skep_ipvs targets\n";
-}
-
 }  // namespace
 
 std::string filled(std::string text, const std::map<std::string, std::string>& values) {
@@ -100,8 +90,7 @@ void Rules::install(const Tables& tables, const Elements& elements) {
     commands += "add " + table + (family == "netdev" ? "\ndelete " : "\nflush ") + table + "\n" +
                 table + " {" + body + "}\n";
   }
-  nftables_.run(commands + element_commands("add", elements, present.elements) +
-                upgrade_commands(present));
+  nftables_.run(commands + element_commands("add", elements, present.elements));
   for (const auto& [family, body] : tables) installed_[family] = list(family).rules;
 }
 

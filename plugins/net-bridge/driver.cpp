@@ -262,7 +262,6 @@ class BridgeDriver : public sdk::Driver {
   void change_host_firewalls(HostFirewalls::Goal goal);
   json endpoint_reply(const EndpointEntry& endpoint);
   void plug_in(const EndpointEntry& endpoint);
-  void remove_port(const std::string& name);
   // The node's permanent entry for the endpoint.
   net::StaticEntry neighbour_of(const EndpointEntry& endpoint);
   void remove_stray_neighbours();  // under shape_
@@ -405,13 +404,6 @@ json BridgeDriver::network_reply(const NetworkEntry& entry) {
   return reply;
 }
 
-// The port of a container that skep 0.7 started may have an nftables table.
-void BridgeDriver::remove_port(const std::string& name) {
-  node().netlink.remove_link(name);
-  const std::string table = "table netdev skep_" + name;
-  if (!node().nftables.list(table).empty()) node().nftables.run("delete " + table);
-}
-
 // Its link is 0 while the bridge is missing.
 net::StaticEntry BridgeDriver::neighbour_of(const EndpointEntry& endpoint) {
   const std::optional<LinkInfo> bridge =
@@ -437,7 +429,7 @@ void BridgeDriver::remove_stray_neighbours() {
 void BridgeDriver::remove_bridge(const LinkInfo& bridge) {
   Netlink& netlink = node().netlink;
   for (const LinkInfo& port : netlink.ports(bridge.index)) {
-    if (port.ours) remove_port(port.name);
+    if (port.ours) netlink.remove_link(port.name);
   }
   netlink.remove_link(bridge.name);
 }
@@ -538,7 +530,7 @@ json BridgeDriver::join(const json& request) {
 json BridgeDriver::leave(const json& request) {
   const std::string endpoint = id_of(request, "endpoint");
   joined_.forget(endpoint);
-  remove_port(port_name(endpoint));
+  node().netlink.remove_link(port_name(endpoint));
   if (const auto known = networks_.endpoint(text_of(request, "network"), endpoint)) {
     const net::StaticEntry neighbour = neighbour_of(*known);
     if (neighbour.link != 0) net::remove_entry(node().netlink, neighbour);
@@ -663,7 +655,7 @@ json BridgeDriver::restore_done(const json& request) {
     for (const LinkInfo& port : node().netlink.ports(bridge->index)) {
       if (port.ours && !ports.contains(port.name)) {
         log(SKEP_LOG_INFO, "link " + port.name + " belongs to no endpoint and is removed");
-        remove_port(port.name);
+        node().netlink.remove_link(port.name);
       }
     }
   }

@@ -26,7 +26,7 @@ using sdk::Failure;
 class VxlanDriver final : public sdk::NetworkDriver {
  public:
   sdk::NetworkCapabilities capabilities() override {
-    return {.scope = "global", .several_subnets = true, .shared_port = true, .encryption = true};
+    return {.scope = "global", .several_subnets = true, .encryption = true};
   }
 
   void configure(const sdk::Members& config, const sdk::Place& place) override {
@@ -260,11 +260,8 @@ class VxlanDriver final : public sdk::NetworkDriver {
     const std::scoped_lock lock(shape_);
     if (!in_kernel(network.settings))
       throw Failure(SKEP_E_NOTFOUND, "network " + object.id + " is gone");
-    if (network.settings.is_ingress()) {
-      guard_->upgrade(network.settings.tunnel.port);
-    } else {
+    if (!network.settings.is_ingress())
       network.sandbox = std::make_shared<Sandbox>(path_of(object.id));
-    }
     const std::scoped_lock book(book_);
     networks_.try_emplace(object.id, std::move(network));
   }

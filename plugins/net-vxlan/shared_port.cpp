@@ -25,19 +25,16 @@ void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes
   }
 }
 
-// The priority 400 is after the filters, and before lb-ipvs reads the header.
-std::string SharedPort::receiving_chain(int64_t port, const std::string& condition) {
-  return "chain from_shared_port {\ntype filter hook input priority 400\nudp dport " +
-         std::to_string(port) + " @th,120,8 1 " + condition + readdress(port + 1, 0) + "}\n";
-}
-
 std::string SharedPort::rules(const std::string& table) const {
   if (port_ == 0) return "";
   const std::string own = "udp dport " + std::to_string(port_ + 1);
   std::string commands = "table " + table + " {\nset sharing { type ipv4_addr; }\n";
   commands += "chain to_shared_port {\ntype filter hook output priority raw + 1\n";
   commands += own + " ip daddr @sharing" + readdress(port_, 1) + "}\n";
-  commands += receiving_chain(port_, "") + "}\n";
+  // The priority 400 is after the filters, and before lb-ipvs reads the header.
+  commands += "chain from_shared_port {\ntype filter hook input priority 400\n";
+  commands +=
+      "udp dport " + std::to_string(port_) + " @th,120,8 1" + readdress(port_ + 1, 0) + "}\n}\n";
   return commands + "flush set " + table + " sharing\n";
 }
 

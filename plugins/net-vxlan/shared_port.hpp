@@ -28,8 +28,6 @@ class SharedPort {
   // The commands that add the rules to `table`, whose chains have been flushed. That table must
   // keep connection tracking away from both ports.
   std::string rules(const std::string& table) const;
-  // The chain that takes the fabric's packets on `port`, if they meet `condition`.
-  static std::string receiving_chain(int64_t port, const std::string& condition);
 
  private:
   int64_t port_ = 0;                 // 0: no node shares it

@@ -81,16 +81,6 @@ void TunnelGuard::hold_ports() {
   unbound_ = holders_.hold(ports);
 }
 
-void TunnelGuard::upgrade(int64_t port) {
-  const std::string present = listing();
-  if (!written_.rules.empty() || present.empty() ||
-      present.find("from_shared_port") != std::string::npos)
-    return;
-  const std::string from_node = "ip saddr @nodes ip daddr @nodes " + not_from_bridge();
-  nftables_.run("table " + table_ + " {\n" + SharedPort::receiving_chain(port - 1, from_node) +
-                "}\n");
-}
-
 std::set<int64_t> TunnelGuard::cluster_ports() const {
   std::set<int64_t> ports;
   for (const auto& [id, node] : nodes_.entries()) {

@@ -45,9 +45,6 @@ class TunnelGuard {
   void protect(const sdk::Tunnel& tunnel);
   // Tries again to bind the ports that it couldn't. UNAVAILABLE, with the reason, if one remains.
   void require_ports();
-  // Call it for a restored fabric, which listens on `port`. A table from before 0.8 then takes its packets
-  // on the shared port too: other nodes may learn of the upgrade before this one gets its set of nodes.
-  void upgrade(int64_t port);
   // Returns the generation in force.
   int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
   const Claims<sdk::NamedAddress>& nodes() const { return nodes_; }

@@ -100,7 +100,7 @@ json Containers::attach(const json& request) {
   const fs::path folder = streams_folder(id);
   if (!fs::exists(folder / "output")) {
     throw Failure(SKEP_E_UNIMPLEMENTED,
-                  "container " + id + " has no socket to attach to: it was created before 0.7");
+                  "container " + id + " has no socket to attach to: it was created without a log");
   }
   json reply = {{"output", (folder / "output").string()}};
   if (fs::exists(folder / "stdin")) reply["stdin"] = (folder / "stdin").string();

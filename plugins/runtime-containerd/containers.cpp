@@ -250,14 +250,6 @@ void Containers::stop(HeldPtr held) {
   std::string signal_text = request.value("signal", std::string());
   const auto recorded = known.labels().find(kStopSignalLabel);
   if (signal_text.empty() && recorded != known.labels().end()) signal_text = recorded->second;
-  if (signal_text.empty() && known.labels().contains(kImageIdLabel)) {
-    try {
-      const ImageFactsPtr image = images_.find(known.labels().at(kImageIdLabel));
-      signal_text = image->run_config().value("StopSignal", std::string());
-    } catch (const Failure&) {
-      signal_text.clear();  // the image was removed: use the default
-    }
-  }
   const uint32_t signal_number = parse_signal(signal_text.empty() ? "SIGTERM" : signal_text);
   const TaskState state = task_state(id);
   if (state == TaskState::none || state == TaskState::stopped) return held->reply(json::object());
@@ -475,14 +467,10 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   const json main = spec.is_object() ? spec.value("process", json::object()) : json::object();
   const json user = main.value("user", json::object());
   const auto image_id = record.labels().find(kImageIdLabel);
-  // Without the words of the programs that run first (container_create.cpp), as in Docker.
+  // Without the words of the init program (container_create.cpp), as in Docker.
   json argv = main.value("args", json::array());
-  const auto drop = [&argv](const char* word, std::ptrdiff_t count) {
-    if (std::ssize(argv) > count && argv.front() == word)
-      argv.erase(argv.begin(), argv.begin() + count);
-  };
-  drop("/sbin/skep-stdin", 1);  // of a container from before 0.7
-  drop("/sbin/docker-init", 2);
+  if (argv.size() > 2 && argv.front() == "/sbin/docker-init")
+    argv.erase(argv.begin(), argv.begin() + 2);
   json out = {{"id", record.id()},
               {"spec", request},
               {"image", record.image()},

@@ -21,7 +21,6 @@
 #include "runtime-containerd/rpc.hpp"
 #include "runtime-containerd/sweep.hpp"
 #include "runtime-containerd/transfers.hpp"
-#include "schema_members.hpp"
 #include "skep/cpp/driver.hpp"
 #include "skep/runtime.h"
 
@@ -90,12 +89,8 @@ class ContainerdDriver final : public sdk::Driver {
   const void* interface(std::string_view id) noexcept override;
 
   json capabilities(const json&) {
-    std::vector<std::string> members(kRecordMembers.begin(), kRecordMembers.end());
-    for (const char* name : kMountMembers) members.push_back(std::string("mounts.") + name);
-    for (const char* name : kResourceMembers) members.push_back(std::string("resources.") + name);
-    for (const char* name : kLogMembers) members.push_back(std::string("log.") + name);
-    return {{"exec", true}, {"images", true},      {"tty", true},       {"stats", true},
-            {"init", true}, {"confinement", true}, {"members", members}};
+    return {{"exec", true},  {"images", true}, {"tty", true},
+            {"stats", true}, {"init", true},   {"confinement", true}};
   }
   json configure(const json& request);
   json probe(const json&);

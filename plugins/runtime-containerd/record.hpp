@@ -17,8 +17,8 @@ using ContainerRecord = ::containerd::services::containers::v1::Container;
 
 inline constexpr const char* kNodeLabel = "io.skep.node";
 inline constexpr const char* kImageIdLabel = "io.skep.image-id";
-inline constexpr const char* kKeepLabel = "io.skep.keep";               // of an image's record
-inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";  // absent before 0.5
+inline constexpr const char* kKeepLabel = "io.skep.keep";  // of an image's record
+inline constexpr const char* kStopSignalLabel = "io.skep.stop-signal";
 inline constexpr const char* kRequestExtension = "io.skep/spec";
 // With keep_files: the image's run configuration, because the image may be removed between runs.
 inline constexpr const char* kImageExtension = "io.skep/image";

@@ -44,9 +44,7 @@ std::optional<Record> Records::find(const std::string& volume) const {
   if (!file && errno == ENOENT) return std::nullopt;
   if (!file) throw std::system_error(errno, std::generic_category(), path);
   try {
-    sdk::json document = sdk::json::parse(file);
-    document.emplace("cluster", false);  // older records lack it
-    return document.get<Record>();
+    return sdk::json::parse(file).get<Record>();
   } catch (const sdk::json::exception&) {
     throw sdk::Failure(SKEP_E_INTERNAL, path.string() + " is damaged");
   }

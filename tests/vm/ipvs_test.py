@@ -167,16 +167,6 @@ class PublishedPorts(Ipvs, published_ports_test.PublishedPorts):
         taught = [one for one in maps if re.search(r"\bmap .*flags dynamic.*elements", one, re.DOTALL)]
         self.assertEqual(["expires" in one for one in taught], [True, True], taught)
 
-    def test_an_upgrade_keeps_the_senders_of_idle_flows(self):
-        self.node.run("""nft 'table ip skep_ipvs {
-            map senders { type mark : ipv4_addr; flags dynamic; size 65536; elements = { 7 : 192.0.2.7 }; }
-            map targets { typeof meta priority : tcp dport; flags dynamic; size 65536; }
-        }'""")
-        self.node.restart_balancer()
-        self.balance([self.far])
-        self.assertIn("192.0.2.7", self.node.run("nft list map ip skep_ipvs entry_nodes"))
-        self.assertNotRegex(self.node.run("nft list table ip skep_ipvs"), "map (senders|targets)")
-
     def test_a_target_stays_open_while_one_of_its_services_has_it(self):
         balancer = self.far.node.balancer
         state = balancer("dump", scope="ingress")

@@ -201,7 +201,6 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(routes);
   SKEP_FIELD(ports_in_use);
   SKEP_FIELD(data_path);
-  SKEP_FIELD(shares_port);
   SKEP_FIELD(clear_tunnel);
   SKEP_FIELD(encrypted_tunnel);
   SKEP_FIELD(cluster_drivers);

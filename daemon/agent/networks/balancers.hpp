@@ -50,7 +50,6 @@ class Balancers final : public drivers::BalancerDriver {
     return chosen()->stats(std::move(scope));
   }
   Reply<bool> has_port_addresses() override { return chosen()->has_port_addresses(); }
-  Reply<bool> has_port_exceptions() override { return chosen()->has_port_exceptions(); }
   Reply<void> restore_done(std::vector<std::string> ids) override;
 
  private:

@@ -294,18 +294,7 @@ asio::awaitable<Status> ClusterNetwork::reconcile() {
   if (context_.plane.directory().empty()) co_return Status();  // the node has left meanwhile
   if (!std::exchange(created_, true)) SKEP_CO_TRY(co_await create());
   if (is_ingress() && (ports_due_ || !context_.reserved.settled())) co_await reserve_ports();
-  const Status sent = co_await send();
-  const bool in_force = sent || sent.error().kind == ErrorKind::internal;  // see send()
-  if (in_force && is_ingress() && !reserves_udp_) SKEP_CO_TRY(co_await begin_reserving_udp());
-  co_return sent;
-}
-
-// A balancer from before 0.8 would leave all datagrams to a reserving socket. After an upgrade its
-// programs serve until the first send().
-asio::awaitable<Status> ClusterNetwork::begin_reserving_udp() {
-  SKEP_CO_TRY_ASSIGN(reserves_udp_, co_await context_.plane.balancer()->has_port_exceptions());
-  co_await reserve_ports();
-  co_return Status();
+  co_return co_await send();
 }
 
 asio::awaitable<void> ClusterNetwork::reserve_ports() {
@@ -317,8 +306,6 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
   }
   // Also if this network goes: a plain container's ports pass to the next ingress network.
   all.merge(context_.host_ports.kept());
-  for (auto& [port, one] : all)
-    one.binds = reserves_udp_ || port.protocol == model::PortProtocol::tcp;
   const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
   model::Labels ports = context_.reserved.to_store();
   if (present_ && ports != stored_.options) {

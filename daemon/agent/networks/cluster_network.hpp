@@ -105,7 +105,6 @@ class ClusterNetwork {
   boost::asio::awaitable<Status> send();
   boost::asio::awaitable<Status> remove();
   boost::asio::awaitable<void> reserve_ports();
-  boost::asio::awaitable<Status> begin_reserving_udp();
   void change_table(const endpoints::Change& change);
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
@@ -138,8 +137,7 @@ class ClusterNetwork {
   bool names_anew_ = false;       // the next change of names is a full one
   bool ports_due_ = true;         // the ports to reserve may have changed
   bool present_ = false;
-  bool created_ = false;       // by this skepd, in the running drivers
-  bool reserves_udp_ = false;  // what the balancer has in the kernel knows the reserving sockets
+  bool created_ = false;  // by this skepd, in the running drivers
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round

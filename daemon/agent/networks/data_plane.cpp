@@ -21,8 +21,9 @@ DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, 
           directory_, db,
           [this](const auto& node) {
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
-            drivers::NamedAddress entry{node.id.str(), address.str(), tunnel_ports_,
-                                        node.shares_port ? shared_port_ : uint16_t{0}};
+            drivers::NamedAddress entry{node.id.str(), address.str(), tunnel_ports_};
+            // Outside a cluster a node is at 127.0.0.1, and leaves the overlays' port to others.
+            if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
             entry.public_key = node.public_key;
             if (node.inner_address) entry.inner_address = node.inner_address.str();
             entry.behind_nat = node.id == self_ && behind_nat_;
@@ -110,7 +111,7 @@ void DataPlane::take(const endpoints::Change& change, model::NodeId self) {
   key_due_ = true;
   // A node that goes down or returns stays the same for the driver.
   const auto tunnel_of = [](const endpoints::NodeEntry& node) {
-    return std::tie(node.address, node.shares_port, node.inner_address, node.public_key);
+    return std::tie(node.address, node.inner_address, node.public_key);
   };
   std::set<model::NodeId> same;
   for (const endpoints::Entry& entry : change.upsert) {

@@ -198,9 +198,7 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   for (const model::NetworkId id : ids) co_await check_network(id, found);
   if (cluster_.plane().guarded() && !has_wanted_network()) {
     const auto guard = co_await cluster_.plane().overlay().check(drivers::kNodesSet, "");
-    // A driver from before 0.5 takes the word for an unknown network.
-    if (guard || guard.error().kind != ErrorKind::not_found)
-      add_drift(drivers::kIngressScope, guard, found);
+    add_drift(drivers::kIngressScope, guard, found);
   }
   const std::vector<std::string> beacons = cluster_.probes().beacons();
   for (const std::string& beacon : beacons) {

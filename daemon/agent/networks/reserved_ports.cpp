@@ -38,7 +38,7 @@ model::Labels ReservedPorts::to_store() const {
   model::Labels stored;
   if (!wanted_) return stored;
   for (const auto& [port, one] : *wanted_) {
-    if (one.binds && !yielded().contains(port)) stored[model::port_text(port)] = one.address.str();
+    if (!yielded().contains(port)) stored[model::port_text(port)] = one.address.str();
   }
   return stored;
 }

@@ -411,9 +411,7 @@ class Tracer {
     const std::string end = fmt::format("{} at {}{}", row ? label(*row) : "container " + task.name,
                                         task.address.str(), port ? ":" + port_text(*port) : "");
     if (task.node.id == here_) return end + " on the same node";
-    const bool shared = network.ingress && store_.node(here_)->description.shares_port &&
-                        store_.node(task.node.id)->description.shares_port;
-    const int clear_port = network.tunnel_port - (shared ? 1 : 0);
+    const int clear_port = network.tunnel_port - (network.ingress ? 1 : 0);
     return fmt::format("{} on {}, through the {}tunnel to {}:{}/udp", end, hostname(task.node.id),
                        network.encrypted ? "encrypted " : "", task.node.address.str(),
                        network.encrypted ? model::kEncryptionPort : clear_port);

@@ -46,7 +46,7 @@ static inline __u64 own_target_id(__u32 backend, __be16 port, __u16 protocol) {
 struct choice {
   __u64 service;
   __u32 backend;
-  __u32 device;        /* by which the client's last packet came; 0 in entries from before 0.8 */
+  __u32 device;        /* by which the client's last packet came */
   __be32 acknowledged; /* the client's last ACK: the sequence number at which it accepts a reset */
   __u16 retries;       /* of the SYN */
   __u16 answered;      /* a SYN-ACK has passed since the last SYN */
@@ -194,7 +194,6 @@ struct settings {
   __u32 segment_bytes_max;
   __u32 bridge_mtu;
   __u32 user_bridges; /* how many there are; 0 saves a lookup */
-  __u32 inherits;     /* programs from before 0.8 may still be adding flows to their table */
 };
 
 #endif

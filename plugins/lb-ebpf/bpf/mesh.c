@@ -32,9 +32,6 @@ SKEP_MAP(addresses, LPM_TRIE, struct range_key, __u32);
 SKEP_MAP(ranges, LPM_TRIE, struct range_key, __u32);
 SKEP_MAP(targets, HASH, struct target_key, __u64);
 SKEP_MAP(links, HASH, __u32, __u8); /* device -> link_kind */
-/* The flows of all scopes before 0.8. */
-SKEP_MAP(former_open, LRU_HASH, struct flow_key, struct flow_state);
-SKEP_MAP(former_brief, LRU_HASH, struct flow_key, struct flow_state);
 
 enum { tunnel_version = 1, reply_tunnel_id = 0xffffff, tunnel_ttl = 64, alias_network = 240 };
 enum { client_alias_network = 242, ip_dont_fragment = 0x4000 };
@@ -138,17 +135,6 @@ static __always_inline bool is_local_device(const struct settings* node, __u32 d
 static __always_inline bool is_bridge(const struct settings* node, __u32 device) {
   const __u8* kind = bpf_map_lookup_elem(&links, &device);
   return device == node->bridge_index || (kind && *kind == link_bridge);
-}
-
-/* The driver copies the former tables, but a flow may be younger than its copy. */
-static __always_inline void inherit(const struct settings* node, const struct packet* packet,
-                                    struct tuple tuple, enum flow_kind kind) {
-  if (!node->inherits) return;
-  const struct flow_key key = key_of(packet, tuple, kind);
-  const struct flow_state* state = bpf_map_lookup_elem(&former_open, &key);
-  if (state && !find_live_flow(&key)) add_entry(phase_open, &key, state);
-  state = bpf_map_lookup_elem(&former_brief, &key);
-  if (state) add_entry(phase_brief, &key, state);
 }
 
 static __always_inline int to_neighbour(__u32 device, __be32 address) {
@@ -266,12 +252,8 @@ SKEP_VERIFIED_ONCE int to_client(struct __sk_buff* skb, const struct settings* n
                                  struct packet* packet, __be32 sender) {
   if (!node || !packet) return drop;
   __be32 no_node = 0;
-  bool local = packet->tuple.destination == node->local_source;
-  if (local) {
-    inherit(node, packet, packet->tuple, flow_local);
-    local = translate_reply(skb, packet, flow_local, &no_node);
-  }
-  inherit(node, packet, reversed(&packet->tuple), flow_choice);
+  const bool local = packet->tuple.destination == node->local_source &&
+                     translate_reply(skb, packet, flow_local, &no_node);
   const struct flow_key key = key_of(packet, reversed(&packet->tuple), flow_choice);
   struct flow_state* state = find_flow(&key);
   if (!state) return drop;
@@ -356,18 +338,10 @@ static __always_inline bool send_as_node(struct __sk_buff* skb, const struct set
                                          struct packet* packet) {
   struct tuple to = packet->tuple;
   to.source = node->local_source;
-  struct tuple former = to; /* of a connection from before 0.8 */
   to.destination = packet->tuple.source;
   packet->published = true;
   if (packet->from_container && packet->protocol == IPPROTO_UDP)
     to.source_port |= bpf_htons(ephemeral_port_min); /* see spare_port() */
-  if (packet->protocol == IPPROTO_TCP && !is_syn(packet)) {
-    packet->known_only = true;
-    const bool known = translate_request(skb, packet, &to, flow_local, 0) ||
-                       translate_request(skb, packet, &former, flow_local, 0);
-    packet->known_only = false;
-    if (known) return true;
-  }
   /* The node's own ICMP error about an outside client's flow has no such translation. */
   return translate_request(skb, packet, &to, flow_local, 0) || packet->form == form_error;
 }
@@ -441,7 +415,6 @@ SEC("tc") int skep_bridge(struct __sk_buff* skb) {
   if (!parse(skb, &packet)) return pass;
   struct target asked = {.tunnel_id = reply_tunnel_id};
   if (!is_container(node, packet.tuple.source)) return pass;
-  inherit(node, &packet, packet.tuple, flow_reply);
   if (!translate_reply(skb, &packet, flow_reply, &asked.node))
     return is_confined(skb) ? pass : from_local_client(skb, node, &packet);
   if (!asked.node) return drop;

@@ -25,8 +25,7 @@
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
  * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
- * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "port_exceptions"?: BOOL,
- * "max_backends"?: N}.
+ * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "max_backends"?: N}.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
 #define SKEP_LB_H
@@ -69,7 +68,6 @@ typedef struct skep_lb_1 {
    * In "ingress", a port with an address answers at that address of the node only. The host sends it only to a driver
    * with the capability port_addresses, and never one number with two addresses.
    * At the addresses in "except" a port takes no new flow, also from the node itself: a process of the node has them.
-   * The host sends it only to a driver with the capability port_exceptions.
    * In "ingress", a service with "allow" takes packets only from clients in these networks. The node that a
    * client contacts drops all others, also those of flows from before the list changed. A process of that node
    * counts with its source address, and a container of it as the fabric's address. The host sends "allow" only

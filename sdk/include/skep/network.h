@@ -85,7 +85,7 @@ typedef struct skep_network_1 {
    * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}],
    * "public_key"?: TEXT, "inner_address"?: IP}. A node whose key the driver can't read has none.
    * Containers must not reach the tunnels that an entry names, even while this node has no network.
-   * A driver with the capability "shared_port" also reads "shared_port"?: N. That node takes the fabric's packets on
+   * The entry of a cluster's node also has "shared_port"?: N. That node takes the fabric's packets on
    * UDP port N too, the one before the fabric's, and may send them there (docs/drivers/tunnel.md).
    * Behind NAT this node's own entry has its local address, as has "local" in create, and "behind_nat"?: BOOL.
    * check covers those rules if it is given the word nodes as the network's id. */

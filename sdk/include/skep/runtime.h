@@ -11,8 +11,8 @@
  * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL,
  * "confinement"?: BOOL (honours "no_new_privileges" and "seccomp_profile" of create)}, each false
  * where it is absent.
- * "members"?: [NAME..]: the request of create has more members than are listed below. Each is
- * described in the schema, and is sent only to a driver that names it here.
+ * The request of create has more members than are listed below; the schema describes them. A driver
+ * that can't honour one of those fails with SKEP_E_UNIMPLEMENTED. It must not ignore it.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_RUNTIME_H
 #define SKEP_RUNTIME_H

@@ -33,7 +33,6 @@ agent::SessionOptions described(agent::SessionOptions options) {
   for (const char* name : model::kLogDrivers) node.plugins.push_back({"Log", name});
   node.routes = {{kLocalBridge, 16}};
   node.data_path = options.source;
-  node.shares_port = true;
   node.public_key = options.credentials.identity.node.str() + std::string(18, 'A') + "=";
   return options;
 }

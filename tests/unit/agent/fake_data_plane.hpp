@@ -80,7 +80,6 @@ struct FakeBalancer final : drivers::BalancerDriver {
     if (!refusal.empty()) co_return fail(ErrorKind::unavailable, refusal);
     co_return scopes[scope].apply(change);
   }
-  Reply<bool> has_port_exceptions() override { co_return !before_0_8; }
   Reply<void> cut(std::string, std::string task) override {
     cuts.insert(task);
     co_return Status();
@@ -114,7 +113,6 @@ struct FakeBalancer final : drivers::BalancerDriver {
   std::set<std::string> cuts;
   std::vector<drivers::FlowTable> tables;
   std::string refusal;  // of services; empty: accepted
-  bool before_0_8 = false;
   std::function<Status()> before_release;
   drivers::RestoreSource source;
 };

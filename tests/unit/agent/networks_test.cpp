@@ -380,25 +380,6 @@ TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that 
   CHECK(reservations.applies == applies);
 }
 
-// Such a balancer gave the socket every datagram, so UDP ports were dead during an upgrade.
-TEST_CASE_METHOD(NetworkedNode, "no UDP socket is bound beside a balancer from before 0.8") {
-  skep::testing::need_root();
-  world.listen_wait_max = std::chrono::milliseconds(1);
-  const model::Port udp{53, model::PortProtocol::udp};
-  balancer.before_0_8 = true;
-  publish(8080);
-  std::get<endpoints::ServiceEntry>(published.at(0))
-      .ports.push_back({.protocol = udp.protocol, .target = 53, .published = udp.number});
-  start();
-  const auto ports = [&] { return balancer.scopes["ingress"].entries[service.id.str()].ports; };
-  REQUIRE(world.until([&] { return ports().size() == 2; }));
-  CHECK(reservations.held.at({8080}).binds);
-  CHECK_FALSE(reservations.held.at(udp).binds);
-  balancer.before_0_8 = false;
-  tell({ingress, false, {remote}});
-  CHECK(world.until([&] { return reservations.held.at(udp).binds; }));
-}
-
 TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
   skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);

@@ -65,7 +65,6 @@ inline model::Node node() {
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
   n.description.data_path = n.data_path = {0x0a000008};
-  n.description.shares_port = true;
   n.description.clear_tunnel = model::TunnelState::probed;
   n.description.encrypted_tunnel = model::TunnelState::cut_off;
   n.description.cluster_drivers = {

@@ -99,7 +99,7 @@ TEST_CASE_METHOD(TracedCluster,
 
 TEST_CASE_METHOD(TracedCluster,
                  "a published port is balanced by the node that receives the connection") {
-  ends({"n1", "8080"}, Outcome::arrives, ":80/tcp on n2, through the tunnel to 192.0.2.2:4790");
+  ends({"n1", "8080"}, Outcome::arrives, ":80/tcp on n2, through the tunnel to 192.0.2.2:4789");
   ends({"web", "192.0.2.2:8080"}, Outcome::arrives, "on the same node");
   ends({"n1", "localhost:8080/udp"}, Outcome::leaves, "No service publishes port 8080/udp");
   model::Node node = *rows.node(n2);

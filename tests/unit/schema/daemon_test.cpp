@@ -233,23 +233,23 @@ TEST_CASE("a runtime driver that would ignore a restriction isn't asked to creat
   SECTION("an init") {
     request.spec.init = true;
   }
-  SECTION("a subpath") {
-    request.mounts = {{.source = "/volume", .target = "/data", .subpath = "part"}};
-  }
-  SECTION("a log driver") {
-    request.log_extras = {
-        true,
-        true,
-        1,
-        "tag",
-        {{"a", "b"}},
-        skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
-                               "/ca", "/cert", "/key", "tag", "name", "image"}};
-    const std::string document = skep::drivers::to_json(request).dump();
-    CHECK(told(documents().check("skep.runtime/1", "create", Part::request, document)) == "fits");
-  }
   CHECK_FALSE(driver.outcome(runtime.create(request)).has_value());
   CHECK(driver.requests("skep.runtime/1").empty());
+}
+
+TEST_CASE("a request with a subpath and a log server matches the schema") {
+  skep::drivers::ContainerRequest request = small_container();
+  request.mounts = {{.source = "/volume", .target = "/data", .subpath = "part"}};
+  request.log_extras = {
+      true,
+      true,
+      1,
+      "tag",
+      {{"a", "b"}},
+      skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
+                             "/ca", "/cert", "/key", "tag", "name", "image"}};
+  const std::string document = skep::drivers::to_json(request).dump();
+  CHECK(told(documents().check("skep.runtime/1", "create", Part::request, document)) == "fits");
 }
 
 TEST_CASE("the daemon's network requests match the schemas") {
@@ -330,20 +330,6 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   driver.ok(balancer.endpoint_detach("n1", "e1"));
   driver.ok(balancer.release("n1"));
   CHECK(driver.check().contains("skep.lb/1 fabric_set"));
-}
-
-TEST_CASE(
-    "a balancer that can't leave out addresses gets a port as closed, unless they are loopback") {
-  Recording driver;
-  skep::drivers::BalancerDriver balancer(driver.plugin());
-  skep::drivers::BalancedService service{"s1", {}, {{"tcp", 22, 80}, {"udp", 53, 53}}, {}};
-  service.ports[0].except.push_back("192.0.2.1");
-  service.ports[1].except.push_back("127.0.0.53");
-  driver.ok(balancer.apply("ingress", {0, 1, {service}}));
-  const nlohmann::json sent = driver.requests(SKEP_LB_1).at(0).at("upsert").at(0);
-  CHECK(sent.at("closed_ports").at(0).at("published") == 22);
-  CHECK(sent.at("ports").at(0).at("published") == 53);
-  CHECK_FALSE(sent.at("ports").at(0).contains("except"));
 }
 
 TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {

@@ -28,8 +28,8 @@ IN_HEADER_ALONE = {
 
 
 def is_left_to_schema(member):
-    """runtime.h doesn't repeat the members that a driver must name in its capabilities."""
-    return isinstance(member, dict) and "Only if in members." in str(member.get("description"))
+    """runtime.h doesn't repeat the members that a driver may refuse."""
+    return isinstance(member, dict) and "A driver may refuse it." in str(member.get("description"))
 
 
 def words_of_schema(schema, found):

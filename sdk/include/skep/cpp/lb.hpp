@@ -40,7 +40,6 @@ struct BalancerCapabilities {
   std::optional<int64_t> max_backends = std::nullopt;
   bool port_addresses = false;  // it honours LbPort::address
   bool allow_lists = false;     // it honours LbService::allow
-  bool port_exceptions = false;  // it honours LbPort::except
 };
 
 struct LbEndpoint {
@@ -228,7 +227,6 @@ class BalancerDriver : public BaseDriver {
                      {"needs_fabric", has.needs_fabric}};
     if (has.port_addresses) document["port_addresses"] = true;
     if (has.allow_lists) document["allow_lists"] = true;
-    if (has.port_exceptions) document["port_exceptions"] = true;
     if (has.max_backends) document["max_backends"] = *has.max_backends;
     return document;
   }

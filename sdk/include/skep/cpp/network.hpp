@@ -28,7 +28,6 @@ struct NetworkCapabilities {
   std::string scope = "local";
   bool several_subnets = false;  // it honours CreateNetwork::more_subnets
   bool confinement = false;      // it honours JoinEndpoint::confined
-  bool shared_port = false;      // it honours NamedAddress::shared_port
   bool encryption = false;       // it has key(), and honours CreateNetwork::encryption
 };
 
@@ -345,7 +344,6 @@ class NetworkDriver : public BaseDriver {
     const NetworkCapabilities has = capabilities();
     json document = {{"scope", has.scope}};
     if (has.several_subnets) document["several_subnets"] = true;
-    if (has.shared_port) document["shared_port"] = true;
     if (has.confinement) document["confinement"] = true;
     if (has.encryption) document["encryption"] = true;
     return document;
