@@ -3,6 +3,7 @@
 #include "core/planner/addresses.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "core/allocator/networks.hpp"
@@ -92,8 +93,11 @@ void Addresses::follow_service(const store::Replaced<model::Service>& change) {
 void Addresses::follow_node(const store::Replaced<model::Node>& change) {
   const List held = addresses_of_guests(change.after);
   follow_holder(addresses_of_guests(change.before), held);
-  if (change.after && held.size() < change.after->guests.size())
-    due_nodes_.insert(change.after->id);
+  const model::NodeId id = (change.after ? change.after : change.before)->id;
+  waiting_nodes_.erase(id);
+  if (!change.after || held.size() == change.after->guests.size()) return;
+  waiting_nodes_.insert(id);
+  due_nodes_.insert(id);
 }
 
 bool Addresses::follow_task(const store::View& view, const store::Replaced<Task>& change) {
@@ -128,14 +132,19 @@ void Addresses::follow_holder(const List& before, const List& after) {
 
 void Addresses::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   if (!freed_.empty()) delayed_.emplace_back(now + kAddressReuseDelay, std::exchange(freed_, {}));
-  reuse_freed(draft, now);
+  const std::set<model::NetworkId> refilled = reuse_freed(now);
+  if (!refilled.empty()) due_nodes_ = waiting_nodes_;
+  for (const model::NodeId id : std::exchange(due_nodes_, {})) {
+    if (const store::Row<model::Node> node = draft.node(id)) serve_guests(draft, *node);
+  }
+  for (const model::NetworkId id : refilled) {
+    const Pool& pool = *pool_of(id);
+    while (!pool.free.empty() && !pool.waiting.empty()) serve(draft, *pool.waiting.begin());
+  }
   due_.work_off(draft, turn, [&](Claim claim, store::Budget&) {
     serve(draft, claim);
     return true;
   });
-  for (const model::NodeId id : std::exchange(due_nodes_, {})) {
-    if (const store::Row<model::Node> node = draft.node(id)) serve_guests(draft, *node);
-  }
   for (const model::NetworkId id : std::exchange(moved_, {})) {
     model::Network network = *draft.network(id);
     network.last_address = pool_of(id)->last;
@@ -144,11 +153,11 @@ void Addresses::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
 }
 
 std::optional<model::WallTime> Addresses::next_deadline() const {
-  if (delayed_.empty() || waits_for_.empty()) return std::nullopt;
+  if (delayed_.empty() || (waits_for_.empty() && waiting_nodes_.empty())) return std::nullopt;
   return delayed_.front().first;
 }
 
-void Addresses::reuse_freed(store::Draft& draft, model::WallTime now) {
+std::set<model::NetworkId> Addresses::reuse_freed(model::WallTime now) {
   std::set<model::NetworkId> refilled;
   for (; !delayed_.empty() && delayed_.front().first <= now; delayed_.pop_front()) {
     for (const NetworkAddress& freed : delayed_.front().second) {
@@ -158,10 +167,7 @@ void Addresses::reuse_freed(store::Draft& draft, model::WallTime now) {
       refilled.insert(freed.network);
     }
   }
-  for (const model::NetworkId id : refilled) {
-    const Pool& pool = *pool_of(id);
-    while (!pool.free.empty() && !pool.waiting.empty()) serve(draft, *pool.waiting.begin());
-  }
+  return refilled;
 }
 
 void Addresses::serve(store::Draft& draft, Claim claim) {
@@ -218,7 +224,12 @@ void Addresses::serve_task(store::Draft& draft, Task task) {
 
 void Addresses::serve_guests(store::Draft& draft, model::Node node) {
   bool served = false;
-  for (model::OverlayGuest& guest : node.guests) {
+  // Chosen addresses come first, so that another container doesn't draw one of them.
+  std::vector<std::reference_wrapper<model::OverlayGuest>> guests(node.guests.begin(),
+                                                                  node.guests.end());
+  std::stable_partition(guests.begin(), guests.end(),
+                        [](const model::OverlayGuest& guest) { return guest.asked.bits != 0; });
+  for (model::OverlayGuest& guest : guests) {
     Pool* pool = pool_of(guest.network);
     if (guest.address || pool == nullptr || pool->free.empty()) continue;
     if (!guest.asked) {

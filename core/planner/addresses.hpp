@@ -8,7 +8,8 @@
 // A claim on a full network waits in that network's queue and costs nothing until an address is
 // freed. A freed address is not reused in the same decision: a large decision is committed in
 // parts, and a new leader might inherit only the part with the new holder.
-// A plain container doesn't wait: a user does, so its node is told that it got no address.
+// A plain container is served first then, since it may be restarting with a chosen address. Its node
+// withdraws the claim after a moment, because a user waits.
 //
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
@@ -60,7 +61,8 @@ class Addresses final : public Module {
   bool follow_task(const store::View& view, const store::Replaced<model::Task>& change);
   void follow_holder(const List& before, const List& after);
 
-  void reuse_freed(store::Draft& draft, model::WallTime now);
+  // Returns the networks that have got addresses back.
+  std::set<model::NetworkId> reuse_freed(model::WallTime now);
   void serve(store::Draft& draft, Claim claim);
   void serve_service(store::Draft& draft, model::Service service);
   void serve_task(store::Draft& draft, model::Task task);
@@ -74,7 +76,8 @@ class Addresses final : public Module {
 
   std::map<model::NetworkId, Pool> pools_;
   DueSet<Claim> due_;
-  std::set<model::NodeId> due_nodes_;  // with a guest that has no address
+  std::set<model::NodeId> waiting_nodes_;  // with a guest that has no address
+  std::set<model::NodeId> due_nodes_;      // those that are to be served
   std::map<Claim, model::NetworkId> waits_for_;
   std::set<model::NetworkId> moved_;                      // whose cursor is still to be written
   List freed_;                                            // since the last decide()

@@ -16,7 +16,9 @@ namespace asio = boost::asio;
 namespace {
 
 // The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.
-constexpr std::chrono::milliseconds kSecondClaimDelay{200};
+// Another node's release may also still be on its way, and so may an outdated row of this node.
+constexpr std::chrono::milliseconds kClaimRetryDelay{200};
+constexpr int kClaimRounds = 4;
 // A session also ends when nothing is wrong, as when the node's role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
@@ -72,8 +74,8 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
                                              " addresses on overlays, which is the limit");
   }
   keep(guest);
-  for (int round = 0; round < 2; ++round) {
-    if (round > 0) co_await async::sleep_for(kSecondClaimDelay);
+  for (int round = 0; round < kClaimRounds; ++round) {
+    if (round > 0) co_await async::sleep_for(kClaimRetryDelay);
     wake();
     const uint64_t wakes = wakes_;
     while (wakes_served_ < wakes) co_await served_.changed();
@@ -86,8 +88,9 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
       co_return stored->address;
     }
     if (!outcome_) co_return fail(outcome_.error());
-    if (!stored) co_return fail(ErrorKind::not_found, "it was removed, or isn't attachable");
   }
+  if (!stored_as(wanted_.at(key)))
+    co_return fail(ErrorKind::not_found, "it was removed, or isn't attachable");
   if (!guest.asked) co_return fail(ErrorKind::exhausted, "no address is left");
   co_return fail(ErrorKind::conflict, "address " + guest.asked.str() + " is not free");
 }

@@ -52,6 +52,25 @@ TEST_CASE(
   CHECK(outcome(world.remove(world.open)).starts_with("409 network open is in use by a container"));
 }
 
+// Regression: `docker restart` with --ip failed every second time.
+TEST_CASE("a container that asks while an address is held back gets it, before a waiting task") {
+  GuestWorld world;
+  REQUIRE(world.set(0, {world.guest("a", "10.9.0.6")}));
+  world.create(world.attached("filler", GENERATE(3U, 4U), {"open"}));  // the fourth has to wait
+  REQUIRE(world.set(0, {}));
+  const size_t node = GENERATE(0U, 1U);
+  const std::string asked = GENERATE("10.9.0.6", "");
+  REQUIRE(world.set(node, {world.guest("a", asked)}));
+  world.pass(std::chrono::milliseconds(200));
+  CHECK(world.addresses(node) == "a=10.9.0.6/29 ");
+}
+
+TEST_CASE("a container doesn't draw the address that a later one in the list has chosen") {
+  GuestWorld world;
+  REQUIRE(world.set(0, {world.guest("a"), world.guest("b", "10.9.0.2")}));
+  CHECK(world.addresses(0) == "a=10.9.0.3/29 b=10.9.0.2/29 ");
+}
+
 // In Docker such an address can stay taken for good.
 TEST_CASE("a node that is down loses its containers' addresses, and can ask for them again") {
   GuestWorld world;
