@@ -31,6 +31,8 @@ constexpr size_t kCodeBits = 0x000f;
 constexpr size_t kNoError = 0, kFormatError = 1, kServerFailure = 2, kNoSuchName = 3;
 constexpr size_t kNotImplemented = 4, kRefused = 5;
 constexpr size_t kTypeA = 1, kTypePtr = 12, kTypeAny = 255, kClassInternet = 1;
+// These could lead a client to an outside address: A, CNAME, AAAA, SVCB, HTTPS and ANY.
+constexpr size_t kAddressTypes[] = {kTypeA, 5, 28, 64, 65, kTypeAny};
 constexpr size_t kQuestionPointer = 0xc000 | kHeaderBytes;
 constexpr std::string_view kEdnsStart = "\0\0\x29"sv;  // the root's name, and the type OPT
 
@@ -165,6 +167,22 @@ Decision reply_with_addresses(const Query& query, Transport transport,
   return reply_with(query, kAuthoritative | (truncated ? kTruncated : 0), answers, count);
 }
 
+// A query would carry data out. The client's own servers are asked from its own namespace.
+Decision forward_or(Decision fallback, const Client& client) {
+  if (!client.confined || !client.upstreams.empty()) fallback.action = Decision::Action::forward;
+  return fallback;
+}
+
+// For a name of the cluster that has no record of this type. It may be a public domain too.
+Decision reply_without_records(const Query& query, size_t code, const Client& client) {
+  Decision own = reply_with(query, kAuthoritative | code);
+  if (query.name.find('.') == std::string::npos ||
+      std::ranges::count(kAddressTypes, query.type) > 0)
+    return own;
+  own.known_name = true;
+  return forward_or(std::move(own), client);
+}
+
 }  // namespace
 
 Decision decide(std::string_view message, Transport transport, const NameTable& names,
@@ -182,11 +200,8 @@ Decision decide(std::string_view message, Transport transport, const NameTable& 
   const std::optional<model::Ipv4> reverse = reverse_address(query.name);
   const std::optional<std::string> host = reverse ? names.name_of(client, *reverse) : std::nullopt;
   if (addresses.empty() && !host) {
-    if (names.knows(client, query.name)) return reply_with(query, kAuthoritative | kNoSuchName);
-    Decision failure = reply_with(query, kServerFailure);
-    // A query would carry data out. The client's own servers are asked from its own namespace.
-    if (!client.confined || !client.upstreams.empty()) failure.action = Decision::Action::forward;
-    return failure;
+    if (names.knows(client, query.name)) return reply_without_records(query, kNoSuchName, client);
+    return forward_or(reply_with(query, kServerFailure), client);
   }
   if (host && query.asks_for(kTypePtr)) {
     const std::string target = wire_name(*host);
@@ -196,7 +211,13 @@ Decision decide(std::string_view message, Transport transport, const NameTable& 
     std::shuffle(addresses.begin(), addresses.end(), random);
     return reply_with_addresses(query, transport, addresses);
   }
-  return reply_with(query, kAuthoritative);
+  return host ? reply_with(query, kAuthoritative) : reply_without_records(query, kNoError, client);
+}
+
+std::string forwarded_reply(Decision decision, std::optional<std::string> upstream) {
+  const bool passes =
+      upstream && (!decision.known_name || (word_at(*upstream, kFlagsAt) & kCodeBits) == kNoError);
+  return std::move(passes ? *upstream : decision.reply);
 }
 
 bool is_reply_to(std::string_view query, std::string_view reply) {

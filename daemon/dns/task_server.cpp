@@ -160,17 +160,17 @@ asio::awaitable<void> TaskServer::serve_datagrams() {
     Decision decision = co_await decide_in_turn(query, Transport::udp);
     if (decision.action == Decision::Action::forward && forwards_ < kForwardsMax) {
       ++forwards_;
-      spawn(forward_datagram(std::string(query), std::move(decision.reply), peer));
+      spawn(forward_datagram(std::string(query), std::move(decision), peer));
     } else if (decision.action != Decision::Action::drop) {
       send_datagram(decision.reply, peer);
     }
   }
 }
 
-asio::awaitable<void> TaskServer::forward_datagram(std::string query, std::string failure,
+asio::awaitable<void> TaskServer::forward_datagram(std::string query, Decision decision,
                                                    udp::endpoint peer) {
-  const Message reply = co_await forward_query(std::move(query), Transport::udp, upstreams());
-  send_datagram(reply ? *reply : failure, peer);
+  Message reply = co_await forward_query(std::move(query), Transport::udp, upstreams());
+  send_datagram(forwarded_reply(std::move(decision), std::move(reply)), peer);
   --forwards_;
 }
 
@@ -202,7 +202,7 @@ asio::awaitable<bool> TaskServer::serve_query(tcp::socket& socket) {
   if (decision.action == Decision::Action::drop) co_return false;
   if (decision.action == Decision::Action::forward) {
     Message reply = co_await forward_query(*query, Transport::tcp, upstreams());
-    if (reply) decision.reply = std::move(*reply);
+    decision.reply = forwarded_reply(decision, std::move(reply));
   }
   co_return co_await write_message(socket, std::move(decision.reply));
 }

@@ -52,7 +52,7 @@ class TaskServer : public std::enable_shared_from_this<TaskServer> {
 
   boost::asio::awaitable<void> until_stopped(boost::asio::awaitable<void> work);
   boost::asio::awaitable<void> serve_datagrams();
-  boost::asio::awaitable<void> forward_datagram(std::string query, std::string failure,
+  boost::asio::awaitable<void> forward_datagram(std::string query, Decision decision,
                                                 boost::asio::ip::udp::endpoint peer);
   boost::asio::awaitable<void> accept_connections();
   boost::asio::awaitable<void> serve_connection(boost::asio::ip::tcp::socket socket);

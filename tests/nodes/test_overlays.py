@@ -2,9 +2,16 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import socket
+import struct
+
 import pytest
 
-from harness import HTTPD
+from harness import HTTPD, eventually
+from traffic import Replica, dns_query, lookup, socket_in
+
+SOA, TXT = 6, 16
+NOERROR, NXDOMAIN = 0, 3
 
 
 @pytest.mark.parametrize("name, subnet, option, address", [("chosen", "10.71.0.0/24", "--ip 10.71.0.9", "10.71.0.9"),
@@ -16,3 +23,28 @@ def test_a_restarted_container_gets_its_address_again(node, name, subnet, option
         node.docker(f"restart -t 0 {name}")
         assert node.get(f"/containers/{name}/json")["NetworkSettings"]["Networks"][name]["IPAddress"] == address
     node.docker(f"run -d --network {name} {option} {HTTPD}", fails="is not free|no address is left")
+
+
+def test_an_alias_hides_no_outside_record_and_no_outside_error_hides_the_alias(node):
+    node.docker("network create -d overlay names")
+    node.docker(f"service create -d --name shop --dns 127.0.0.9 --network name=names,alias=shop.test {HTTPD}")
+    task = Replica(eventually(lambda: node.tasks("shop", "running"))[0])
+    eventually(lambda: isinstance(found := lookup(task, "shop.test"), set) and found)
+    with socket_in(task.namespace, socket.SOCK_DGRAM) as outside, socket_in(task.namespace, socket.SOCK_DGRAM) as client:
+        outside.bind(("127.0.0.9", 53))
+        outside.settimeout(20)
+        client.settimeout(20)
+
+        def ask(name, kind, code, data=b""):
+            """The code and the data that the client gets if the outside server answers with these."""
+            client.sendto(dns_query(name)[:-4] + struct.pack("!2H", kind, 1), ("127.0.0.11", 53))
+            query, resolver = outside.recvfrom(512)
+            record = data and struct.pack("!3HIH", 0xc00c, kind, 1, 60, len(data)) + data
+            outside.sendto(query[:2] + struct.pack("!5H", 0x8180 | code, 1, bool(data), 0, 0) + query[12:] + record, resolver)
+            reply = client.recv(512)
+            return reply[3] & 15, reply[len(query) + 12:]
+
+        assert ask("other.test", TXT, NXDOMAIN) == (NXDOMAIN, b"")
+        for kind, data in ((TXT, b"\5token"), (SOA, bytes(22))):
+            assert ask("shop.test", kind, NOERROR, data) == (NOERROR, data)
+            assert ask("shop.test", kind, NXDOMAIN) == (NOERROR, b"")

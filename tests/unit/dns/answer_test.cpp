@@ -83,6 +83,24 @@ TEST_CASE_METHOD(TwoNetworks, "other types of a known name get an empty answer, 
   CHECK(reply.answers.empty());
 }
 
+TEST_CASE_METHOD(TwoNetworks, "of a known domain, only types without addresses are forwarded") {
+  Record shop = record("10.0.1.3", {"shop.test"});
+  shop.reserved = {"idle.test"};
+  add("front", shop);
+  const auto leaves = [&](const std::string& name, ldns_rr_type type) {
+    return decision(query_for(name, type)).action == Decision::Action::forward;
+  };
+  const std::string name = GENERATE("shop.test", "idle.test");
+  for (const auto type : {LDNS_RR_TYPE_TXT, LDNS_RR_TYPE_SOA, LDNS_RR_TYPE_MX, LDNS_RR_TYPE_CAA})
+    CHECK(leaves(name, type));
+  for (const auto type :
+       {LDNS_RR_TYPE_A, LDNS_RR_TYPE_AAAA, LDNS_RR_TYPE_CNAME, LDNS_RR_TYPE_HTTPS})
+    CHECK_FALSE(leaves(name, type));
+  CHECK_FALSE(leaves("web", LDNS_RR_TYPE_TXT));
+  client.confined = true;
+  CHECK_FALSE(leaves(name, LDNS_RR_TYPE_TXT));
+}
+
 TEST_CASE_METHOD(TwoNetworks, "a reverse lookup returns the first name, if DNS can represent it") {
   CHECK(ask("2.1.0.10.IN-ADDR.arpa", LDNS_RR_TYPE_PTR).answers == Texts{"Web.front_net."});
   add("front", record("10.0.1.2", {std::string(64, 'x')}));
