@@ -172,7 +172,11 @@ class Import {
     for (const char* key :
          {"Name", "Driver", "Internal", "Attachable", "EnableIPv6", "IPAM", "Labels", "Options"})
       spec[key] = network.value(key, Json());
-    if (spec["Options"].is_object()) spec["Options"].erase(std::string(model::kVxlanIdOption));
+    // A misspelled option had no effect in Swarm, and can't be corrected there.
+    for (const auto& option : value_at(network, "/Options").items()) {
+      if (option.key() == model::kVxlanIdOption || model::intended_option(option.key()))
+        spec["Options"].erase(option.key());
+    }
     Json stand_in = Json::parse(R"({"TaskTemplate":{"ContainerSpec":{"Image":"none"}}})");
     stand_in["Name"] = kImportName;  // a deploy needs a service
     SKEP_TRY(deploy_alone(skep_, stand_in, "", "?dry-run=1", Json::array({spec})));

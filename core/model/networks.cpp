@@ -10,6 +10,7 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -155,6 +156,20 @@ Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec) {
     return id;
   return fail(ErrorKind::invalid, "Options: " + option->first + " is '" + text.substr(0, 200) +
                                       "'; expected one number from 1 to 16777215");
+}
+
+std::optional<std::string> intended_option(std::string_view key) {
+  const std::vector<std::string> known = {"encrypted", std::string(kMtuOption),
+                                          std::string(kVxlanIdOption)};
+  if (std::ranges::count(known, key) > 0) return std::nullopt;
+  std::string lower(key.substr(0, kDomainLengthMax));
+  for (char& letter : lower)
+    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  const std::string last = split(lower, '.').back();
+  if (last == "secure" || nearest_word(last, {"encrypt", "encrypted", "encryption"}))
+    return "encrypted";
+  if (last == "mtu") return std::string(kMtuOption);
+  return nearest_word(lower, known);
 }
 
 Status validate_addressing(const NetworkSpec& spec) {

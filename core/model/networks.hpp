@@ -52,6 +52,9 @@ std::vector<Subnet> subnets_of(const Network& network);
 // The VXLAN id that the options ask for; 0 if none. Errors: invalid.
 Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec);
 
+// The overlay's option that `key` seems to be a misspelling of, if any.
+std::optional<std::string> intended_option(std::string_view key);
+
 // Checks each subnet with its IP range, gateway and auxiliary addresses, that no two overlap, and
 // the MTU.
 Status validate_addressing(const NetworkSpec& spec);

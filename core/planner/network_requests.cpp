@@ -121,6 +121,13 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
   if (store::encoded_bytes(store::upsert(network)) > kNetworkRowBytesMax) {
     return fail(ErrorKind::too_large, "a network's labels, options and addresses are over 64 KiB");
   }
+  for (const auto& [key, value] : network.spec.options) {
+    const std::optional<std::string> intended = model::intended_option(key);
+    if (!intended) continue;
+    return fail(ErrorKind::invalid, "Options: '" + key.substr(0, 200) +
+                                        "' would have no effect; write '" + *intended +
+                                        "', or leave it out");
+  }
   SKEP_TRY(allocator::allocate_network(draft, network));
   draft.put(network);
   return network.id;

@@ -48,3 +48,13 @@ def test_an_alias_hides_no_outside_record_and_no_outside_error_hides_the_alias(n
         for kind, data in ((TXT, b"\5token"), (SOA, bytes(22))):
             assert ask("shop.test", kind, NOERROR, data) == (NOERROR, data)
             assert ask("shop.test", kind, NXDOMAIN) == (NOERROR, b"")
+
+
+def test_a_misspelled_option_is_refused_with_the_right_spelling(node):
+    create = "network create -d overlay spelled --opt"
+    for option in ("encrypt", "encyrpted", "ENCRYPTED", "encryption=true", "secure", "com.docker.network.driver.encrypted"):
+        node.docker(create, option, fails="write 'encrypted'")
+    for option in ("mtu=1300", "com.docker.netwrok.driver.mtu=1300"):
+        node.docker(create, option, fails="write 'com.docker.network.driver.mtu'")
+    node.docker(create, "encrypted", "--opt", "colour=blue")
+    assert node.get("/networks/spelled")["Options"]["colour"] == "blue"
