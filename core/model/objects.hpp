@@ -677,6 +677,7 @@ struct Task {
   std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool must_move = false;  // a rebalance chose it, so the rolling update replaces it
+  bool gave_up = false;    // its restart policy allowed no successor
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.

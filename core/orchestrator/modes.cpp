@@ -30,6 +30,7 @@ SlotState state_of(const store::View& view, const model::Service& service,
   // begin twice.
   const Task& last = newest(tasks);
   if (!service.job && was_interrupted(last)) return SlotState::vacant;
+  if (any([](const Task& t) { return t.gave_up; })) return SlotState::given_up;
   return may_restart(view, last, now) ? SlotState::vacant : SlotState::given_up;
 }
 

@@ -170,6 +170,7 @@ bool was_interrupted(const Task& task) {
 }
 
 bool may_restart(const store::View& view, const Task& newest, model::WallTime now) {
+  if (newest.gave_up) return false;
   const RestartPolicy policy = policy_of(view, newest);
   switch (policy.condition) {
     case RestartCondition::none:
@@ -187,7 +188,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
 // A task that an update stopped did not terminate on its own.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
-    return std::tuple(!task->outgoing, task->status.applied_at, task->id);
+    return std::tuple(!task->outgoing, task->gave_up, task->status.applied_at, task->id);
   });
 }
 
@@ -198,10 +199,14 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   stopped.start_after = {};
   draft.put(std::move(stopped));
   for (const store::Row<Task>& other : tasks_of_slot(draft, task.service, task.slot)) {
-    if (other->start_after != task.id || other->start_at >= now) continue;
-    Task next = *other;
-    next.start_at = now;
-    draft.put(std::move(next));
+    const bool waits = other->start_after == task.id && other->start_at < now;
+    // An update has given the slot another task since it gave up.
+    const bool is_superseded = other->gave_up && !task.outgoing;
+    if (!waits && !is_superseded) continue;
+    Task changed = *other;
+    if (waits) changed.start_at = now;
+    changed.gave_up = false;
+    draft.put(std::move(changed));
   }
 }
 
@@ -211,7 +216,12 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   const store::Row<Task> old = draft.task(task.id);
   const store::Row<model::Service> service = draft.service(task.service);
   if (!service || !needs_successor(draft, *service, *old)) return;
-  if (cause != RestartCause::volume_taken && !may_restart(draft, *old, now)) return;
+  if (cause != RestartCause::volume_taken && !may_restart(draft, *old, now)) {
+    Task last = *old;
+    last.gave_up = true;
+    draft.put(std::move(last));
+    return;
+  }
 
   Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in
@@ -268,7 +278,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
     }
   }
   if (over.empty()) return;
-  const RestartPolicy policy = policy_of(draft, *over.back());
+  const RestartPolicy policy = policy_of(draft, *std::ranges::max(over, {}, &Task::spec_version));
   if (policy.max_attempts > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
   // The last task records that the slot has terminated permanently or, if an old task is still
   // serving, that the update has tried this slot. Without it, the slot or the update would start
@@ -279,8 +289,8 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
       });
   if (needed && keep == 0) keep = 1;
   if (keep < 0 || static_cast<int64_t>(over.size()) <= keep) return;
-  std::sort(over.begin(), over.end(), [](const auto& a, const auto& b) {
-    return std::tie(a->status.applied_at, a->id) < std::tie(b->status.applied_at, b->id);
+  std::ranges::sort(over, {}, [](const store::Row<Task>& task) {
+    return std::tuple(task->gave_up, task->status.applied_at, task->id);
   });
   for (size_t i = 0; i + static_cast<size_t>(keep) < over.size(); ++i) {
     if (may_erase(draft, *over[i]) && !completes_slot(draft, *over[i])) draft.erase(over[i]->id);

@@ -7,7 +7,8 @@
 // waits 5 s after a node dies).
 //
 // A slot's restart count is not stored. It is derived from the task history, which therefore keeps
-// max_attempts + 1 tasks (trim_history).
+// max_attempts + 1 tasks (trim_history). A refusal is stored (Task::gave_up), because the history
+// goes on changing: a node that returns reports the end of an earlier task last.
 //
 // The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0

@@ -204,6 +204,7 @@ void Evictions::check_lost(store::Draft& draft, const Task& task, const model::N
   if (may_stay) {
     settled.desired = TaskState::running;
     settled.outgoing = false;
+    settled.gave_up = false;
     for (const store::Row<Task>& other : others) orchestrator::remove_task(draft, *other);
   }
   draft.put(std::move(settled));
