@@ -46,7 +46,9 @@ model::WallTime end_of_grace(const store::View& view, const Task& task,
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
   const auto label = model::node_loss_grace(view.spec_of(*service)->labels).value_or(std::nullopt);
-  return scheduler::end_of_grace(node, label, keeps_data(task, *view.spec_of(task)));
+  // A job's task waits as long as one with data: work such as a migration must not run twice.
+  return scheduler::end_of_grace(node, label,
+                                 service->job || keeps_data(task, *view.spec_of(task)));
 }
 
 std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task& task) {

@@ -193,7 +193,8 @@ model::Nanoseconds grace_of(const Decision& decision, const model::Task& task) {
   const model::Labels& labels = decision.after.spec_of(decision.service)->labels;
   const auto label = labels.find(std::string(model::kNodeLossGraceLabel));
   if (label != labels.end()) return model::parse_duration(label->second).value();
-  return std::chrono::seconds(decision.after.spec_of(task)->task.container.mounts.empty() ? 0 : 30);
+  const bool has_data = !decision.after.spec_of(task)->task.container.mounts.empty();
+  return std::chrono::seconds(has_data || decision.service.job ? 30 : 0);
 }
 
 Status check_lost_node(const Decision& decision, const TaskRow& task, const SlotTasks& slot) {
