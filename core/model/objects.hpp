@@ -669,8 +669,8 @@ struct Task {
   // Replaces a task of the same spec that ended or had to leave its node. It starts from an image
   // that the node already has, without asking the registry.
   bool is_restart = false;
-  // Was told to stop only because its node was down. If the node returns before a replacement is
-  // told to run, the task is wanted again.
+  // Was told to stop only because its node was down. If the node returns before a replacement has
+  // taken over, the task is wanted again.
   bool lost_node = false;
   // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;

@@ -59,6 +59,14 @@ std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task&
   return others;
 }
 
+// Whether `lost` must stop for `next`, even if its node returns. A start is reported late, so with
+// data the order to run decides: the replacement may have written already.
+bool has_taken_over(const store::View& view, const Task& next, const Task& lost) {
+  if (!next.node || next.desired != TaskState::running) return false;
+  if (lost.status.state != TaskState::running || keeps_data(lost, *view.spec_of(lost))) return true;
+  return next.status.state >= TaskState::starting && next.status.state != TaskState::rejected;
+}
+
 // A secret or config may have been removed while the task wasn't wanted.
 bool has_files(const store::View& view, const Task& task) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
@@ -191,9 +199,8 @@ void Evictions::check_on_down_node(store::Draft& draft, const Task& task, const 
 
 void Evictions::check_lost(store::Draft& draft, const Task& task, const model::Node& node) {
   const std::vector<store::Row<Task>> others = others_wanted(draft, task);
-  const bool replaced = std::ranges::any_of(others, [](const store::Row<Task>& other) {
-    return other->node && other->desired == TaskState::running;
-  });
+  const bool replaced = std::ranges::any_of(
+      others, [&](const store::Row<Task>& other) { return has_taken_over(draft, *other, task); });
   const bool has_networks = std::ranges::all_of(
       task.addresses,
       [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });

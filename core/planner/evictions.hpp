@@ -4,8 +4,8 @@
 // A task is not taken away sooner than it must be:
 //   - On a silent node, a task with data or of a job waits for a grace period. The node's row has the
 //     time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
-//   - A task that lost its node is wanted again if the node returns before a replacement is placed
-//     and told to run. The node never learns that the task was given up.
+//   - A task that lost its node is wanted again if the node returns before a replacement has
+//     taken over. The node never learns that the task was given up.
 //   - On a drained node, a task of a start-first service serves until its replacement runs. A
 //     pinned task has no replacement, and stops at once.
 //
