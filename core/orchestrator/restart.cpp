@@ -164,6 +164,13 @@ bool is_open(const store::View& view, const model::Service& service, model::Slot
   return node && model::node_fit(*view.spec_of(service), *node) == model::NodeFit::run;
 }
 
+bool must_leave_node(const store::View& view, const Task& task) {
+  const store::Row<model::Node> node = view.node(task.node);
+  if (!node || node->spec.availability == model::NodeAvailability::pause) return false;
+  if (node->spec.availability == model::NodeAvailability::drain) return true;
+  return !task.slot.node && model::node_fit(*view.spec_of(task), *node) == model::NodeFit::stop;
+}
+
 bool was_interrupted(const Task& task) {
   return task.slot.node && !task.wanted() &&
          (!task.ended() || task.status.state == TaskState::shutdown);

@@ -62,6 +62,10 @@ bool may_restart(const store::View& view, const model::Task& newest, model::Wall
 // False for the slot of a node that gets no new tasks of the service's global mode at the moment.
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
 
+// Whether the task's node is drained, or is active and doesn't meet the constraints of the task's own
+// spec. The constraints of a pinned task are left to modes.hpp.
+bool must_leave_node(const store::View& view, const model::Task& task);
+
 // Whether a pinned task was told to stop instead of ending by itself. It then uses up no attempt.
 bool was_interrupted(const model::Task& task);
 

@@ -77,6 +77,21 @@ bool has_files(const store::View& view, const Task& task) {
   });
 }
 
+// Whether a task that must leave its node stays until its replacement runs.
+bool serves_until_replaced(const store::View& view, const Task& task, model::WallTime now) {
+  const store::Row<model::Service> service = view.service(task.service);
+  if (!service || task.slot.node || task.status.state != TaskState::running) return false;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  // A second task beside a canary would exceed their number.
+  const bool starts_first = spec->update &&
+                            spec->update->order == model::UpdateOrder::start_first &&
+                            !model::is_canary(*service, task);
+  // A replacement that waits for a dependency can't start first.
+  const bool is_held = model::is_waiting(*service) &&
+                       !orchestrator::version_to_keep(view, *service, task.spec_version);
+  return starts_first && !is_held && orchestrator::may_restart(view, task, now);
+}
+
 // The node will never report again.
 void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   const store::Row<Task> row = draft.task(id);
@@ -164,7 +179,13 @@ void Evictions::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
     if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
   }
   for (const model::NodeId node : std::exchange(changed_, {})) {
-    scheduler::enforce(draft, node, now);
+    std::vector<model::TaskId> moved;
+    scheduler::enforce(draft, node, now, [&](const Task& task) {
+      if (!serves_until_replaced(draft, task, now)) return false;
+      moved.push_back(task.id);
+      return true;
+    });
+    for (const model::TaskId id : moved) check(draft, *draft.task(id), now);
   }
 }
 
@@ -180,8 +201,8 @@ void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now
     check_lost(draft, task, *node);
   } else if (live && is_down(*node)) {
     check_on_down_node(draft, task, *node, now);
-  } else if (live && is_drained(*node)) {
-    check_on_drained_node(draft, task, now);
+  } else if (live && orchestrator::must_leave_node(draft, task)) {
+    check_leaving(draft, task, now);
   }
 }
 
@@ -220,26 +241,18 @@ void Evictions::check_lost(store::Draft& draft, const Task& task, const model::N
   orchestrator::trim_history(draft, task.service, task.slot);
 }
 
-void Evictions::check_on_drained_node(store::Draft& draft, const Task& task, model::WallTime now) {
-  const store::Row<model::Service> service = draft.service(task.service);
-  const store::Row<model::ServiceSpec> spec = service ? draft.spec_of(*service) : nullptr;
-  // A second task beside a canary would exceed their number.
-  const bool starts_first = spec && spec->update &&
-                            spec->update->order == model::UpdateOrder::start_first &&
-                            !model::is_canary(*service, task);
-  // A replacement that waits for a dependency can't start first.
-  const bool is_held = service && model::is_waiting(*service) &&
-                       !orchestrator::version_to_keep(draft, *service, task.spec_version);
-  if (!starts_first || is_held || task.slot.node || task.status.state != TaskState::running ||
-      !orchestrator::may_restart(draft, task, now)) {
+void Evictions::check_leaving(store::Draft& draft, const Task& task, model::WallTime now) {
+  if (!serves_until_replaced(draft, task, now)) {
     return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
   }
+  const store::Row<model::Service> service = draft.service(task.service);
+  const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
   const std::vector<store::Row<Task>> others = others_wanted(draft, task);
   if (others.empty()) {
     draft.put(orchestrator::make_successor(draft, *service, task, model::TaskId{ids_.next()}, now));
     return watch(task);
   }
-  // A drain must end. So the task also stops if its replacement fails, finds no node or is overdue.
+  // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.
   const Task& next = *others.front();
   const model::WallTime deadline =
       (next.meta.created_at ? next.meta.created_at : now) +

@@ -6,8 +6,8 @@
 //     time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
 //   - A task that lost its node is wanted again if the node returns before a replacement has
 //     taken over. The node never learns that the task was given up.
-//   - On a drained node, a task of a start-first service serves until its replacement runs. A
-//     pinned task has no replacement, and stops at once.
+//   - On a node that is drained or against its constraints, a task of a start-first service serves
+//     until its replacement runs. A pinned task has no replacement, and stops at once.
 //
 // The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. The
 // constraints of a *changed service* are enforced by its rolling update, not here.
@@ -46,7 +46,7 @@ class Evictions final : public Module {
   void check(store::Draft& draft, const model::Task& task, model::WallTime now);
   void check_on_down_node(store::Draft& draft, const model::Task& task, const model::Node& node,
                           model::WallTime now);
-  void check_on_drained_node(store::Draft& draft, const model::Task& task, model::WallTime now);
+  void check_leaving(store::Draft& draft, const model::Task& task, model::WallTime now);
   void check_lost(store::Draft& draft, const model::Task& task, const model::Node& node);
 
   model::IdSource& ids_;

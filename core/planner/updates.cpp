@@ -35,14 +35,17 @@ void Updates::follow(const store::View& view, const store::RowChange& change) {
   }
 }
 
-// A node that is usable again may have a task that is outdated, or that a drain had begun to replace.
+// A node that is usable again may have a task that is outdated, or that had begun to move away
+// because of a drain or a constraint.
 // An update also passes over the slot of a node that is paused or doesn't meet the constraints.
 void Updates::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
   const auto& [before, after] = change;
   if (!before || (after && !model::fit_may_differ(*before, *after))) return;
   const bool is_up = after && after->status.state != model::NodeState::down;
   const bool was_out = before->status.state == model::NodeState::down ||
-                       before->spec.availability == model::NodeAvailability::drain;
+                       before->spec.availability == model::NodeAvailability::drain ||
+                       (is_up && (after->spec.availability == model::NodeAvailability::pause ||
+                                  model::constraint_values_differ(*before, *after)));
   view.each_task_of_node(before->id, [&](const store::Row<Task>& task) {
     if (!updaters_.contains(task->service)) {
       if (!change.after || !((is_up && task->slot.node) || (was_out && !task->ended()))) return;

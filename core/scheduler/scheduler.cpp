@@ -309,7 +309,8 @@ bool shares_place(const store::View& view, const Task& task) {
   return old && !old->ended() && old->node == task.node;
 }
 
-void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
+void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
+             const std::function<bool(const Task&)>& is_moved) {
   const store::Row<model::Node> held = draft.node(node_id);
   if (!held || held->spec.availability != model::NodeAvailability::active) return;
   const model::Node& node = *held;
@@ -339,7 +340,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now) {
                           (demand.reserved.memory_bytes > 0 && left.memory_bytes < 0) ||
                           !kept.has_free(left.generic, generic);
     if (!overfull) kept.count(generic, 1);
-    if (!overfull && model::matches_all(demand.constraints, node)) continue;
+    if (!overfull && (model::matches_all(demand.constraints, node) || is_moved(*row))) continue;
     if (overfull) {
       left.nano_cpus += demand.reserved.nano_cpus;
       left.memory_bytes += demand.reserved.memory_bytes;

@@ -13,6 +13,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -51,8 +52,10 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
 // excludes this node, the rolling update replaces the task at its own pace. The constraints of a
-// pinned task are left to core/orchestrator/modes.hpp.
-void enforce(store::Draft& draft, model::NodeId node, model::WallTime now);
+// pinned task are left to core/orchestrator/modes.hpp. Those of a task for which `is_moved` returns
+// true are left to the caller.
+void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
+             const std::function<bool(const model::Task&)>& is_moved);
 
 // Places `next`, which fits on no node, on the node of `old` if it would fit there without `old`.
 // It can be prepared there, but starts only after `old` has terminated. No other task gets that

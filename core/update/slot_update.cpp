@@ -23,11 +23,6 @@ bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
 }
 
-bool is_on_drained_node(const store::View& view, const Task& task) {
-  const store::Row<model::Node> node = view.node(task.node);
-  return node && node->spec.availability == model::NodeAvailability::drain;
-}
-
 // Whether a task of this slot is being stopped, and holds its reservation until it has ended.
 bool frees_room_soon(const store::View& view, const Task& next) {
   bool soon = false;
@@ -119,8 +114,8 @@ void SlotUpdate::add(const TaskRow& row) {
     // Of two up-to-date tasks, keep the one that may stay on its node, then the serving one, then
     // the newer one.
     const auto rank = [this](const Task& t) {
-      return std::tuple(!is_on_drained_node(draft_, t), serves(t), !t.ended(), t.spec_version,
-                        t.id);
+      return std::tuple(!orchestrator::must_leave_node(draft_, t), serves(t), !t.ended(),
+                        t.spec_version, t.id);
     };
     const bool newer = rank(*task) > rank(*next_);
     old_.push_back(newer ? next_ : task);
@@ -172,7 +167,9 @@ void SlotUpdate::dismiss(const Task& old) {
 void SlotUpdate::keep_one() {
   if (old_.size() < 2) return;
   // A drain is replacing one with the other, and will stop the first itself.
-  const auto leaves = [this](const TaskRow& task) { return is_on_drained_node(draft_, *task); };
+  const auto leaves = [this](const TaskRow& task) {
+    return orchestrator::must_leave_node(draft_, *task);
+  };
   if (model::keeps_old_version(*pass_.service) && !next_ && std::ranges::any_of(old_, leaves))
     return;
   const auto kept =
