@@ -1,4 +1,5 @@
-// Leases by node and by expiry. They are checked ten times per heartbeat, so a check must not scan.
+// Leases by node and by expiry. They are checked ten times per heartbeat, so a check reads only
+// those of silent nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 
@@ -17,9 +18,15 @@ void Leases::set_expiry(model::NodeId node, Instant expiry) {
   by_expiry_.emplace(expiry, node);
 }
 
-Instant Leases::next_expiry() const {
+Instant Leases::end_after_crowd() const {
   const Instant end = by_expiry_.begin()->first;
   return std::clamp(crowded_until_, end, end + timing_.spread * kSpreadsOverdueMax);
+}
+
+Instant Leases::next_expiry() const {
+  const auto [end, node] = *by_expiry_.begin();
+  if (extended_.contains(node)) return end_after_crowd();
+  return std::max(end_after_crowd(), std::min(reconnecting_until_, end + timing_.lease()));
 }
 
 void Leases::note_arrival(Instant now) {
@@ -45,15 +52,25 @@ void Leases::forget(model::NodeId node) {
   extended_.erase(node);
 }
 
+// A node whose lease is longer than a normal one isn't sending heartbeats either.
+bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) const {
+  const Instant fresh = time + timing_.lease();
+  size_t count = extended_.size();
+  for (auto it = by_expiry_.begin(); it != by_expiry_.end() && it->first <= fresh - silence; ++it)
+    count += !extended_.contains(it->second);
+  for (auto it = by_expiry_.rbegin(); it != by_expiry_.rend() && it->first > fresh; ++it)
+    count += !extended_.contains(it->second);
+  return count >= 2 && 2 * count > expires_.size();
+}
+
 // Heartbeats are spread over one period, so leases that were cut off together end within one too.
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
+  if (!most_are_silent(time, timing_.lease() - timing_.beat)) return {};
   std::vector<model::NodeId> silent;
   for (const auto& [expiry, node] : by_expiry_) {
     if (expiry > time + timing_.beat) break;
     if (!extended_.contains(node)) silent.push_back(node);
   }
-  const size_t count = silent.size() + extended_.size();
-  if (count < 2 || 2 * count <= expires_.size()) return {};
   for (const model::NodeId node : silent) {
     set_expiry(node, expires_[node] + timing_.beat * kBeatsOfSuspicion);
     extended_.insert(node);
@@ -67,7 +84,10 @@ Expiry Leases::expire(Instant now) {
   const auto one_is_due = [&] { return !by_expiry_.empty() && next_expiry() <= time; };
   Expiry result;
   if (extended_.empty()) wide_outage_ = false;
-  if (one_is_due()) result.extended = extend_if_most_are_silent(time);
+  if (most_are_silent(time, timing_.beat * kLateBeatPercent / 100))
+    reconnecting_until_ = time + timing_.beat * kBeatsToReconnect;
+  if (!by_expiry_.empty() && end_after_crowd() <= time)
+    result.extended = extend_if_most_are_silent(time);
   while (one_is_due() && result.expired.size() < kExpiriesMax) {
     const model::NodeId node = result.expired.emplace_back(by_expiry_.begin()->second);
     wide_outage_ |= extended_.size() >= kWideOutageNodesMin &&

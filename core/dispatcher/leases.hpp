@@ -8,7 +8,8 @@
 //   - It calls this class at least ten times per heartbeat. A longer gap is lag (a paused machine, a
 //     busy event loop), during which it read no heartbeats. Leases don't run down during lag.
 //   - If most nodes fall silent together, its own link is the likelier cause. Their leases are
-//     extended, once. If nearly all stay silent, that is reported as a *wide outage*.
+//     extended, once. If nearly all stay silent, that is reported as a *wide outage*. If most return
+//     before their leases end, the others still get the time to reconnect.
 //   - While a crowd of nodes opens sessions, a silent one may be waiting for its turn. No lease
 //     expires until the crowd has passed. A cluster without a spread (timing.hpp) has no crowds.
 //
@@ -35,6 +36,10 @@ using Instant = std::chrono::nanoseconds;
 inline constexpr int kChecksPerBeat = 10;
 // The extension when most nodes are silent. With the lease it makes Docker's usual 13 s.
 inline constexpr int kBeatsOfSuspicion = 10;
+// A heartbeat is late after this share of its period.
+inline constexpr int kLateBeatPercent = 125;
+// After most heartbeats were late, the slowest node has this long to dial again.
+inline constexpr int kBeatsToReconnect = 2;
 // A wide outage takes at least this many nodes, and more than this share of all.
 inline constexpr size_t kWideOutageNodesMin = 10;
 inline constexpr size_t kWideOutagePercent = 75;
@@ -83,12 +88,17 @@ class Leases {
   // Measures lag, and returns `now` without all lag so far. Expiry times are on that scale.
   Instant attentive_time(Instant now);
   // When the earliest lease ends, or later because of a crowd. Requires: there is a lease.
+  Instant end_after_crowd() const;
+  // The same, or later because its node may be reconnecting.
   Instant next_expiry() const;
+  // Whether most nodes, and at least two, have sent no heartbeat for this long.
+  bool most_are_silent(Instant time, std::chrono::nanoseconds silence) const;
   void set_expiry(model::NodeId node, Instant expiry);
   std::vector<model::NodeId> extend_if_most_are_silent(Instant time);
 
   Timing timing_;
   Instant crowded_until_{};
+  Instant reconnecting_until_{};
   std::chrono::nanoseconds lag_{};
   Instant last_call_{};
   std::map<model::NodeId, Instant> expires_;

@@ -126,7 +126,7 @@ void Faults::stall(size_t host, Time until) {
 }
 
 // Other managers replace a leader without a link. A single one can only wait longer when most nodes
-// fall silent together: for that it needs two, and a cut that outlasts the lease but not the wait.
+// fall silent together: for that it needs two, and a cut that doesn't outlast the wait.
 void Faults::isolate(size_t host, Time until) {
   size_t healthy = 0;
   for (size_t other = 1; other < nodes_.size(); ++other) {
@@ -135,10 +135,7 @@ void Faults::isolate(size_t host, Time until) {
   const Time length = until - machines_.now();
   // Nodes take seconds to connect again, so a cut soon after another prolongs the same silence.
   const bool is_new = machines_.now() > isolated_until_ + 5s;
-  // A node whose new session waits for the disk has a long lease, so it doesn't count as silent.
-  const bool has_disk = machines_.host(host).disk_stuck_until <= machines_.now();
-  const bool noticed = is_new && has_disk && healthy == nodes_.size() - 1 && healthy >= 2 &&
-                       length > 4s && length < 8s;
+  const bool noticed = is_new && healthy == nodes_.size() - 1 && healthy >= 2 && length < 8s;
   for (size_t other = 0; other < nodes_.size(); ++other) {
     if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
   }

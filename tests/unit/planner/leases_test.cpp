@@ -101,6 +101,29 @@ TEST_CASE("when most nodes fall silent together, the leader waits ten heartbeats
   }
 }
 
+// Regression: only a silence that lasted until the first lease ended was noticed.
+TEST_CASE("after a short cut of the leader's link, the slowest node has the time to reconnect") {
+  LeaseHolder leader(4);
+  leader.run_until(2s);
+  leader.beating = {0};
+  leader.run_until(3s);
+  leader.beating = {0, 1};
+  leader.run_until(4s);
+  leader.beating = {0, 1, 2};
+  leader.run_until(30s);
+  CHECK(leader.deaths == Deaths{{3, 5200ms}});
+}
+
+// Regression: such a node was taken as a sign that the leader's link works.
+TEST_CASE("a node with a long lease counts as silent") {
+  LeaseHolder leader(3);
+  leader.run_until(2s);
+  leader.leases.renew({{1, 1}}, leader.now, 60s);
+  leader.beating = {0};
+  leader.run_until(30s);
+  CHECK(leader.deaths == Deaths{{2, 14400ms}});
+}
+
 TEST_CASE("an outage is wide if ten nodes and more than three quarters stay silent") {
   const auto in_wide_outage = [](uint64_t nodes, uint64_t returning) {
     LeaseHolder leader(nodes);
