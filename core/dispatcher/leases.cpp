@@ -35,9 +35,19 @@ void Leases::note_arrival(Instant now) {
                             time + timing_.spread * kSpreadsAfterCrowd);
 }
 
-void Leases::admit(model::NodeId node, Instant now) {
+void Leases::suspend(model::NodeId node, Instant now) {
+  renew(node, now);
+  Suspension& suspension = suspended_[node];
+  if (suspension.calls++ == 0) suspension.expiry = expires_[node];
+  renew(node, now, kAwayMax);
+}
+
+void Leases::resume(model::NodeId node, Instant now) {
   note_arrival(now);
-  forget(node);
+  if (const auto found = suspended_.find(node); found != suspended_.end()) {
+    if (--found->second.calls > 0) return;
+    set_expiry(node, suspended_.extract(found).mapped().expiry);
+  }
   renew(node, now);
 }
 

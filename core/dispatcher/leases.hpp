@@ -70,9 +70,12 @@ class Leases {
   // longer period has the time to learn the new one.
   void set_timing(Timing timing) { timing_ = timing; }
 
-  // Replaces the lease of a node that has opened a session with one of the normal length.
-  void admit(model::NodeId node, Instant now);
-  // Counts towards a crowd. admit() calls it; call it also for a connection that was turned away.
+  // Call around each request for a session, during which the node sends no heartbeat. Its lease lasts
+  // until all its requests are answered, and then for at least the normal length. A longer lease is
+  // kept, because the answer may not reach the node.
+  void suspend(model::NodeId node, Instant now);
+  void resume(model::NodeId node, Instant now);
+  // Counts towards a crowd. resume() calls it; call it also for a connection that was turned away.
   void note_arrival(Instant now);
   // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
   // daemon that announces downtime for an upgrade).
@@ -85,6 +88,11 @@ class Leases {
   std::optional<Instant> next_check() const;
 
  private:
+  struct Suspension {
+    int calls = 0;     // of suspend(), without their resume()
+    Instant expiry{};  // before the first
+  };
+
   // Measures lag, and returns `now` without all lag so far. Expiry times are on that scale.
   Instant attentive_time(Instant now);
   // When the earliest lease ends, or later because of a crowd. Requires: there is a lease.
@@ -101,6 +109,7 @@ class Leases {
   Instant reconnecting_until_{};
   std::chrono::nanoseconds lag_{};
   Instant last_call_{};
+  std::map<model::NodeId, Suspension> suspended_;
   std::map<model::NodeId, Instant> expires_;
   std::set<std::pair<Instant, model::NodeId>> by_expiry_;  // the same leases, earliest first
   std::set<model::NodeId> extended_;                       // and not heard since

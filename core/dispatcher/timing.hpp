@@ -37,6 +37,17 @@ inline constexpr int kSpreadsPerSearch = 4;
 // The allowance for the handshakes with that manager and with the leader.
 inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
 
+// The lease of a node whose daemon restarts. It is long enough to upgrade skepd, and short enough to
+// notice a machine that was shut down.
+inline constexpr std::chrono::milliseconds kRestartLease{30'000};
+// The longest lease that a node may ask for.
+inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
+// A daemon that stops tries this long to announce its restart.
+inline constexpr std::chrono::milliseconds kAnnounceMax{5'000};
+// If a manager knows no leader for longer than this, such a daemon may have found none. The difference
+// covers the election timeout and the search.
+inline constexpr std::chrono::milliseconds kLeaderlessMax{2'000};
+
 struct Timing {
   std::chrono::nanoseconds beat = std::chrono::seconds(1);  // the heartbeat period
   std::chrono::milliseconds spread{};

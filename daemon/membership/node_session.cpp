@@ -7,6 +7,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/raft/forced_group.hpp"
+#include "daemon/agent/session/announce_restart.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -15,9 +16,6 @@
 namespace skep::membership {
 namespace {
 
-// How long a gracefully stopped node is considered alive. Long enough to upgrade skepd, and short
-// enough to notice a machine that was shut down.
-constexpr uint32_t kAwayMs = 30'000;
 constexpr std::chrono::seconds kWantedImagesDeadline{5};
 
 }  // namespace
@@ -148,12 +146,10 @@ asio::awaitable<void> NodeSession::announce_leave() {
 }
 
 asio::awaitable<void> NodeSession::stop() {
-  if (connected()) {
-    const Status told = co_await session_->away(kAwayMs);
-    if (!told) {
-      base::log_warning("node",
-                        "telling the managers that this node is stopping: " + told.error().message);
-    }
+  const Status told = co_await agent::announce_restart(session_);
+  if (!told) {
+    base::log_warning("node",
+                      "telling the managers that this node is stopping: " + told.error().message);
   }
   if (session_) session_->stop();
 }

@@ -35,7 +35,7 @@ expect web at 3 service ls --format '{{.Name}}'
 expect 4 eval "at 3 node ls -q | wc -l"
 expect "$worker" at 3 swarm join-token -q worker
 wait_until 20 is 3 4 Status Ready
-wait_until 20 is 3 1 Status Down
+wait_until 60 is 3 1 Status Down
 wait_until 60 running 3 8
 contains() { [[ -z $(comm -23 <(echo "$2") <(containers "$1")) ]]; }
 contains 3 "$kept" || fail "a container of the survivor was touched"

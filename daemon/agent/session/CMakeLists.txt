@@ -1,6 +1,7 @@
 # The node's session with the managers. A separate target, so that it can be tested without drivers.
 skep_library(skep_session
   SOURCES session.cpp
+          announce_restart.cpp
           assignment_state.cpp
           status_queue.cpp
           tunnel_dialer.cpp

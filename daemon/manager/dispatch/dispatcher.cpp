@@ -188,8 +188,10 @@ asio::awaitable<Status> Dispatcher::assignments(transport::Caller caller, std::s
 asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller caller,
                                                            std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::HeartbeatRequest>(payload));
-  SKEP_CO_TRY(session_of(caller, request.session()));
-  detector_.renew(caller.identity->node);
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
+  // The first heartbeat shows that a restart is over.
+  if (!std::exchange(session->has_lease, true)) detector_.forget(session->node);
+  detector_.renew(session->node);
   if (request.has_trust()) {
     const model::NodeId node = caller.identity->node;
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
@@ -277,11 +279,12 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
 asio::awaitable<Result<std::string>> Dispatcher::away(transport::Caller caller,
                                                       std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::AwayRequest>(payload));
-  SKEP_CO_TRY(session_of(caller, request.session()));
+  SKEP_CO_TRY_ASSIGN(const std::shared_ptr<Session> session, session_of(caller, request.session()));
   const std::chrono::nanoseconds asked = std::chrono::milliseconds(request.keep_ms());
-  const std::chrono::nanoseconds keep = std::min(asked, kAwayMax);
+  const std::chrono::nanoseconds keep = std::min(asked, dispatcher::kAwayMax);
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::row_update));
+  session->has_lease = true;
   detector_.renew(node, keep);
   // Commit this for the next leader, since the stopping daemon may be this one.
   Queue::Request note = [this, node, keep](store::Draft& draft) {

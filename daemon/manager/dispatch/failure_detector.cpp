@@ -19,15 +19,36 @@ FailureDetector::FailureDetector(asio::io_context& loop, Queue& queue, OnExpired
                                  Alive alive)
     : queue_(queue), on_expired_(std::move(on_expired)), timer_(loop), alive_(std::move(alive)) {}
 
+void FailureDetector::note_leader() {
+  const std::chrono::nanoseconds now = base::mono_now();
+  // A manager that starts and finds a leader, or that founds the cluster, knows of no outage.
+  const bool was_outage =
+      outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
+  if (was_outage) restarts_until_ = now + dispatcher::kRestartLease;
+  outage_from_ = std::chrono::nanoseconds::max();
+}
+
+// A manager that restarts may have granted long leases, and others tend to restart along with it.
+bool FailureDetector::may_have_missed_restarts() const {
+  bool missed = base::mono_now() < restarts_until_;
+  queue_.store().each_manager([&](const store::Row<model::Node>& node) {
+    missed |= node->status.state == model::NodeState::ready && node->status.away_until;
+  });
+  return missed;
+}
+
 void FailureDetector::start() {
   update_timing();
-  // Every live node gets the time to find this leader, and a restarting daemon gets the extension
-  // it was granted.
+  note_leader();
+  // Every live node gets the time to find this leader. A restart gets its whole lease again, because
+  // the time in the row came from another machine's clock.
   const std::chrono::nanoseconds first = timing_of(queue_.store()).first_lease();
+  const auto restart = std::max<std::chrono::nanoseconds>(first, dispatcher::kRestartLease);
+  const bool any_may_restart = may_have_missed_restarts();
   queue_.store().each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state != model::NodeState::ready) return;
-    const std::chrono::nanoseconds away = node->status.away_until - queue_.now();
-    leases_.renew(node->id, base::mono_now(), std::max(first, std::min(away, kAwayMax)));
+    leases_.renew(node->id, base::mono_now(),
+                  any_may_restart || node->status.away_until ? restart : first);
   });
   arm_timer();
 }
@@ -35,15 +56,14 @@ void FailureDetector::start() {
 void FailureDetector::stop() {
   leases_ = dispatcher::Leases();
   timer_.cancel();
+  const raft::Raft& raft = queue_.member().raft();
+  if (raft.leader() != raft::RaftId{} && !raft.is_leader()) return note_leader();
+  if (outage_from_)
+    outage_from_ = std::min(*outage_from_, base::mono_now() + dispatcher::kLeaderlessMax);
 }
 
 void FailureDetector::note_crowd() {
   if (queue_.leading()) leases_.note_arrival(base::mono_now());
-}
-
-void FailureDetector::grant(model::NodeId node) {
-  leases_.admit(node, base::mono_now());
-  arm_timer();
 }
 
 void FailureDetector::renew(model::NodeId node, std::chrono::nanoseconds keep) {
@@ -58,11 +78,13 @@ asio::awaitable<Status> FailureDetector::submit_for(model::NodeId node, Queue::R
     Alive alive;
     model::NodeId node;
     ~Regrant() {
-      if (!alive.expired() && detector.queue_.leading()) detector.grant(node);
+      if (alive.expired() || !detector.queue_.leading()) return;
+      detector.leases_.resume(node, base::mono_now());
+      detector.arm_timer();
     }
   };
   const Regrant afterwards{*this, alive_, node};
-  renew(node, kAwayMax);
+  leases_.suspend(node, base::mono_now());
   SKEP_CO_TRY(co_await queue_.member().read());
   if (afterwards.alive.expired()) co_return manager_stopping();
   co_return co_await queue_.submit(std::move(request));

@@ -1,7 +1,8 @@
 // Declares a node down when its lease expires.
 //
 // core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the result to the
-// node's row. Leases aren't replicated: a new leader grants every ready node a new one.
+// node's row. Leases aren't replicated: a new leader grants every ready node a new one
+// (docs/decisions/0095-a-restart-needs-no-leader.md).
 //
 // Runs on the daemon's loop, and acts only on the leader.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,9 +17,6 @@
 
 namespace skep::manager {
 
-// The longest time a node may ask to be considered alive without heartbeats.
-inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
-
 // The timing for the cluster as it is now. The default one if there is no cluster yet.
 dispatcher::Timing timing_of(const store::View& view);
 
@@ -31,7 +29,7 @@ class FailureDetector {
 
   // Call when this manager becomes the leader.
   void start();
-  // Drops all leases.
+  // Drops all leases. Call whenever this manager finds or loses a leader other than itself, or stops leading.
   void stop();
 
   // Extends the node's lease by the normal length, or by `keep` if that is longer.
@@ -51,8 +49,10 @@ class FailureDetector {
   uint64_t expiries() const { return expiries_; }
 
  private:
-  // Replaces the node's lease with one of the normal length.
-  void grant(model::NodeId node);
+  // There is a leader again: this manager or another.
+  void note_leader();
+  // Whether a daemon may have stopped without finding a leader to tell.
+  bool may_have_missed_restarts() const;
   void arm_timer();
   void expire_leases();
 
@@ -60,6 +60,10 @@ class FailureDetector {
   OnExpired on_expired_;
   dispatcher::Leases leases_;
   asio::steady_timer timer_;
+  // On the monotonic clock: from then on, this manager has been without a leader for too long. Nullopt
+  // until it has known one, and the maximum while it does.
+  std::optional<std::chrono::nanoseconds> outage_from_;
+  std::chrono::nanoseconds restarts_until_{};  // those that began in the last outage
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;
   Alive alive_;

@@ -45,6 +45,7 @@ struct Session {
   model::NodeId node;
   std::string id;
   bool first_item = true;
+  bool has_lease = false;  // false: the node's lease is still the one from before this session
   bool row_dirty = false;
   std::string sent_roots;  // the trusted roots and wanted issuer last sent to the node
   std::string told_wanted;

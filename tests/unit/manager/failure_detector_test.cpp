@@ -8,7 +8,11 @@ namespace skep::manager {
 
 // Regression: a node that was still waiting for the old leader's answer was declared down.
 TEST_CASE("the first lease covers the search for the leader, however short the heartbeat is") {
-  Managers group(1);
+  Managers group(2);
+  group.put_manager(2);
+  group.run_until([&] {
+    return group.configuration(1).is_voter(raft::RaftId{2}) && !group.configuration(1).is_joint();
+  });
   REQUIRE(group.submit(1, [](store::Draft& draft) {
     model::Cluster cluster = *draft.cluster();
     cluster.spec.heartbeat_period = std::chrono::milliseconds(50);
@@ -18,9 +22,17 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
   bool expired = false;
   const auto alive = std::make_shared<int>();
   FailureDetector detector(
-      group.loop, group.queue(1), [&](model::NodeId) { expired = true; }, alive);
+      group.loop, group.queue(2), [&](model::NodeId) { expired = true; }, alive);
+  group.run_until([&] { return group.queue(2).member().raft().leader() == raft::RaftId{1}; });
+  detector.stop();  // it follows a leader, so the next election ends no outage
+  group.run_until([&] {
+    RaftMember& first = group.queue(1).member();
+    if (first.raft().is_leader() && !first.raft().transferring()) first.transfer(raft::RaftId{2});
+    return group.queue(2).leading();
+  });
   detector.start();
   CHECK_FALSE(group.reaches([&] { return expired; }, dispatcher::kBeatDeadlineMin));
+  CHECK(group.reaches([&] { return expired; }, dispatcher::kRestartLease / 2));
 }
 
 // Regression: a session that changed no row needed no majority, so a deposed leader accepted it.

@@ -142,6 +142,25 @@ TEST_CASE("an outage is wide if ten nodes and more than three quarters stay sile
   CHECK(in_wide_outage(10, 1) == 0);
 }
 
+TEST_CASE("a request for a session suspends a lease") {
+  LeaseHolder leader(3);
+  const model::NodeId node{{1, 1}};
+  leader.beating.erase(1);
+  SECTION("until the last of the node's requests is answered") {
+    leader.leases.suspend(node, leader.now);
+    leader.leases.suspend(node, leader.now);
+    leader.leases.resume(node, leader.now);
+    leader.run_until(27s);
+  }
+  SECTION("and doesn't shorten it") {
+    leader.leases.renew(node, leader.now, 30s);
+    leader.leases.suspend(node, leader.now);
+  }
+  leader.leases.resume(node, leader.now);
+  leader.run_until(40s);
+  CHECK(leader.deaths == Deaths{{1, 30s}});
+}
+
 TEST_CASE("a node that announces downtime keeps its lease that long") {
   LeaseHolder leader(3);
   leader.leases.renew({{1, 1}}, 0s, 60s);
@@ -178,7 +197,8 @@ TEST_CASE("no lease expires while a crowd of nodes opens sessions") {
   leader.beating.erase(2);
   const auto death_with_sessions = [&](Instant gap, Instant last) {
     for (; leader.now <= last; leader.run_until(leader.now + gap)) {
-      leader.leases.admit({{1, 0}}, leader.now);
+      leader.leases.suspend({{1, 0}}, leader.now);
+      leader.leases.resume({{1, 0}}, leader.now);
     }
     leader.run_until(60s);
     return leader.deaths.at(2);
