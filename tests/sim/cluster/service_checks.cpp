@@ -34,7 +34,8 @@ bool is_complete(const TaskRow& task) {
   return task->status.state == TaskState::complete && task->desired != TaskState::remove;
 }
 
-bool has_cluster_volume(const model::ServiceSpec& spec) {
+// A hold, a fence or a drained volume stops a task with a cluster volume at any time.
+bool may_lose_volume(const model::ServiceSpec& spec) {
   return std::ranges::any_of(spec.task.container.mounts, [](const model::Mount& mount) {
     return mount.type == model::MountType::cluster || mount.volume;
   });
@@ -130,8 +131,10 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
   const model::Nanoseconds deadline = model::progress_deadline(spec.labels).value();
   uint64_t changing = 0;  // slots whose new task hasn't run for the delay, and isn't overdue
   uint64_t down = 0;      // slots that gave up their old task for one that is about to run
-  uint64_t placed = 0;    // changing slots where nothing serves, and whose task just got a node
-  uint64_t unplaced = 0;  // slots that were just begun, and whose task has none
+  std::multiset<model::NodeId>
+      taken;  // just now, by the task of a changing slot where nothing serves
+  std::multiset<model::NodeId>
+      freed;  // by the old task of a slot just begun, whose new one has no node
   bool begins = false;
   bool stops = false;
   for (const auto& slot : slots) {
@@ -144,14 +147,15 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
     const bool old_serves = has([&](const TaskRow& task) { return is_old(task) && serves(task); });
     if (old_serves && is_begun(decision, slot.first, tasks)) {
       begins = true;
-      unplaced += has([](const TaskRow& task) { return is_live(task) && !task->node; });
+      if (has([](const TaskRow& task) { return is_live(task) && !task->node; }))
+        freed.insert((*std::ranges::find_if(tasks, serves))->node);
     }
     changing += has([&](const TaskRow& task) {
       if (!is_live(task) || !task->by_update || is_old(task)) return false;
       if (serves(task)) return task->status.applied_at + config.delay > decision.time;
       if (task->meta.created_at + deadline <= decision.time) return false;
       const TaskRow before = decision.before.task(task->id);
-      placed += !old_serves && task->node && !(before && before->node);
+      if (!old_serves && task->node && !(before && before->node)) taken.insert(task->node);
       return task->node || old_serves;
     });
     if (has(serves) || !has(is_old)) continue;
@@ -165,7 +169,7 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
     });
   }
   // A task without a node lets another slot begin, and may then take the room that this one frees.
-  changing -= std::min(placed, unplaced);
+  for (const model::NodeId node : freed) changing -= !taken.extract(node).empty();
   const uint64_t most = std::max(begins ? changing : 0, stops ? down : 0);
   if (config.parallelism == 0 || most <= config.parallelism) return {};
   return broken(std::to_string(most) +
@@ -219,7 +223,8 @@ Status check_lost_node(const Decision& decision, const TaskRow& task, const Slot
     return is_complete(one) ||
            (is_live(decision.before.task(one->id)) && one->status.state >= TaskState::running);
   });
-  if (given_up && in_grace && !succeeded) return broken(short_name(*task) + " lost its grace");
+  if (given_up && in_grace && !succeeded && !may_lose_volume(*decision.after.spec_of(*task)))
+    return broken(short_name(*task) + " lost its grace");
   return {};
 }
 
@@ -262,11 +267,9 @@ model::UpdateConfig config_in_force(const model::Service& service, const model::
 Status ServiceChecks::check(const Decision& decision) {
   Slots slots = slots_of(decision.after, decision.service.id);
   SKEP_TRY(check_rollout(decision, slots));
-  // A hold, a fence or a drained volume stops such tasks at any time.
-  const bool may_lose_volume = has_cluster_volume(*decision.after.spec_of(decision.service));
   for (const auto& [name, tasks] : slots) {
     for (const TaskRow& task : tasks) {
-      if (!may_lose_volume) SKEP_TRY(check_lost_node(decision, task, tasks));
+      SKEP_TRY(check_lost_node(decision, task, tasks));
       SKEP_TRY(check_host_port(decision, task));
       SKEP_TRY(check_shared_volumes(decision, *task));
     }
@@ -276,7 +279,7 @@ Status ServiceChecks::check(const Decision& decision) {
     return !is_open(decision.after, *decision.after.spec_of(decision.service), slot.first);
   });
   SKEP_TRY(check_slots(decision, slots));
-  if (decision.service.job || may_lose_volume) return {};
+  if (decision.service.job || may_lose_volume(*decision.after.spec_of(decision.service))) return {};
   SKEP_TRY(check_parallelism(decision, slots));
   return check_floor(decision, slots);
 }
