@@ -9,6 +9,5 @@ skep_warnings(skep_sim_cluster)
 # Uses fresh seeds and prints the base. tests/soak/cluster.sh runs many more.
 add_test(NAME sim_cluster_seeds COMMAND skep_sim_cluster --seeds 100)
 add_test(NAME sim_cluster_repeats COMMAND skep_sim_cluster --seeds 4 --from 11 --twice)
-# A node with a host port is silent for a minute, and no leader lasts long enough to declare it down.
-add_test(NAME sim_cluster_overdue_stop COMMAND skep_sim_cluster 855727419484 --steps 2000)
+add_test(NAME sim_cluster_restarts COMMAND skep_sim_cluster restarts --seeds 20 --from 1)
 set_tests_properties(sim_cluster_seeds PROPERTIES RUN_SERIAL ON)

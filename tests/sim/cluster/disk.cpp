@@ -15,8 +15,23 @@ void not_simulated() {
 
 }  // namespace
 
-Persister::Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store, SpaceChanged)
-    : loop_(loop), store_(std::move(store)) {}
+Persister::Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store,
+                     SpaceChanged space_changed)
+    : loop_(loop), store_(std::move(store)), space_changed_(std::move(space_changed)) {
+  look_around();
+}
+
+// A full disk still has its reserve, so no write fails.
+void Persister::look_around() {
+  auto& machines = sim::cluster::Machines::get();
+  machines.deliver(machines.running(), machines.now() + std::chrono::seconds(1), [this, &machines] {
+    const bool full = machines.now() < machines.host(machines.running()->host).disk_full_until;
+    DiskSpace space;
+    if (full) space.read_only = Error{ErrorKind::exhausted, "the disk is full"};
+    if (std::exchange(read_only_, full) != full) space_changed_(space);
+    look_around();
+  });
+}
 
 Persister::~Persister() = default;
 
@@ -25,9 +40,10 @@ void Persister::persist(raft::Persist batch, Done done) {
   using namespace std::chrono_literals;
   auto& machines = sim::cluster::Machines::get();
   const auto& process = machines.running();
-  const auto begins = std::max(machines.now(), machines.host(process->host).disk_stuck_until);
+  const sim::cluster::Host& host = machines.host(process->host);
+  const auto begins = std::max(machines.now(), host.disk_stuck_until);
   machines.deliver(
-      process, begins + machines.draw(200us, 8ms),
+      process, begins + machines.draw(200us, begins < host.disk_slow_until ? 100ms : 8ms),
       [this, batch = std::move(batch), done = std::move(done)] { done(store_->persist(batch)); });
 }
 

@@ -8,6 +8,9 @@ namespace skep::sim::cluster {
 
 using namespace std::chrono_literals;
 
+// After a fault has ended, there is a leader and every node has found it within this time.
+constexpr Time kRecoveryMax = 5s;
+
 Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers)
     : machines_(machines),
       random_(machines.random()),
@@ -15,10 +18,14 @@ Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers
       checks_(checks),
       managers_(managers),
       pause_max_(machines.draw(5s, 40s)),
-      hit_(machines.count()) {
+      hit_(machines.count()),
+      unannounced_until_(machines.count()) {
   constexpr Kind kAll[] = {{"power cut", &Faults::lose_power, true},
                            {"crash", &Faults::crash, true},
                            {"restart", &Faults::restart, true},
+                           {"rolling restart", &Faults::restart_all, false},
+                           {"all machines are off", &Faults::switch_all_off, false},
+                           {"lost database", &Faults::lose_database, true},
                            {"stall", &Faults::stall, true},
                            {"hand-over", &Faults::hand_over, true},
                            {"no link", &Faults::isolate, false},
@@ -26,11 +33,16 @@ Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers
                            {"one link is cut", &Faults::cut_one_link, false},
                            {"slow link", &Faults::slow_link, false},
                            {"stuck disk", &Faults::stick_disk, false},
+                           {"full disk", &Faults::fill_disk, false},
                            {"containers die", &Faults::kill_containers, false},
                            {"no registry", &Faults::lose_registry, false}};
   for (const Kind& kind : kAll) {
     if (random_.per_mille(500)) kinds_.push_back(kind);
   }
+}
+
+void Faults::only_restart() {
+  kinds_ = {{"rolling restart", &Faults::restart_all, false}};
 }
 
 void Faults::begin(Time end) {
@@ -82,10 +94,20 @@ void Faults::start_at(size_t host, Time time) {
     machines_.note(What::fault, host, "skepd starts");
     nodes_[host]->start();
     hit_[host] = false;
-    // A single manager grants new leases, which the rest of its cut may not outlast.
-    if (host != 0 || managers_ > 1 || isolated_until_ <= machines_.now()) return;
-    for (size_t other = 0; other < nodes_.size(); ++other) checks_.excuse(other, isolated_until_);
   });
+}
+
+void Faults::stop_unannounced(size_t host, Time until) {
+  unannounced_until_[host] = until + kRecoveryMax;
+  if (machines_.now() < managers_hit_until_) checks_.excuse(host, until);
+}
+
+void Faults::hit_managers(size_t host, Time until) {
+  if (host >= managers_) return;
+  managers_hit_until_ = std::max(managers_hit_until_, until + kRecoveryMax);
+  for (size_t other = 0; other < nodes_.size(); ++other) {
+    if (machines_.now() < unannounced_until_[other]) checks_.excuse(other, machines_.now());
+  }
 }
 
 void Faults::cut_off(size_t host, Time until) {
@@ -93,29 +115,74 @@ void Faults::cut_off(size_t host, Time until) {
 }
 
 // The peers learn that their connections are gone only when the machine is back.
-void Faults::lose_power(size_t host, Time until) {
+void Faults::switch_off(size_t host, Time until) {
   cut_off(host, until);
-  crash(host, until);
+  nodes_[host]->kill();
   nodes_[host]->tasks().kill(1000);
   checks_.storage().lose_power(host);
+  start_at(host, until);
+}
+
+void Faults::lose_power(size_t host, Time until) {
+  checks_.excuse(host, until);
+  hit_managers(host, until);
+  switch_off(host, until);
+}
+
+// No process sees the months pass, so only the wall clocks move. The machines boot in any order.
+void Faults::switch_all_off(size_t, Time until) {
+  if (std::ranges::count(hit_, true) > 0) return;
+  for (size_t host = 0; host < nodes_.size(); ++host) {
+    const Time back = machines_.draw(std::max(machines_.now(), until - 15s), until);
+    switch_off(host, back);
+    stop_unannounced(host, until);
+    machines_.host(host).clock_ahead += std::chrono::days(100);
+  }
 }
 
 void Faults::crash(size_t host, Time until) {
   checks_.excuse(host, until);
+  hit_managers(host, until);
   nodes_[host]->kill();
   start_at(host, until);
 }
 
-// A node that has told the leader keeps its lease for 30 s, and needs no excuse within 20 s.
+void Faults::lose_database(size_t host, Time until) {
+  crash(host, until);
+  nodes_[host]->tasks().lose_database();
+}
+
+// A node that restarts keeps its lease for 30 s, and needs no excuse within 20 s.
 void Faults::restart(size_t host, Time until) {
   hit_[host] = true;
   if (until > machines_.now() + 20s) checks_.excuse(host, until);
-  nodes_[host]->stop([this, host, until] { start_at(host, std::max(until, machines_.now())); });
+  nodes_[host]->stop([this, host, until](const Status& announced) {
+    const Time back = std::max(until, machines_.now());
+    if (!announced) stop_unannounced(host, back);
+    start_at(host, back);
+  });
+}
+
+// An upgrade of slow machines: the managers first, and no daemon waits for the one before.
+void Faults::restart_all(size_t, Time) {
+  const Time gap_max = random_.per_mille(500) ? 200ms : 4s;
+  Time time = machines_.now();
+  for (size_t host = 0; host < nodes_.size() && time < end_; ++host) {
+    const Time back = std::min(time + machines_.draw(500ms, 15s), end_);
+    machines_.host(host).disk_slow_until = back + kRecoveryMax;
+    at(time, [this, host, back] {
+      if (hit_[host]) return;
+      machines_.note(What::fault, host, "skepd is stopped");
+      restart(host, back);
+    });
+    time += machines_.draw(0s, gap_max);
+  }
 }
 
 // A single manager's lag stops all leases, also that of its own node. A leader that was replaced
 // meanwhile still answers its own node's heartbeat, until it hears of that.
 void Faults::stall(size_t host, Time until) {
+  hit_managers(host, until);
   if (host != 0 || managers_ > 1) checks_.excuse(host, host < managers_ ? until + 1s : until);
   hit_[host] = machines_.host(host).process->stalled = true;
   at(until, [this, host] {
@@ -134,11 +201,12 @@ void Faults::isolate(size_t host, Time until) {
   }
   const Time length = until - machines_.now();
   // Nodes take seconds to connect again, so a cut soon after another prolongs the same silence.
-  const bool is_new = machines_.now() > isolated_until_ + 5s;
+  const bool is_new = machines_.now() > isolated_until_ + kRecoveryMax;
   const bool noticed = is_new && healthy == nodes_.size() - 1 && healthy >= 2 && length < 8s;
   for (size_t other = 0; other < nodes_.size(); ++other) {
     if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
   }
+  hit_managers(host, until);
   if (host == 0) isolated_until_ = std::max(isolated_until_, until);
   cut_off(host, until);
 }
@@ -158,6 +226,7 @@ void Faults::cut_one_link(size_t host, Time until) {
   const size_t other = random_.below(managers_);
   machines_.note(What::fault, host, "it is the link to " + host_name(other));
   machines_.cut(host, other, until);
+  hit_managers(host, until);
   checks_.excuse(host, until);
   checks_.excuse(other, until);
 }
@@ -170,16 +239,26 @@ void Faults::slow_link(size_t host, Time until) {
   for (size_t other = 0; other < nodes_.size() && !mild; ++other) {
     if (other == host || host < managers_) checks_.excuse(other, until + delay);
   }
+  if (!mild) hit_managers(host, until);
   machines_.host(host).link_delay += delay;
   at(until, [this, host, delay] { machines_.host(host).link_delay -= delay; });
 }
 
 void Faults::stick_disk(size_t host, Time until) {
+  hit_managers(host, until);
   Time& stuck = machines_.host(host).disk_stuck_until;
   stuck = std::max(stuck, until);
 }
 
+// A leader with a full disk hands over.
+void Faults::fill_disk(size_t host, Time until) {
+  if (managers_ > 1) hit_managers(host, until);
+  Time& full = machines_.host(host).disk_full_until;
+  full = std::max(full, until);
+}
+
 void Faults::hand_over(size_t host, Time) {
+  hit_managers(host, machines_.now());
   manager::Manager* const manager = nodes_[host]->manager();
   if (manager) machines_.run(host, [manager] { manager->hand_over(); });
 }

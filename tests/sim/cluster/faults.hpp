@@ -14,6 +14,8 @@ class Faults {
   // The references outlive this object.
   Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers);
 
+  // Before begin(): rolling restarts are the only fault, so no node is ever excused.
+  void only_restart();
   // Causes faults from now on. All are over at `end`, but for a skepd that is still stopping.
   void begin(Time end);
   // After begin(): also stalls or cuts off nodes that have cluster volumes, often beyond their grace.
@@ -30,16 +32,25 @@ class Faults {
 
   void plan_next();
   void cut_off(size_t host, Time until);
+  void switch_off(size_t host, Time until);
+  // A node that could not announce its restart is excused only if a fault other than a restart
+  // also hits a manager (docs/decisions/0095-a-restart-needs-no-leader.md). These note the two.
+  void stop_unannounced(size_t host, Time until);
+  void hit_managers(size_t host, Time until);
 
   void lose_power(size_t host, Time until);
   void crash(size_t host, Time until);
   void restart(size_t host, Time until);
+  void restart_all(size_t host, Time until);
+  void switch_all_off(size_t host, Time until);
+  void lose_database(size_t host, Time until);
   void stall(size_t host, Time until);
   void isolate(size_t host, Time until);
   void flap(size_t host, Time until);
   void cut_one_link(size_t host, Time until);
   void slow_link(size_t host, Time until);
   void stick_disk(size_t host, Time until);
+  void fill_disk(size_t host, Time until);
   void hand_over(size_t host, Time until);
   void kill_containers(size_t host, Time until);
   void lose_registry(size_t host, Time until);
@@ -55,8 +66,10 @@ class Faults {
   std::vector<Kind> kinds_;  // of this run
   Time pause_max_;
   Time end_{};
-  std::vector<bool> hit_;  // by host: its process is stalled, stopping or gone
-  Time isolated_until_{};  // the end of host 0's latest cut
+  std::vector<bool> hit_;                // by host: its process is stalled, stopping or gone
+  Time isolated_until_{};                // the end of host 0's latest cut
+  std::vector<Time> unannounced_until_;  // by host
+  Time managers_hit_until_{};
 };
 
 }  // namespace skep::sim::cluster

@@ -48,6 +48,8 @@ struct Host {
   std::shared_ptr<Process> process;  // null: skepd isn't running
   Time clock_ahead{};                // of its wall clock
   Time disk_stuck_until{};
+  Time disk_slow_until{};
+  Time disk_full_until{};
   Time link_delay{};            // added to each packet, in and out
   std::vector<Time> cut_until;  // for each other host
 };

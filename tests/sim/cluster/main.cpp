@@ -1,22 +1,28 @@
 // skep_sim_cluster, the simulator of whole clusters. See tests/sim/runner.hpp for its arguments.
 //
-// A third of the seeds have cluster volumes. After the word `volumes`, all have.
+// They may follow the word `volumes` or `restarts`, which names a Focus (world.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/world.hpp"
 
 namespace {
 
-template <uint64_t Volumes>
+using skep::sim::cluster::Focus;
+
+template <Focus Chosen>
 skep::sim::RunResult run_world(const skep::sim::RunOptions& options, skep::sim::TraceRing& ring) {
-  return skep::sim::cluster::World(options, ring, Volumes).run();
+  return skep::sim::cluster::World(options, ring, Chosen).run();
 }
 
 }  // namespace
 
 int main(int count, char** words) {
   using namespace skep::sim;
-  const bool all = count > 1 && words[1] == std::string_view("volumes");
-  return run_seeds({all ? "./dev sim cluster volumes" : "./dev sim cluster", /*takes_sqlite=*/false,
-                    What::fault, What::task, all ? &run_world<1000> : &run_world<333>},
-                   count - all, words + all);
+  const std::string word = count > 1 ? words[1] : "";
+  auto* run = &run_world<Focus::none>;
+  if (word == "volumes") run = &run_world<Focus::volumes>;
+  if (word == "restarts") run = &run_world<Focus::restarts>;
+  const bool has_focus = run != &run_world<Focus::none>;
+  const std::string command = "./dev sim cluster" + (has_focus ? " " + word : "");
+  return run_seeds({command.c_str(), /*takes_sqlite=*/false, What::fault, What::task, run},
+                   count - has_focus, words + has_focus);
 }

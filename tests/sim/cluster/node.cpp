@@ -4,6 +4,7 @@
 
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
+#include "daemon/agent/session/announce_restart.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"
@@ -14,7 +15,6 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr raft::Generation kGeneration{1};
-constexpr uint32_t kAwayMs = 30'000;
 
 }  // namespace
 
@@ -137,15 +137,14 @@ void Node::kill() {
   });
 }
 
-void Node::stop(Action stopped) {
+void Node::stop(Stopped stopped) {
   machines_.run(host_, [&] {
     async::spawn(machines_.running()->loop.get_executor(), say_goodbye(std::move(stopped)));
   });
 }
 
-asio::awaitable<void> Node::say_goodbye(Action stopped) {
-  const Status told = co_await session_->away(kAwayMs);
-  if (!told) checks_.excuse(host_, machines_.now());
+asio::awaitable<void> Node::say_goodbye(Stopped stopped) {
+  const Status told = co_await agent::announce_restart(session_);
   session_->stop();
   if (manager_ && !manager_->alone()) {
     const Time end = machines_.now() + 1s;
@@ -154,9 +153,9 @@ asio::awaitable<void> Node::say_goodbye(Action stopped) {
       co_await async::sleep_for(10ms);
     }
   }
-  machines_.after(0s, [this, stopped] {
+  machines_.after(0s, [this, stopped, told] {
     kill();
-    stopped();
+    stopped(told);
   });
 }
 

@@ -16,6 +16,9 @@ namespace skep::sim::cluster {
 
 class Node {
  public:
+  // Receives whether the leader was told of the restart.
+  using Stopped = std::function<void(const Status& announced)>;
+
   // The hosts below `managers` are managers. The references outlive this object.
   Node(Machines& machines, Checks& checks, size_t host, size_t managers);
   ~Node() { kill(); }
@@ -25,7 +28,7 @@ class Node {
   // Ends skepd at once, if it runs.
   void kill();
   // Stops skepd as SIGTERM does, and then calls `stopped`. Requires: it runs until then.
-  void stop(Action stopped);
+  void stop(Stopped stopped);
 
   // Null on a worker, and while skepd isn't running.
   manager::Manager* manager() { return manager_.get(); }
@@ -37,7 +40,7 @@ class Node {
   void start_manager(asio::io_context& loop);
   void start_volumes(asio::io_context& loop);
   void start_session(asio::io_context& loop);
-  asio::awaitable<void> say_goodbye(Action stopped);
+  asio::awaitable<void> say_goodbye(Stopped stopped);
 
   Machines& machines_;
   Checks& checks_;

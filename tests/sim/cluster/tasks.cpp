@@ -54,6 +54,12 @@ void Tasks::kill(uint64_t per_mille) {
   }
 }
 
+void Tasks::lose_database() {
+  for (auto& [id, container] : containers_) {
+    if (container.status.state < TaskState::starting) container.status.state = TaskState::assigned;
+  }
+}
+
 std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
   const TaskState state = container.status.state;
   const model::Task& task = container.assigned.task;

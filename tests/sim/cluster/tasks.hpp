@@ -48,6 +48,8 @@ class Tasks {
 
   // Each started container dies with this chance.
   void kill(uint64_t per_mille);
+  // While skepd is gone: it will find the containers that were started, and prepare the others again.
+  void lose_database();
   // No image can be pulled until then.
   void lose_registry(Time until) { registry_back_ = until; }
 

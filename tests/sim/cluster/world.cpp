@@ -37,11 +37,11 @@ class TraceSink final : public spdlog::sinks::base_sink<spdlog::details::null_mu
 
 }  // namespace
 
-World::World(const RunOptions& options, TraceRing& ring, uint64_t volumes)
+World::World(const RunOptions& options, TraceRing& ring, Focus focus)
     : options_(options),
       random_(options.seed),
       trace_(ring, options.print_trace),
-      has_volumes_(random_.per_mille(volumes)),
+      has_volumes_(focus == Focus::none ? random_.per_mille(333) : focus == Focus::volumes),
       managers_(draw_managers(random_)),
       machines_(
           std::max<size_t>(managers_ + random_.below(managers_ == 1 ? 5 : 3), has_volumes_ ? 3 : 1),
@@ -49,6 +49,7 @@ World::World(const RunOptions& options, TraceRing& ring, uint64_t volumes)
       checks_(machines_),
       users_(machines_, nodes_, checks_, has_volumes_),
       faults_(machines_, nodes_, checks_, managers_) {
+  if (focus == Focus::restarts) faults_.only_restart();
   spdlog::default_logger()->sinks() = {std::make_shared<TraceSink>(checks_)};
   for (size_t host = 0; host < machines_.count(); ++host) {
     machines_.host(host).clock_ahead = machines_.draw(0s, 500ms);

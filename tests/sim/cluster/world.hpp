@@ -11,10 +11,16 @@
 
 namespace skep::sim::cluster {
 
+// What the runs concentrate on.
+enum class Focus : uint8_t {
+  none,      // a third of them have cluster volumes
+  volumes,   // all have
+  restarts,  // the only fault is a rolling restart
+};
+
 class World {
  public:
-  // `volumes` is the chance, per mille, that the run's services have cluster volumes.
-  World(const RunOptions& options, TraceRing& ring, uint64_t volumes);
+  World(const RunOptions& options, TraceRing& ring, Focus focus);
   ~World();
 
   RunResult run();
