@@ -108,6 +108,7 @@ void Checks::check_evictions(const store::View& after) {
     if (!is_down(node) || is_down(before)) return;
     const size_t host = host_of(node->id);
     machines_.note(What::eviction, host, node->status.message);
+    if (after.totals().nodes == 2 && machines_.now() < last_worker_until_) return;
     if (!excused(host)) fail(host_name(host) + " is healthy, and was declared down");
   });
 }

@@ -37,6 +37,9 @@ class Checks {
 
   // The node may be declared down, until a heartbeat that it sends after `until` is answered.
   void excuse(size_t host, Time until);
+  // Until then, a worker may be declared down if users have removed all others: the only manager can't
+  // tell a cut of its own link from the death of its only worker.
+  void excuse_last_worker(Time until) { last_worker_until_ = std::max(last_worker_until_, until); }
   bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
 
   // Call with what a node's session hands to its agent.
@@ -67,6 +70,7 @@ class Checks {
   std::vector<NodeRecord> nodes_;
   std::map<model::ServiceId, ServiceChecks> services_;
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
+  Time last_worker_until_{};
   uint64_t index_ = 0;
   model::WallTime time_;  // the leader's, when it last changed a row
   std::optional<std::string> failure_;

@@ -206,6 +206,7 @@ void Faults::isolate(size_t host, Time until) {
   for (size_t other = 0; other < nodes_.size(); ++other) {
     if (other == host || (host == 0 && managers_ == 1 && !noticed)) checks_.excuse(other, until);
   }
+  if (host == 0 && managers_ == 1) checks_.excuse_last_worker(until + kRecoveryMax);
   hit_managers(host, until);
   if (host == 0) isolated_until_ = std::max(isolated_until_, until);
   cut_off(host, until);

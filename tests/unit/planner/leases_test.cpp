@@ -124,6 +124,15 @@ TEST_CASE("a node with a long lease counts as silent") {
   CHECK(leader.deaths == Deaths{{2, 14400ms}});
 }
 
+TEST_CASE("one silent node expires on time if the other silent ones were removed") {
+  LeaseHolder leader(3);
+  leader.run_until(2s);
+  leader.beating = {0};
+  leader.leases.forget({{1, 2}});
+  leader.run_until(30s);
+  CHECK(leader.deaths == Deaths{{1, 4200ms}});
+}
+
 TEST_CASE("an outage is wide if ten nodes and more than three quarters stay silent") {
   const auto in_wide_outage = [](uint64_t nodes, uint64_t returning) {
     LeaseHolder leader(nodes);
