@@ -121,7 +121,13 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
 
 std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
                                           const VolumeReport& report, WallTime now) {
-  const std::vector<DueStep> all = due_steps(volume);
+  std::vector<DueStep> all = due_steps(volume);
+  // A node also stages before each mount. That is where it meets a fence that took effect late.
+  const VolumeAttachment* own = attachment_of(volume, worker);
+  if (report.outcome == StepOutcome::refused && own && own->state == AttachmentState::attached &&
+      own->driver.fence != VolumeFence::none)
+    all.push_back(
+        {{volume.id, VolumeAction::stage, worker, own->epoch, own->capacity_bytes}, worker});
   const auto due = std::ranges::find(all, report.step, &DueStep::step);
   if (due == all.end() || due->worker != worker) return volume;
   if (report.outcome == StepOutcome::done && report.text.size() > kStepReplyBytesMax) {

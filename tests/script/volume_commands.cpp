@@ -45,6 +45,7 @@ std::optional<Result<std::string>> VolumeScript::act(const std::string& verb, st
   const std::map<std::string, decltype(&VolumeScript::change)> requests = {
       {"driver", &VolumeScript::add_drivers},
       {"volume", &VolumeScript::change},
+      {"refused", &VolumeScript::refuse_mount},
       {"hold", &VolumeScript::hold},
       {"unhold", &VolumeScript::unhold}};
   if (!requests.contains(verb)) return std::nullopt;
@@ -97,6 +98,15 @@ Status VolumeScript::change(store::Draft& draft, std::istream& words) {
     if (key == "availability") read_enum(spec.availability, value, {"active", "pause", "drain"});
   }
   SKEP_TRY(planner::change_volume(draft, asked, world_.ids(), world_.now()));
+  return {};
+}
+
+Status VolumeScript::refuse_mount(store::Draft& draft, std::istream& words) {
+  const store::Row<model::ClusterVolume> volume = store::volume_named(draft, next_word(words));
+  const model::VolumeAttachment& own = *attachment_of(*volume, node(words));
+  const model::VolumeStep step{volume->id, model::VolumeAction::stage, own.node, own.epoch,
+                               own.capacity_bytes};
+  planner::report_volume(draft, own.node, {step, model::StepOutcome::refused}, world_.now());
   return {};
 }
 

@@ -7,6 +7,7 @@
 //   volume rm|forget|release NAME      `forget` is `rm --force`
 //   volume snapshot|rm-snapshot NAME SNAPSHOT
 //   steps [ACTION OUTCOME]             nodes that are up do all steps; ACTION ends so, once a volume
+//   refused NAME NODE                  the storage refuses the stage before a mount
 //   hold NAME NODE read|write|stop     NODE 0: a cluster volume
 //   unhold [NODE]                      ends the last hold; its volumes have moved to NODE
 //   movable NAME FROM TO               lists what a move would take
@@ -31,6 +32,7 @@ class VolumeScript {
  private:
   Status add_drivers(store::Draft& draft, std::istream& words);
   Status change(store::Draft& draft, std::istream& words);
+  Status refuse_mount(store::Draft& draft, std::istream& words);
   Status hold(store::Draft& draft, std::istream& words);
   Status unhold(store::Draft& draft, std::istream& words);
   std::string steps(std::istream& words);

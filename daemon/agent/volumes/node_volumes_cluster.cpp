@@ -148,6 +148,8 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure_staged(std::string nam
   const model::VolumeStep step{volume->id, VolumeAction::stage, own.node, own.epoch,
                                own.capacity_bytes};
   const Result<model::VolumeReport> staged = co_await perform(*volume, step);
+  if (!staged && outcome_of(step.action, staged.error().kind) == model::StepOutcome::refused)
+    queues_.report_refusal(*volume);
   if (!staged) co_return fail(staged.error().within("volume " + name));
   SKEP_CO_TRY(check_holder(name, holder));
   co_return rows_.at(name);

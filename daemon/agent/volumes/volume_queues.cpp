@@ -57,6 +57,19 @@ std::vector<model::DueStep> VolumeQueues::own_steps(model::VolumeId id) const {
   return steps;
 }
 
+void VolumeQueues::report_refusal(const model::ClusterVolume& volume) {
+  const model::VolumeAttachment* own = attachment_of(volume, self_);
+  if (!own) return;  // the node has joined another cluster meanwhile
+  const model::VolumeStep step{volume.id, model::VolumeAction::stage, self_, own->epoch,
+                               own->capacity_bytes};
+  group_.start(send({step, model::StepOutcome::refused}));
+}
+
+asio::awaitable<void> VolumeQueues::send(model::VolumeReport report) {
+  const Status sent = co_await hooks_.report(std::move(report));
+  if (!sent) base::log_debug("agent", "a volume's report is repeated: " + sent.error().message);
+}
+
 asio::awaitable<void> VolumeQueues::run(model::VolumeId id) {
   std::optional<model::DueStep> chosen;
   std::optional<model::VolumeReport> result;  // of `chosen`
@@ -73,8 +86,7 @@ asio::awaitable<void> VolumeQueues::run(model::VolumeId id) {
     if (const auto left = next_at - base::mono_time(); left > left.zero()) {
       co_await changed_.changed_within(left);
     } else if (result) {
-      const Status sent = co_await hooks_.report(*result);
-      if (!sent) base::log_debug("agent", "a volume's report is repeated: " + sent.error().message);
+      co_await send(*result);
       next_at = base::mono_time() + kReportPause;
     } else if (chosen->step.action == model::VolumeAction::confirm_unmount) {
       result = model::VolumeReport{chosen->step};

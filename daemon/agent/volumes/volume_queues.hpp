@@ -47,8 +47,12 @@ class VolumeQueues {
   const model::VolumeAttachment* own_attachment(std::string_view name) const;
   // Whether `user` may mount the volume now. Errors: as model::check_grant().
   Status check_grant(std::string_view name, model::TaskId user) const;
+  // Tells the leader that the storage refused the stage before a mount, so that it lifts the fence.
+  // `volume` is the row that granted the mount. Doesn't wait. If the report is lost, the next mount repeats it.
+  void report_refusal(const model::ClusterVolume& volume);
 
  private:
+  boost::asio::awaitable<void> send(model::VolumeReport report);
   boost::asio::awaitable<void> run(model::VolumeId id);
   std::vector<model::DueStep> own_steps(model::VolumeId id) const;
 

@@ -112,7 +112,9 @@ void Tasks::take(Container& container, TaskState state) {
     if (state != TaskState::starting) break;
     container.awaits_volumes = !volumes_->check_grant(volume.name, task.id);
     if (container.awaits_volumes) return;
-    if (!storage_.mount(host_, *volumes_->find(volume.name), task.id)) state = TaskState::rejected;
+    if (storage_.mount(host_, *volumes_->find(volume.name), task.id)) continue;
+    volumes_->report_refusal(*volumes_->find(volume.name));
+    state = TaskState::rejected;
   }
   // The unmount may come after the report of the end.
   if (status.state > TaskState::running && !task.volumes.empty()) {
