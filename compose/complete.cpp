@@ -80,6 +80,7 @@ Status add_defaults(Node& service, const Scope& scope) {
     if (replicas && replicas.amount != scale.amount)
       return scale.at.refuse("scale and deploy.replicas differ");
     scale.key = replicas.key;
+    scale.was_scale = true;
     replicas = std::move(scale);
   }
   for (const std::string& name : implied_dependencies(service))

@@ -273,6 +273,14 @@ std::set<std::string> local_volumes_in(const Json& spec) {
   return names;
 }
 
+// Services of other stacks may use such a volume too.
+bool mounts_external_volume(const Translator& stack, const Node& service) {
+  return std::ranges::any_of(service["volumes"], [&](const Node& mount) {
+    const Node* volume = stack.project.tree["volumes"].find(mount["source"].text);
+    return volume && (*volume)["external"].is_true();
+  });
+}
+
 }  // namespace
 
 Status translate_mounts(ServiceDraft& service) {
@@ -314,8 +322,9 @@ Status translate_files(Translator& stack) {
   return {};
 }
 
-// On one machine, all tasks that name a volume see the same files. A file that spreads them over
-// nodes was written for Swarm, where each node has its own.
+// On one machine, all tasks that name a volume see the same files. In a swarm each node has its own
+// volume of that name. There we keep only single replicas with the other users of their volume, and
+// only if their constraints don't part them.
 void place_with_volumes(Translator& stack) {
   std::map<std::string, std::set<Json>> constraints;  // of each volume's users
   for (const Json& spec : stack.deploy["Services"]) {
@@ -328,12 +337,12 @@ void place_with_volumes(Translator& stack) {
   for (const Node& node : stack.project.tree["services"]) {
     Json& spec = *next++;
     const std::set<std::string> volumes = local_volumes_in(spec);
-    const bool has_host_port = std::ranges::any_of(
-        node["ports"], [](const Node& port) { return port["mode"].text == "host"; });
-    const bool spread =
-        (node["deploy.replicas"].amount > 1 && (node["deploy.placement"] || has_host_port)) ||
-        std::ranges::any_of(volumes,
-                            [&](const auto& name) { return constraints[name].size() > 1; });
+    const bool may_be_shared =
+        mounts_volume_of_another(stack, node) || mounts_external_volume(stack, node);
+    const bool is_parted = std::ranges::any_of(
+        volumes, [&](const std::string& name) { return constraints[name].size() > 1; });
+    const bool spread = spec["Labels"][model::kWrittenForLabel] == "swarm" &&
+                        (node["deploy.replicas"].amount > 1 || !may_be_shared || is_parted);
     if (volumes.empty() ||
         !spec["Labels"].emplace(std::string(model::kVolumesLabel), spread ? "pin" : "share").second)
       continue;

@@ -244,9 +244,9 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
   if (node["build"]) builds.push_back(build_of(service, image));
   spec["Name"] = stack.fitted(stack.scoped(node.key));
   container["Image"] = labels[kImageLabel] = image;
-  for (const auto step : {&translate_labels, &translate_task, &translate_mode, &translate_restart,
-                          &translate_dependencies, &translate_container, &translate_attachments,
-                          &translate_ports, &translate_mounts})
+  for (const auto step : {&translate_labels, &decide_written_for, &translate_task, &translate_mode,
+                          &translate_restart, &translate_dependencies, &translate_container,
+                          &translate_attachments, &translate_ports, &translate_mounts})
     SKEP_TRY(step(service));
   node.take("profiles");
   node.take("expose");  // all ports are open to a service's networks

@@ -35,6 +35,12 @@ struct ServiceDraft {
   void label(std::string_view name, const std::string& value) const;
 };
 
+// Whether another service of the project mounts one of this service's named volumes, or one of the
+// project's folders to which this service writes.
+bool mounts_volume_of_another(const Translator& stack, const Node& service);
+// Sets the label model::kWrittenForLabel, unless the file does. Never fails.
+Status decide_written_for(ServiceDraft& service);
+
 // Each takes some keys. Errors: invalid.
 Status translate_container(ServiceDraft& service);
 Status translate_networks(Translator& stack);

@@ -43,6 +43,7 @@ struct Node {
   // The decoded value in the API's unit: nanoseconds, bytes, billionths of a CPU, or a plain number.
   std::optional<int64_t> amount{};
   bool was_relative = false;   // a path that has been made absolute
+  bool was_scale = false;      // a `deploy.replicas` that the file gave as `scale`
   mutable bool taken = false;  // the translation has dealt with it and its children
 
   explicit operator bool() const { return kind != Kind::null; }

@@ -275,19 +275,23 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
 }
 
 // The managers know a local volume only once a task has used it. One that was restored or filled
-// beforehand is on some node, and its first task must start there.
+// beforehand is on some node, and its first task must start there. The same holds for the volume of a
+// renamed service, which the managers find by its name only with the label skep.volumes=share.
 Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
-  std::set<std::string> known = {""};
-  for (const Json& home : homes) known.insert(text_at(home, "/Volume"));
+  std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
+  for (const Json& home : homes) users[text_at(home, "/Volume")].insert(text_at(home, "/Service"));
   for (const Json& spec : services) {
-    if (text_at(spec, "/Labels/skep.volumes") != "share") continue;
+    const std::string policy = text_at(spec, "/Labels/skep.volumes");
+    const bool is_single = !(value_at(spec, "/Mode/Replicated/Replicas") > 1);
+    if (policy != "share" && (policy != "pin" || !is_single)) continue;
     for (const Json& mount : array_at(spec, "/TaskTemplate/ContainerSpec/Mounts")) {
       const std::string name = text_at(mount, "/Source");
       const bool is_remote =
           !value_at(mount, "/VolumeOptions/DriverConfig/Options/device").is_null();
-      if (mount["Type"] != "volume" || is_remote || name.find("{{") != name.npos ||
-          !known.insert(name).second)
+      if (mount["Type"] != "volume" || is_remote || name.find("{{") != name.npos || name.empty() ||
+          (policy == "share" && users.contains(name)) ||
+          !users[name].insert(text_at(spec, "/Name")).second)
         continue;
       const Result<VolumeSite> site = find_volume(daemon, {}, name);
       if (!site)

@@ -10,6 +10,7 @@
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -17,9 +18,14 @@ namespace {
 
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
 // skep.api only says what binds get, and binds are refused anyway.
-constexpr std::array kHarmlessLabels = {
-    kProgressDeadlineLabel, kDrainLabel,  kNodeLossGraceLabel, kApiLabel, kAllowLabel,
-    kAddressLabel,          kVolumesLabel};
+constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
+                                        kDrainLabel,
+                                        kNodeLossGraceLabel,
+                                        kApiLabel,
+                                        kAllowLabel,
+                                        kAddressLabel,
+                                        kVolumesLabel,
+                                        std::string_view(kWrittenForLabel)};
 
 }  // namespace
 

@@ -17,6 +17,8 @@ namespace skep::model {
 inline constexpr const char* kStackLabel = "com.docker.stack.namespace";
 // On a version of a stack's config or secret: the name that the deploy gave it.
 inline constexpr const char* kStackFileLabel = "skep.stack.file";
+// Service label: whether its Compose file was written for one "machine" or for a "swarm".
+inline constexpr const char* kWrittenForLabel = "skep.written-for";
 
 // The stack that an object with these labels belongs to; empty if it has none.
 inline std::string stack_name(const Labels& labels) {

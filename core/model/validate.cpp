@@ -44,7 +44,14 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kAllowLabel,
                                              kVolumesLabel,
                                              kAddressLabel,
+                                             std::string_view(kWrittenForLabel),
                                              std::string_view(kDependsOnLabel)};
+
+// Service labels that take one of two values: the name, and then the values.
+constexpr std::array<std::string_view, 3> kChoiceLabels[] = {
+    {kApiLabel, "host", "read"},
+    {kWrittenForLabel, "machine", "swarm"},
+};
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {
   return fail(ErrorKind::invalid, std::string(field) + ": " + std::string(why));
@@ -434,10 +441,11 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(volume_policy(spec));
   SKEP_TRY(parse_dependencies(spec.labels));
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
-  const auto api = spec.labels.find(std::string(kApiLabel));
-  if (api != spec.labels.end() && api->second != "host" && api->second != "read") {
-    return refuse("Labels",
-                  "label '" + api->first + "' is '" + api->second + "'; expected host or read");
+  for (const auto& [name, one, other] : kChoiceLabels) {
+    const auto label = spec.labels.find(std::string(name));
+    if (label == spec.labels.end() || label->second == one || label->second == other) continue;
+    return refuse("Labels", "label '" + label->first + "' is '" + label->second + "'; expected " +
+                                std::string(one) + " or " + std::string(other));
   }
   const ContainerSpec& container = spec.task.container;
   SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));

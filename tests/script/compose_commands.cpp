@@ -48,7 +48,10 @@ class ComposeScript {
     SKEP_TRY_ASSIGN(const compose::Project project, load(file));
     SKEP_TRY_ASSIGN(const compose::Translation result, compose::translate(project, disk_));
     std::string text;
-    for (const std::string& note : result.notes) text += "note: " + note + "\n";
+    const std::string usual_note = plain.notes.at(0).substr(std::string_view("web").size());
+    for (const std::string& note : result.notes) {
+      if (!note.ends_with(usual_note)) text += "note: " + note + "\n";
+    }
     for (const compose::Build& build : result.builds)
       text += "build " + model::join(build.arguments, " ") + "\n";
     Json before = Json::parse(plain.deploy), after = Json::parse(result.deploy);

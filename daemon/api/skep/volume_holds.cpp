@@ -145,6 +145,7 @@ nlohmann::json home_json(const store::View& store, const model::VolumeClaim& cla
   return {{"Volume", claim.volume},
           {"Node", (node ? node->id : claim.node).str()},
           {"Hostname", claim.hostname},
+          {"Service", claim.service},
           {"User", is_used ? claim.service + "." + std::to_string(claim.slot) : ""}};
 }
 

@@ -1,0 +1,72 @@
+// Decides whether a service was written for one machine or for a swarm.
+//
+// The same keys mean different things in the two: three replicas with a named volume share one
+// folder under Compose, and have a folder on each node under `docker stack`. No key says which was
+// meant, so we look for keys that only a swarm reads. The decision is printed, and stored in a label
+// that the file may set itself. Later steps read that label only.
+//
+// The rules: docs/compose.md#one-machine-or-a-swarm
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "compose/translator.hpp"
+#include "core/model/stack.hpp"
+
+namespace skep::compose {
+namespace {
+
+// Compose ignores these. It does read deploy's `replicas`, `resources` and `restart_policy`.
+constexpr const char* kSwarmKeys[] = {"deploy.mode", "deploy.placement", "deploy.update_config",
+                                      "deploy.rollback_config", "deploy.endpoint_mode"};
+
+// What shows that the service was written for a swarm, or "" if nothing does.
+std::string sign_of_swarm(const ServiceDraft& service) {
+  const Node& node = service.node;
+  for (const char* key : kSwarmKeys) {
+    if (node[key]) return key;
+  }
+  for (const Node& port : node["ports"]) {
+    if (port["mode"].text == "host") return "a port in host mode";
+  }
+  for (const Node& use : node["networks"]) {
+    const Node* network = service.stack.project.tree["networks"].find(use.key);
+    if (network && (*network)["driver"].text == "overlay") return "an overlay network";
+  }
+  // Workers that mount their application's volume need its files. A database's replicas don't.
+  const Node& replicas = node["deploy.replicas"];
+  if (replicas.amount > 1 && !replicas.was_scale && !mounts_volume_of_another(service.stack, node))
+    return "deploy.replicas";
+  return "";
+}
+
+}  // namespace
+
+bool mounts_volume_of_another(const Translator& stack, const Node& service) {
+  std::set<std::string> own;
+  for (const Node& mount : service["volumes"]) {
+    const Node& source = mount["source"];
+    if (mount["type"].text == "volume" || (source.was_relative && !mount["read_only"].is_true()))
+      own.insert(source.text);
+  }
+  own.erase("");
+  for (const Node& other : stack.project.tree["services"]) {
+    for (const Node& mount : other["volumes"]) {
+      if (&other != &service && own.contains(mount["source"].text)) return true;
+    }
+  }
+  return false;
+}
+
+Status decide_written_for(ServiceDraft& service) {
+  if (service.labels.contains(model::kWrittenForLabel)) return {};
+  const std::string sign = sign_of_swarm(service);
+  service.label(model::kWrittenForLabel, sign.empty() ? "machine" : "swarm");
+  service.note(sign.empty()
+                   ? "written for one machine; if not, add the label skep.written-for=swarm"
+                   : "written for a swarm, as " + sign +
+                         " shows; if not, add the label skep.written-for=machine");
+  return {};
+}
+
+}  // namespace skep::compose
