@@ -9,6 +9,7 @@
 
 #include "compose/schema.hpp"
 #include "compose/translator.hpp"
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/shared_volumes.hpp"
@@ -273,6 +274,27 @@ std::set<std::string> local_volumes_in(const Json& spec) {
   return names;
 }
 
+// As in Compose, anonymous volumes pass to the next task. A job has no next task, and with start-first two tasks
+// would write to them together. Swarm's users expect a service without named volumes to leave a dead
+// node, so such a service doesn't wait there for its anonymous ones.
+void keep_anonymous_volumes(ServiceDraft& service) {
+  const std::string mode = service.spec["Mode"].begin().key(), label(model::kAnonymousVolumesLabel);
+  if (mode.ends_with("Job") || service.labels.contains(label)) return;
+  if (service.node["deploy.update_config.order"].text == "start-first" ||
+      service.node["deploy.rollback_config.order"].text == "start-first") {
+    return service.note(
+        "with start-first, each task gets new anonymous volumes; name those that hold data");
+  }
+  service.label(label, "keep");
+  const Json& mounts = value_at(service.container, "/Mounts");
+  const auto is_named = [](const Json& mount) {
+    return mount["Type"] == "volume" && !mount.value("Source", "").empty();
+  };
+  if (mode == "Replicated" && service.labels[model::kWrittenForLabel] == "swarm" &&
+      std::none_of(mounts.begin(), mounts.end(), is_named))
+    service.label(model::kVolumesLabel, "move");
+}
+
 // Services of other stacks may use such a volume too.
 bool mounts_external_volume(const Translator& stack, const Node& service) {
   return std::ranges::any_of(service["volumes"], [&](const Node& mount) {
@@ -287,6 +309,7 @@ Status translate_mounts(ServiceDraft& service) {
   const Node& node = service.node;
   for (const Node& mount : node["volumes"]) SKEP_TRY(translate_mount(service, mount));
   for (const Node& entry : node.take("tmpfs")) SKEP_TRY(translate_tmpfs(service, entry));
+  keep_anonymous_volumes(service);
   const auto is_shm = [](const Json& mount) { return mount["Target"] == "/dev/shm"; };
   if (const Json& mounts = value_at(service.container, "/Mounts");
       node["shm_size"] && std::none_of(mounts.begin(), mounts.end(), is_shm))

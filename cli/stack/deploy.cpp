@@ -136,7 +136,6 @@ class StackClient {
       return kInterruptedCode;
     }
     SKEP_TRY(check_still_newest());
-    if (kind == Rollout::Kind::deploy) SKEP_TRY(warn_of_anonymous_volumes());
     const Words& down = rollout.passed_over();
     say("Stack " + name_ + (kind == Rollout::Kind::deploy ? " is up, at" : " is rolled back, as") +
         " revision " + compact(answer_["Revision"]) +
@@ -195,33 +194,6 @@ class StackClient {
                     daemon_.get("/skep/v1/stacks/" + url_escape(name_) + "/history"));
     if (!history.empty() && history.back()["Revision"] == answer_["Revision"]) return {};
     return fail(ErrorKind::cancelled, "stack " + name_ + " was deployed again in the meantime");
-  }
-
-  // Compose hands such a volume to the next container, but a cluster doesn't. Only a running container
-  // shows those of its image.
-  Status warn_of_anonymous_volumes() {
-    for (const Json& change : answer_["Changes"]) {
-      const std::string name = text_at(change, "/Name");
-      if (change["Kind"] != "service" || change["Action"] != "create") continue;
-      SKEP_TRY_ASSIGN(Json tasks, folded_tasks({"service=" + name, "desired-state=running"}));
-      if (text_at(tasks[0], "/Status/State") != "running") continue;
-      const Result<Json> container = daemon_.get(
-          "/containers/" + text_at(tasks[0], "/Status/ContainerStatus/ContainerID") + "/json");
-      if (!container) {
-        say("WARNING: can't look at the volumes of " + name + ": " + container.error().message,
-            stderr);
-        continue;
-      }
-      for (const Json& mount : array_at(*container, "/Mounts")) {
-        const std::string volume = text_at(mount, "/Name");
-        if (volume.size() != 64 || volume.find_first_not_of("0123456789abcdef") != volume.npos)
-          continue;
-        say("WARNING: each new task of " + name + " starts with an empty " +
-                text_at(mount, "/Destination") + "; mount a named volume there to keep its data",
-            stderr);
-      }
-    }
-    return {};
   }
 
   // So that the next deploy doesn't start a database beside the one that is stopping.

@@ -3,7 +3,10 @@
 #include "core/model/local_volumes.hpp"
 
 #include <algorithm>
+#include <cctype>
+#include <cstdio>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/shared_volumes.hpp"
@@ -87,7 +90,42 @@ std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec)
     if (!name.empty() && std::ranges::count(task.volumes, name, &TaskVolume::name) == 0)
       names.push_back(std::move(name));
   }
+  if (!task.slot.node) std::ranges::copy(task.status.anonymous_volumes, std::back_inserter(names));
   return names;
+}
+
+bool keeps_anonymous_volumes(const Labels& service_labels) {
+  static const std::string kLabel(kAnonymousVolumesLabel);
+  const auto label = service_labels.find(kLabel);
+  return label != service_labels.end() && label->second == "keep";
+}
+
+// A global service's slot is its node's id, which changes when the machine joins again.
+std::string anonymous_volume_prefix(const Task& task) {
+  return task.service_name + "." + std::to_string(task.slot.number) + ".anon";
+}
+
+std::string anonymous_volume_name(const std::string& prefix, const std::string& target) {
+  constexpr size_t kPathBytesMax = 28;  // what the longest prefix and the hash leave of a name
+  const std::string path = clean_path(target);
+  std::string shown = path.substr(0, kPathBytesMax);
+  std::ranges::replace_if(
+      shown, [](unsigned char c) { return !std::isalnum(c); }, '-');
+  char hash[10];
+  std::snprintf(hash, sizeof hash, "-%08x", static_cast<uint32_t>(fnv1a(path)));
+  return prefix + shown + hash;
+}
+
+bool is_anonymous_volume_of(const Task& task, const ServiceSpec& spec, std::string_view name) {
+  if (!keeps_anonymous_volumes(spec.labels)) return false;
+  const std::string prefix = anonymous_volume_prefix(task);
+  const auto replaces_it = [&](const Mount& mount) {
+    const bool is_anonymous = mount.type == MountType::volume && mount.source.empty();
+    return !is_anonymous && anonymous_volume_name(prefix, mount.target) == name;
+  };
+  // The dots keep out the volumes of a service whose own name begins with this prefix.
+  return name.starts_with(prefix + "-") && name.find('.', prefix.size()) == name.npos &&
+         std::ranges::none_of(spec.task.container.mounts, replaces_it);
 }
 
 VolumeClaimId claim_id(const Task& task, std::string_view volume) {

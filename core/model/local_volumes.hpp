@@ -40,7 +40,8 @@ std::string mount_text(const std::string& text, const Task& task, const ServiceS
                        const Node* node);
 
 // The names of such volumes that any task of `spec` in the slot of `task` mounts, with templates
-// expanded. Leaves out a name that depends on the task or the node. Empty in a global mode.
+// expanded. Leaves out a name that depends on the task or the node. Empty in a global mode. Of the kept
+// anonymous volumes it has those that `task` has reported; store::slot_volumes() has all.
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
 // The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot

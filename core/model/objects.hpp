@@ -627,6 +627,8 @@ struct TaskStatus {
   // Its named volumes that its node found not to be local (local_volumes.hpp). A mount doesn't
   // show that of a volume which was created beforehand.
   std::vector<std::string> nonlocal_volumes = {};
+  // The names of its local anonymous volumes, if its service keeps them (anonymous_volumes.hpp).
+  std::vector<std::string> anonymous_volumes = {};
   bool operator==(const TaskStatus&) const = default;
 };
 

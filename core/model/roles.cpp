@@ -6,6 +6,7 @@
 #include <array>
 
 #include "core/model/allowed_clients.hpp"
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
@@ -25,6 +26,7 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kAllowLabel,
                                         kAddressLabel,
                                         kVolumesLabel,
+                                        kAnonymousVolumesLabel,
                                         std::string_view(kWrittenForLabel)};
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/local_volumes.hpp"
@@ -51,7 +52,8 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec) {
     return may_be_local(mount) && !mount.read_only;
   };
   if (spec.update && spec.update->order == UpdateOrder::start_first &&
-      std::ranges::any_of(spec.task.container.mounts, writes_locally)) {
+      (keeps_anonymous_volumes(spec.labels) ||
+       std::ranges::any_of(spec.task.container.mounts, writes_locally))) {
     warnings.emplace_back(
         "with the update order start-first, an old and a new task write to the same volume for a "
         "while: a database needs stop-first");

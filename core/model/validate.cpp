@@ -9,6 +9,7 @@
 #include <string>
 
 #include "core/model/allowed_clients.hpp"
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
 #include "core/model/dependencies.hpp"
@@ -43,6 +44,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
                                              kRouterLabel,
                                              kAllowLabel,
                                              kVolumesLabel,
+                                             kAnonymousVolumesLabel,
                                              kAddressLabel,
                                              std::string_view(kWrittenForLabel),
                                              std::string_view(kDependsOnLabel)};
@@ -51,6 +53,7 @@ constexpr std::array kKnownReservedLabels = {kProgressDeadlineLabel,
 constexpr std::array<std::string_view, 3> kChoiceLabels[] = {
     {kApiLabel, "host", "read"},
     {kWrittenForLabel, "machine", "swarm"},
+    {kAnonymousVolumesLabel, "keep", "remove"},
 };
 
 tl::unexpected<Error> refuse(std::string_view field, std::string_view why) {

@@ -35,9 +35,9 @@ SlotState state_of(const store::View& view, const model::Service& service,
 }
 
 bool has_claim(const store::View& view, const Task& task) {
-  return std::ranges::any_of(
-      model::slot_volumes(task, *view.spec_of(task)),
-      [&](const auto& volume) { return view.get(model::claim_id(task, volume)) != nullptr; });
+  return std::ranges::any_of(store::slot_volumes(view, task), [&](const auto& volume) {
+    return view.get(model::claim_id(task, volume)) != nullptr;
+  });
 }
 
 }  // namespace

@@ -33,6 +33,7 @@ bool is_drained(const model::Node& node) {
 
 // Only the node knows whether a bind is a folder. Until it has said otherwise, assume that it is.
 bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
+  if (!task.status.anonymous_volumes.empty()) return true;
   return std::ranges::any_of(spec.task.container.mounts, [&](const model::Mount& mount) {
     if (mount.is_volume()) return !mount.source.empty();
     return mount.type == model::MountType::bind && !mount.read_only &&

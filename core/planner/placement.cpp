@@ -11,6 +11,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
 #include "core/scheduler/scheduler.hpp"
+#include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
 namespace skep::planner {
@@ -142,7 +143,8 @@ void Placement::follow_task(const store::View& view, const store::Replaced<Task>
   Group& group = groups_[key];
   if (group.tasks.empty()) {
     const std::vector<model::Mount>& mounts = view.spec(key)->task.container.mounts;
-    group.goes_anywhere = !after->slot.node && std::ranges::none_of(mounts, &model::may_be_local);
+    group.goes_anywhere = !after->slot.node && std::ranges::none_of(mounts, &model::may_be_local) &&
+                          store::slot_volumes(view, *after).empty();
     group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
   }
   group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);

@@ -12,6 +12,7 @@
 #include "core/identity/renewal.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/model/allowed_clients.hpp"
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/codec/required_level.hpp"
 #include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
@@ -138,6 +139,19 @@ void copy_host_ports(model::ServiceSpec& spec) {
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
   if (!dependencies.empty()) service.waits_for = model::waiting_text(dependencies.front());
+}
+
+// A node may name only volumes of the task's own slot, and only once. `reported` is hostile input.
+std::vector<std::string> anonymous_volumes_of(const store::View& view, const model::Task& task,
+                                              std::vector<std::string> reported) {
+  if (reported.empty() || !task.status.anonymous_volumes.empty())
+    return task.status.anonymous_volumes;
+  reported.resize(std::min(reported.size(), model::kMountsMax));
+  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+  std::erase_if(reported, [&](const std::string& name) {
+    return !model::validate_volume_name(name) || !model::is_anonymous_volume_of(task, *spec, name);
+  });
+  return reported;
 }
 
 }  // namespace
@@ -472,6 +486,8 @@ void report_status(store::Draft& draft, model::NodeId node,
     volumes.resize(std::min(volumes.size(), draft.spec_of(*task)->task.container.mounts.size()));
     for (std::string& name : volumes)
       name.resize(std::min(name.size(), model::kVolumeNameLengthMax));
+    status.anonymous_volumes =
+        anonymous_volumes_of(draft, *task, std::move(status.anonymous_volumes));
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;
     // applied_at is when the task entered this state, so other changes don't reset it.

@@ -6,7 +6,10 @@
 #include <map>
 #include <vector>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
+#include "core/model/mounts.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::planner {
 namespace {
@@ -29,6 +32,10 @@ void update_claim(store::Draft& draft, const std::string& volume,
       std::ranges::find(users, before ? before->node : model::NodeId(), &Task::node);
   const Task& task = at_home == users.end() ? *users.front() : **at_home;
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
+  // A hostile node could report other anonymous volumes for each new task.
+  if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
+      store::slot_claims(draft, task).size() >= model::kMountsMax)
+    return;
   const store::Row<model::Node> node = draft.node(task.node);
   if (at_home != users.end() || !node) return;
   VolumeClaim claim{.id = id,
@@ -51,8 +58,7 @@ bool is_used(const store::View& view, const VolumeClaim& claim) {
   const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
   bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
-    used = used ||
-           std::ranges::count(model::slot_volumes(*task, *view.spec_of(*task)), claim.volume) > 0;
+    used = used || std::ranges::count(store::slot_volumes(view, *task), claim.volume) > 0;
   });
   return used;
 }
@@ -83,7 +89,8 @@ void VolumeClaims::follow(const store::View& view, const store::RowChange& chang
 void VolumeClaims::follow_task(const store::View& view, const Task& task) {
   if (task.status.state < TaskState::starting) return;
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
-  if (spec && std::ranges::any_of(spec->task.container.mounts, &model::may_be_local))
+  if (spec && (model::keeps_anonymous_volumes(spec->labels) ||
+               std::ranges::any_of(spec->task.container.mounts, &model::may_be_local)))
     due_.emplace(task.service, task.slot);
 }
 
@@ -98,7 +105,7 @@ void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
     draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
       const bool runs = task->desired == TaskState::running;
       if (!has_started(*task) || (!runs && task->ended())) return;
-      for (const std::string& volume : model::slot_volumes(*task, *draft.spec_of(*task))) {
+      for (const std::string& volume : store::slot_volumes(draft, *task)) {
         if (runs) {
           users[volume].insert(users[volume].begin(), task);
         } else if (!draft.get(model::claim_id(*task, volume))) {

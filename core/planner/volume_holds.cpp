@@ -104,8 +104,7 @@ std::vector<std::string> companions_of(const store::View& view, const VolumeClai
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   std::vector<std::string> mounted;
   if (service) {
-    mounted = model::slot_volumes(orchestrator::make_task(*service, claim.slot, {}, {}),
-                                  *view.spec_of(*service));
+    mounted = store::slot_volumes(view, orchestrator::make_task(*service, claim.slot, {}, {}));
     if (std::ranges::count(mounted, claim.volume) == 0) return {};
   }
   std::vector<std::string> names;
@@ -265,7 +264,7 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
     }
   }
   for (const store::Row<Task>& task : held_tasks(view, {.volumes = names, .node = from})) {
-    const std::vector<std::string> follows = model::slot_volumes(*task, *view.spec_of(*task));
+    const std::vector<std::string> follows = store::slot_volumes(view, *task);
     if (!task->wanted() || std::ranges::find_first_of(follows, names) != follows.end()) continue;
     return fail(ErrorKind::conflict, "service " + task->service_name +
                                          " has a volume of its own on each node, which can't move");

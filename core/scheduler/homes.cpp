@@ -37,7 +37,7 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 
 std::optional<Home> home_of(const store::View& view, const model::Task& task) {
   Home home;
-  for (const std::string& volume : model::slot_volumes(task, *view.spec_of(task))) {
+  for (const std::string& volume : store::slot_volumes(view, task)) {
     if (store::volume_named(view, volume)) continue;
     const store::Row<model::VolumeClaim> claim = view.get(model::claim_id(task, volume));
     if (!home.claim) home.claim = claim;

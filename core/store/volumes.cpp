@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/volumes.hpp"
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/volume_steps.hpp"
@@ -38,10 +39,34 @@ Row<model::Task> live_task(const View& view, const model::VolumeUser& user) {
   return task && task->wanted() && !task->ended() ? task : nullptr;
 }
 
+std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task) {
+  const model::VolumeClaimId first{{model::claim_id(task, "").bits.high, 0}};
+  std::vector<Row<model::VolumeClaim>> claims;
+  view.walk(first, [&](const Row<model::VolumeClaim>& claim) {
+    if (claim->id.bits.high != first.bits.high) return false;
+    claims.push_back(claim);
+    return true;
+  });
+  return claims;
+}
+
+std::vector<std::string> slot_volumes(const View& view, const model::Task& task) {
+  const Row<model::ServiceSpec> spec = view.spec_of(task);
+  std::vector<std::string> names = model::slot_volumes(task, *spec);
+  if (!model::keeps_anonymous_volumes(spec->labels)) return names;
+  for (const Row<model::VolumeClaim>& claim : slot_claims(view, task)) {
+    if (std::ranges::count(names, claim->volume) == 0 &&
+        model::is_anonymous_volume_of(task, *spec, claim->volume))
+      names.push_back(claim->volume);
+  }
+  return names;
+}
+
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name) {
   const Row<model::ServiceSpec> spec = view.spec_of(task);
   const Row<model::Node> node = view.node(task.node ? task.node : task.slot.node);
   return std::ranges::count(task.volumes, name, &model::TaskVolume::name) > 0 ||
+         model::is_anonymous_volume_of(task, *spec, name) ||
          std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
            return mount.is_volume() &&
                   model::mount_text(mount.source, task, *spec, node.get()) == name;

@@ -21,6 +21,13 @@ bool is_silent(const View& view, model::NodeId node);
 // The user's task, if that is wanted and hasn't ended; else null.
 Row<model::Task> live_task(const View& view, const model::VolumeUser& user);
 
+// The claims of the slot of `task`, also on volumes that it no longer mounts. Walks only those.
+std::vector<Row<model::VolumeClaim>> slot_claims(const View& view, const model::Task& task);
+
+// The names of the local volumes that tie the task to a node: model::slot_volumes(), and the
+// anonymous volumes that earlier tasks of its slot have left to it. Walks the slot's claims.
+std::vector<std::string> slot_volumes(const View& view, const model::Task& task);
+
 // Whether the task mounts a volume of this name, or will as far as is known.
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
@@ -85,6 +86,8 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
   const model::Task& task = assigned.task;
   TaskContainer made{{container_id_of(task.id), model::task_name(task), task.id, *assigned.spec},
                      model::validate_image_reference("image", assigned.spec->container.image)};
+  if (model::keeps_anonymous_volumes(assigned.service_labels))
+    made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
   for (const SpecRewrite rewrite : kSpecRewrites) {
     if (made.usable) made.usable = rewrite(assigned, options, &made.config.spec);
   }

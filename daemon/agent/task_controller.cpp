@@ -56,21 +56,39 @@ bool is_predecessor(const Container& other, const model::Task& task, const Owned
          (owner == owned.end() || !owner->second->is_wanted());
 }
 
+// Requires: the container is prepared, or else the volumes of its image are missing.
+std::vector<model::Mount> mounts_of(const ContainerController& container) {
+  return all_mounts(container.config(), container.config().spec.container.mounts,
+                    parse_image_config(container.stored().image_config));
+}
+
+std::vector<std::string> kept_anonymous_volumes(const ContainerController& container) {
+  const std::string& prefix = container.config().anonymous_volume_prefix;
+  if (prefix.empty()) return {};
+  std::vector<std::string> names;
+  for (const model::Mount& mount : mounts_of(container)) {
+    if (model::may_be_local(mount) && mount.source.starts_with(prefix))
+      names.push_back(mount.source);
+  }
+  return names;
+}
+
 // The old database may still be saving what the new one is about to load. The managers don't wait
 // for a task that they have rejected, given up with its node, or removed with its service.
-Status await_predecessor(const model::Task& task, const model::ContainerSpec& spec,
+Status await_predecessor(const model::Task& task, const std::vector<model::Mount>& mounts,
                          const NodeContext& node) {
   const auto is_written = [](const model::Mount& mount) {
     return !mount.source.empty() && !mount.read_only;
   };
-  if (std::ranges::none_of(spec.mounts, is_written)) return {};
+  if (std::ranges::none_of(mounts, is_written)) return {};
   for (const std::shared_ptr<const Container>& other : node.table.list()) {
     if (other->state != ContainerState::running || !is_predecessor(*other, task, node.owned))
       continue;
-    for (const model::Mount& mount : other->spec.mounts) {
-      if (is_written(mount) && std::ranges::count(spec.mounts, mount.source, &model::Mount::source))
-        return fail(ErrorKind::busy,
-                    "waiting for " + other->name + ", which still uses " + mount.source);
+    for (const ContainerMount& mount : other->mounts) {
+      const std::string& source = mount.name.empty() ? mount.source : mount.name;
+      if (!source.empty() && !mount.read_only &&
+          std::ranges::count(mounts, source, &model::Mount::source))
+        return fail(ErrorKind::busy, "waiting for " + other->name + ", which still uses " + source);
     }
   }
   return {};
@@ -241,6 +259,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   status.local_address = TaskNetworks::local_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
   status.nonlocal_volumes = nonlocal_volumes(container_.config().spec.container, node_.volumes);
+  if (was_prepared()) status.anonymous_volumes = kept_anonymous_volumes(container_);
   status.health_checked = stored_.container.health.has_value();
   if (unwanted()) co_return;
   if (prepared) {
@@ -297,7 +316,7 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
 
 // The ports are opened this late because a task may be prepared beside the one that has them.
 asio::awaitable<Result<int64_t>> TaskController::start() {
-  SKEP_CO_TRY(await_predecessor(stored_.assigned.task, container_.config().spec.container, node_));
+  SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
     SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.networks.open_host_ports(id()));
     show_host_ports();

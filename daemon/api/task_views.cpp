@@ -8,6 +8,7 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/roles.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::api {
 namespace {
@@ -46,12 +47,10 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 
 // Adds a sentence for each volume that the slot left behind when it moved with this task.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
-  const model::VolumeClaimId first{{model::claim_id(task, "").bits.high, 0}};
-  store.walk(first, [&](const store::Row<model::VolumeClaim>& claim) {
+  for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
     if (claim->moved_task == task.id)
       error += (error.empty() ? "" : "; ") + model::move_warning(*claim);
-    return claim->id.bits.high == first.bits.high;
-  });
+  }
 }
 
 }  // namespace

@@ -13,7 +13,7 @@ tasks() { at 1 stack ps -q "$@" | sort; }
 site=$(address 3):8080
 
 said=$(at 1 stack deploy --timeout 4m 2>&1) || fail "$said"
-expect_match 'each new task of notes_cache starts with an empty /data' echo "$said"
+expect_match 'app, cache, migrate, postgres, proxy: written for one machine' echo "$said"
 expect '' eval 'at 1 stack ps --format "{{.Error}}" | tr -d "\n"'  # none started too early
 expect_match '^one .* 1$' web "$site/add"
 expect 1 web "$site/last"  # from the volume that two services share

@@ -4,6 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 import json
 
+import images
 from harness import BUSYBOX, eventually
 
 IDLE = {"image": BUSYBOX, "command": "sleep 600", "stop_signal": "KILL"}
@@ -40,3 +41,31 @@ def test_a_renamed_service_of_a_swarm_file_finds_its_volume(cluster):
     [old] = running(manager, "shop_old")
     deploy(manager, "shop", {"new": service}, ["data"])  # the old service still runs, so its node is the busiest
     assert running(manager, "shop_new")[0]["NodeID"] == old["NodeID"]
+
+
+def test_anonymous_volumes_outlive_a_crash_an_update_and_a_move(cluster):
+    manager = cluster[1]
+    images.push("redis")  # it has the line VOLUME /data
+    redis = {"image": "redis", "user": "root", "volumes": ["/notes"],
+             "deploy": {"restart_policy": {"delay": "1ms"}}}
+    deploy(manager, "app", {"db": redis})
+    tasks = running(manager, "app_db")
+    manager.docker("exec", container(tasks[0]), "sh", "-c", "redis-cli set answer 42 && redis-cli save && echo kept >/notes/a")
+
+    def next_task_has_the_data():
+        tasks.extend(running(manager, "app_db", other_than=tasks))
+        assert manager.docker("exec", container(tasks[-1]), "sh", "-c", "redis-cli get answer; cat /notes/a") == "42\nkept"
+
+    home = cluster.node_of(tasks[0])
+    home.docker("kill", container(tasks[0]))
+    next_task_has_the_data()
+    deploy(manager, "app", {"db": {**redis, "environment": ["A=1"]}})
+    next_task_has_the_data()
+
+    manager.docker("node update --availability drain", home.name)
+    [waiting] = eventually(lambda: manager.tasks("app_db", "pending"))
+    volume = home.docker("volume ls -q -f name=anon-data")
+    assert f"waiting for {home.name} (it is drained)" in waiting["Status"]["Err"]
+    manager.skep("volume move", volume, cluster[home.number % 3 + 1].name)
+    next_task_has_the_data()
+    manager.docker("node update --availability active", home.name)

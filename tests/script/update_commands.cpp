@@ -16,6 +16,7 @@
 //   zone N VALUE                       sets its label "zone"
 //   join | remove N                    adds a node, or removes one by force
 //   files SLOT                         its node reports that the task's binds are no folders
+//   anonymous SLOT PATH|NAME           its node reports an anonymous volume of the task
 //   claims                             lists where the slots have their local volumes
 //   pass DURATION                      advances time
 //   leader                             another manager takes over
@@ -32,6 +33,7 @@
 #include <set>
 #include <sstream>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
@@ -118,6 +120,7 @@ const std::map<std::string, Setting> kSettings = {
      }},
     {"readonly",
      [](ServiceSpec& s, const std::string&) { s.task.container.mounts.at(0).read_only = true; }},
+    {"anonymous", [](ServiceSpec& s, const std::string& v) { s.labels["skep.anonymous-volumes"] = v; }},
     {"volumes", [](ServiceSpec& s, const std::string& v) { s.labels["skep.volumes"] = v; }},
     {"bind",  // rw or ro
      [](ServiceSpec& s, const std::string& v) {
@@ -241,6 +244,7 @@ class UpdateScript {
       return world_->ask([&](store::Draft& draft) { return planner::node_left(draft, node), ""; });
     }
     if (verb == "files") return binds_files_only(slot_of(words));
+    if (verb == "anonymous") return report_anonymous_volume(words);
     if (verb == "join") return world_->join(), "";
     for (const char* known : {"drain", "pause", "activate", "zone", "remove"}) {
       if (verb == known) return change_node(verb, words);
@@ -303,6 +307,23 @@ class UpdateScript {
       for (const auto& task : world_->tasks(service_)) {
         model::TaskStatus status = task->status;
         status.binds_files_only = task->slot == slot;
+        planner::report_status(draft, task->node, {{task->id, status}}, world_->now());
+      }
+      return "";
+    });
+  }
+
+  std::string report_anonymous_volume(std::istream& words) {
+    const model::Slot slot = slot_of(words);
+    std::string volume;
+    words >> volume;
+    return world_->ask([&](store::Draft& draft) {
+      for (const auto& task : world_->tasks(service_)) {
+        if (task->slot != slot || !task->wanted()) continue;
+        if (volume.starts_with('/'))
+          volume = model::anonymous_volume_name(model::anonymous_volume_prefix(*task), volume);
+        model::TaskStatus status = task->status;
+        status.anonymous_volumes = {volume};
         planner::report_status(draft, task->node, {{task->id, status}}, world_->now());
       }
       return "";

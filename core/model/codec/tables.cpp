@@ -527,6 +527,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(holds_addresses);
   SKEP_FIELD(binds_files_only);
   SKEP_FIELD(nonlocal_volumes);
+  SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
   SKEP_FIELD(host_ports);

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"
@@ -61,6 +62,20 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
   request.log_max_bytes = options.log_max_bytes;
   request.log_max_files = options.log_max_files;
   return request;
+}
+
+std::vector<model::Mount> all_mounts(const ContainerConfig& config,
+                                     std::vector<model::Mount> mounts, const ImageConfig& image) {
+  mounts = with_image_volumes(std::move(mounts), image);
+  if (config.anonymous_volume_prefix.empty()) return mounts;
+  for (model::Mount& mount : mounts) {
+    if (mount.type != model::MountType::volume || !mount.source.empty()) continue;
+    mount.source = model::anonymous_volume_name(config.anonymous_volume_prefix, mount.target);
+    // Without a driver's name, the node would first ask all its drivers for this volume.
+    if (!mount.volume) mount.volume.emplace();
+    if (!mount.volume->driver) mount.volume->driver.emplace().name = model::kLocalVolumeDriver;
+  }
+  return mounts;
 }
 
 drivers::ContainerMount runtime_mount(const model::Mount& mount) {

@@ -25,6 +25,8 @@ struct ContainerConfig {
   bool keeps_files = false;  // it can be prepared and started again after it has ended
   std::vector<std::string> own_volumes{};  // named ones that are removed with it, unless in use
   std::string network_of{};  // the id of the container whose namespace it uses; it has none then
+  // If set, its anonymous volumes get names that begin so, and outlive it.
+  std::string anonymous_volume_prefix{};
 };
 
 // The container's hostname: the spec's, or else the first 12 digits of the id.
@@ -36,6 +38,11 @@ std::string container_log_folder(const AgentOptions& options, const std::string&
 drivers::ContainerRequest container_request(const ContainerConfig& config,
                                             const AgentOptions& options,
                                             const std::string& netns_path);
+
+// `mounts`, which are those of the spec in some form, and the volumes of the image. Anonymous volumes
+// that outlive the container have their names.
+std::vector<model::Mount> all_mounts(const ContainerConfig& config,
+                                     std::vector<model::Mount> mounts, const ImageConfig& image);
 
 // Converts a spec mount and normalizes its target. The caller fills in a volume's source.
 drivers::ContainerMount runtime_mount(const model::Mount& mount);

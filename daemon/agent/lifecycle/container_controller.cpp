@@ -201,7 +201,7 @@ Container ContainerController::new_row() const {
   if (row.log_driver.name != "none") {
     row.log_path = current_log_file(container_log_folder(node_.options, id_));
   }
-  row.mounts = node_.volumes.shown_mounts(id_, with_image_volumes(row.spec.mounts, image));
+  row.mounts = node_.volumes.shown_mounts(id_, all_mounts(config(), row.spec.mounts, image));
   shared_.owner.complete_row(row);
   return row;
 }

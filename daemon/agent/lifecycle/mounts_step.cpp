@@ -46,7 +46,7 @@ class MountsStep final : public ContainerStep {
     std::vector<model::Mount> own = wanted();
     SKEP_CO_TRY(co_await make_room_for_socket(&own));
     const std::vector<model::Mount> all =
-        with_image_volumes(own, parse_image_config(container_.stored.image_config));
+        all_mounts(container_.config, own, parse_image_config(container_.stored.image_config));
     for (const model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {

@@ -51,8 +51,8 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow
   if (owned == node_.owned.end()) co_return fail(ErrorKind::not_found, "No such container: " + id);
   const ContainerConfig config = owned->second->config();
   const std::vector<model::Mount> all =
-      with_image_volumes(model::node_mounts(config.spec, node_paths(config, node_.options)),
-                         parse_image_config(owned->second->stored().image_config));
+      all_mounts(config, model::node_mounts(config.spec, node_paths(config, node_.options)),
+                 parse_image_config(owned->second->stored().image_config));
   std::vector<drivers::ContainerMount> mounts;
   for (model::Mount mount : all) {
     drivers::ContainerMount& made = mounts.emplace_back(runtime_mount(mount));

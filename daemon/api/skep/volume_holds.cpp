@@ -138,8 +138,7 @@ asio::awaitable<Result<Response>> plan_move(Context& context, const Request& req
 nlohmann::json home_json(const store::View& store, const model::VolumeClaim& claim) {
   std::vector<std::string> mounted;
   if (const store::Row<model::Service> service = store.service_by_name(claim.service))
-    mounted = model::slot_volumes(orchestrator::make_task(*service, claim.slot, {}, {}),
-                                  *store.spec_of(*service));
+    mounted = store::slot_volumes(store, orchestrator::make_task(*service, claim.slot, {}, {}));
   const bool is_used = std::ranges::count(mounted, claim.volume) > 0;
   const store::Row<model::Node> node = scheduler::node_of(store, claim);
   return {{"Volume", claim.volume},
