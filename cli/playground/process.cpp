@@ -197,8 +197,14 @@ bool wait_until(milliseconds limit, const std::function<bool()>& state) {
 }
 
 std::vector<std::string> plain_environment() {
-  return {"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
-          "LANG=C.UTF-8"};
+  std::vector<std::string> variables = {
+      "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root",
+      "LANG=C.UTF-8"};
+  // These tell a build with sanitizers where to write its findings.
+  for (const std::string name : {"ASAN_OPTIONS", "UBSAN_OPTIONS"}) {
+    if (const char* value = std::getenv(name.c_str())) variables.push_back(name + "=" + value);
+  }
+  return variables;
 }
 
 Result<std::string> run(const std::vector<std::string>& arguments, milliseconds limit) {

@@ -85,7 +85,8 @@ target_link_libraries(runtime-containerd PRIVATE skep_containerd_messages PkgCon
 add_executable(skep-log skep_log/main.c skep_log/attach.c skep_log/children.c skep_log/line.c skep_log/sink.c)
 skep_warnings(skep-log)
 target_compile_definitions(skep-log PRIVATE _GNU_SOURCE)
-target_link_options(skep-log PRIVATE -static-pie)
+target_compile_options(skep-log PRIVATE -fno-sanitize=all)  # sanitizers don't work in a static program
+target_link_options(skep-log PRIVATE -static-pie -fno-sanitize=all)
 find_library(SKEP_STATIC_ZLIB libz.a REQUIRED)
 target_link_libraries(skep-log PRIVATE ${SKEP_STATIC_ZLIB})
 set_target_properties(skep-log PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})

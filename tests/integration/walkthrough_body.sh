@@ -10,6 +10,7 @@ prefix=$SKEP_PLAYGROUND_PREFIX
 scratch=$(mktemp -d)
 export PATH=$command_folder:$PATH DOCKER_CONFIG=$scratch
 heal_limit_ms=5000
+[[ -z ${ASAN_OPTIONS:-} ]] || heal_limit_ms=30000  # a build with sanitizers says nothing about speed
 
 type() {
   local node=$1
