@@ -6,11 +6,16 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
+#include "core/model/printable.hpp"
+#include "sdk/os/json.hpp"
+
 namespace skep::cli {
 namespace {
 
 constexpr const char* kDefaultHost = "unix:///run/skep/skep.sock";
 constexpr std::chrono::milliseconds kNoTimeout{0};
+// With --node, a worker writes the answer. There is room for 200 000 tasks, and for a full /16 network.
+constexpr JsonBounds kAnswerBounds{.values = 20'000'000, .members = 65'536};
 
 Error refusal(const Error& error) {
   return {error.kind, "Error response from daemon: " + error.message};
@@ -34,10 +39,11 @@ Result<Json> Daemon::exchange(Method method, std::string_view path, std::string_
   SKEP_TRY_ASSIGN(const Response response, client_.request(method, path, body, options));
   if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
   if (response.body.empty()) return Json();
-  Json parsed = Json::parse(response.body, nullptr, false);
+  Json parsed = parse_json<Json>(response.body, kAnswerBounds);
   if (parsed.is_discarded()) {
-    return fail(ErrorKind::internal, "the daemon's answer to " + std::string(path) +
-                                         " is not JSON: " + response.body.substr(0, 200));
+    return fail(ErrorKind::internal, "the daemon's answer to " + std::string(path) + " " +
+                                         why_discarded(response.body, kAnswerBounds) + ": " +
+                                         model::printable(response.body.substr(0, 200)));
   }
   return parsed;
 }

@@ -16,6 +16,8 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::cli {
 namespace {
 
@@ -262,7 +264,7 @@ Result<Response> EngineClient::call(Method method, std::string_view path, std::s
 
 Status success_of(const Response& response) {
   if (response.status < 400) return {};
-  const nlohmann::json body = nlohmann::json::parse(response.body, nullptr, false);
+  const nlohmann::json body = parse_json(response.body);
   std::string message;
   if (body.is_object() && body.contains("message") && body["message"].is_string()) {
     message = body["message"].get<std::string>();

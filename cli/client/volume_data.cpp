@@ -14,6 +14,7 @@
 #include "cli/clock.hpp"
 #include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -187,7 +188,7 @@ Result<VolumeRead> read_volume(const VolumeSite& site, const std::string& action
   const FramedStream::Sink take = [&](OutputStream stream, std::string_view bytes) {
     (stream == OutputStream::standard_output ? read.tail : line) += bytes;
     if (!line.ends_with('\n') && line.size() < kNoteBytesMax) return;
-    const Json note = Json::parse(std::exchange(line, ""), nullptr, /*allow_exceptions=*/false);
+    const Json note = parse_json<Json>(std::exchange(line, ""));
     if (note.contains("Warning")) return warn_of(text_at(note, "/Warning"));
     read.bytes = static_cast<uint64_t>(integer_at(note, "/Bytes"));
     read.files = static_cast<uint64_t>(integer_at(note, "/Files"));

@@ -8,6 +8,7 @@
 #include "cli/output/format.hpp"
 #include "cli/values.hpp"
 #include "core/model/time_text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -46,7 +47,7 @@ Result<int> watch(const EventsOptions& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Status printed;
   SKEP_TRY(daemon.stream_lines(Method::get, path, [&](std::string_view text) {
-    const Json event = Json::parse(text, nullptr, false);
+    const Json event = parse_json<Json>(text);
     if (event.is_discarded()) return true;
     std::string line = options.format ? compact(event) : event_line(event);
     if (layout) {

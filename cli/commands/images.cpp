@@ -14,6 +14,7 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -160,7 +161,7 @@ Status pull_image(const Daemon& daemon, const PullOptions& options, const std::s
   PullDisplay display(options.quiet);
   std::string failure;
   const auto show = [&](std::string_view line) {
-    const Json event = Json::parse(line, nullptr, false);
+    const Json event = parse_json<Json>(line);
     if (event.is_discarded()) return true;
     failure = text_at(event, "/errorDetail/message");
     if (failure.empty()) failure = text_at(event, "/error");

@@ -14,6 +14,7 @@
 #include "cli/commands/mount_option.hpp"
 #include "cli/commands/process_options.hpp"
 #include "cli/output/terminal.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -127,7 +128,7 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
     created = daemon.download(path, body, keep);
   }
   SKEP_TRY(created);
-  const Json made = Json::parse(answer, nullptr, false);
+  const Json made = parse_json<Json>(answer);
   for (const Json& warning : array_at(made, "/Warnings")) {
     std::fprintf(stderr, "WARNING: %s\n", text_at(warning, "").c_str());
   }
@@ -144,7 +145,7 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   };
   SKEP_TRY(wait.run(pump));
   text.erase(0, text.find('{'));
-  const Json end = Json::parse(text.substr(0, text.rfind('}') + 1), nullptr, false);
+  const Json end = parse_json<Json>(text.substr(0, text.rfind('}') + 1));
   const std::string trouble = text_at(end, "/Error/Message");
   if (!trouble.empty()) return fail(ErrorKind::unavailable, trouble);
   if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));

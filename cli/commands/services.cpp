@@ -18,6 +18,7 @@
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/rollout.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -57,7 +58,7 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   const Result<Response> answer = daemon.client().call(
       Method::get, "/distribution/" + url_escape(image) + "/json", {}, {.headers = login});
   if (!answer) return fail(answer.error().within("image " + image + " could not be looked up"));
-  const Json found = Json::parse(answer->body, nullptr, /*allow_exceptions=*/false);
+  const Json found = parse_json<Json>(answer->body);
   Json& task = spec["TaskTemplate"];
   if (image.find('@') == std::string::npos) {
     task["ContainerSpec"]["Image"] =

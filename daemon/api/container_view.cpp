@@ -10,6 +10,7 @@
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
 #include "daemon/api/json_text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -308,7 +309,7 @@ void add_plain_members(const agent::PlainRecord& record, Json& json) {
   json["HostConfig"]["RestartPolicy"] =
       Json{{"Name", docker_json::restart_rule_name(record.spec.restart)},
            {"MaximumRetryCount", record.spec.restarts_max}};
-  const Json given = Json::parse(record.spec.as_given, nullptr, false);
+  const Json given = parse_json<Json>(record.spec.as_given);
   if (given.is_object()) json.merge_patch(given);
 }
 

@@ -8,6 +8,8 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::api {
 namespace {
 
@@ -24,7 +26,7 @@ Result<Filters> Filters::parse(const Request& request,
   Filters filters;
   const std::string_view text = request.query_value("filters");
   if (text.empty()) return filters;
-  const nlohmann::json json = nlohmann::json::parse(text, nullptr, false);
+  const nlohmann::json json = parse_json(text);
   if (json.is_null()) return filters;
   if (!json.is_object()) return malformed();
   for (const auto& item : json.items()) {

@@ -4,10 +4,12 @@
 
 #include <nlohmann/json.hpp>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::api {
 
 model::Labels image_labels(const agent::Image& image) {
-  const nlohmann::json config = nlohmann::json::parse(image.config_json, nullptr, false);
+  const nlohmann::json config = parse_json(image.config_json);
   model::Labels labels;
   if (!config.contains("Labels") || !config["Labels"].is_object()) return labels;
   for (const auto& item : config["Labels"].items()) {

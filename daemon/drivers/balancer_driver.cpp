@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "daemon/drivers/numbered_call.hpp"
+#include "sdk/os/json.hpp"
 #include "skep/lb.h"
 
 #define BALANCER_CALL(field) SKEP_OPERATION(SKEP_LB_1, skep_lb_1, field)
@@ -178,7 +179,7 @@ asio::awaitable<Result<BalancerStats>> BalancerDriver::stats(std::string scope) 
 
 asio::awaitable<Status> BalancerDriver::fabric_set(std::string scope, std::string fabric) {
   json request;
-  request["fabric"] = json::parse(fabric, nullptr, /*allow_exceptions=*/false);
+  request["fabric"] = parse_json(fabric);
   const Status set =
       co_await call_with_scope(*plugin_, BALANCER_CALL(fabric_set), scope, std::move(request));
   if (!set && set.error().kind == ErrorKind::unimplemented) co_return Status();

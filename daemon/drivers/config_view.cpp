@@ -4,6 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::drivers {
 namespace {
 
@@ -90,9 +92,9 @@ class Redactor {
 }  // namespace
 
 std::string shown_config(const std::string& config, const std::string& schema) {
-  json shown = json::parse(config, nullptr, false);
+  json shown = parse_json(config);
   if (shown.is_discarded()) return "{}";
-  const json described = json::parse(schema, nullptr, false);
+  const json described = parse_json(schema);
   if (described.is_object()) Redactor(described).hide(shown, described, 0);
   return shown.dump(-1, ' ', false, json::error_handler_t::replace);
 }

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::drivers {
 
@@ -36,7 +37,7 @@ std::set<std::string> find_docker_plugins(const std::vector<std::string>& direct
 
 std::string bridge_config(const std::string& name, const std::vector<std::string>& directories,
                           std::string_view section) {
-  nlohmann::json config = nlohmann::json::parse(section, nullptr, /*allow_exceptions=*/false);
+  nlohmann::json config = parse_json(section);
   if (!config.is_object()) return std::string(section);  // refused when the driver is configured
   config["name"] = name;
   config["directories"] = directories;

@@ -12,6 +12,7 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/drivers/typed_call.hpp"
+#include "sdk/os/json.hpp"
 #include "sdk/schema/json_schema.hpp"
 #include "skep/abi.h"
 
@@ -21,7 +22,7 @@ namespace {
 namespace asio = boost::asio;
 
 Result<json> config_object(const PluginConfig& config) {
-  json document = json::parse(config.config, nullptr, false);
+  json document = parse_json(config.config);
   if (!document.is_object()) {
     return fail(ErrorKind::invalid, "config_rejected: the configuration of plugin " + config.name +
                                         " is not a JSON object; fix it");
@@ -30,10 +31,10 @@ Result<json> config_object(const PluginConfig& config) {
 }
 
 Result<std::string> restore_request(const RestorePlan::Object& object) {
-  json request = json::parse(object.more, nullptr, false);
+  json request = parse_json(object.more);
   if (!request.is_object()) request = json::object();
   request["id"] = object.id;
-  request["handle"] = json::parse(object.handle, nullptr, false);
+  request["handle"] = parse_json(object.handle);
   if (request["handle"].is_discarded()) {
     return fail(ErrorKind::invalid, "the stored handle of " + object.id + " is not valid JSON");
   }

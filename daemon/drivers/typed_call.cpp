@@ -5,16 +5,22 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/base/log.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::drivers {
 
 Status read_document(const Plugin& plugin, std::string_view text,
                      const std::function<void(const json&)>& read) {
+  const auto unreadable = [&](const std::string& why) {
+    return fail(ErrorKind::internal,
+                "driver " + plugin.identity().id + " gave a document that can't be read: " + why);
+  };
+  const json document = parse_json(text);
+  if (document.is_discarded()) return unreadable("it " + why_discarded(text));
   try {
-    read(json::parse(text));
+    read(document);
   } catch (const json::exception& bad) {
-    return fail(ErrorKind::internal, "driver " + plugin.identity().id +
-                                         " gave a document that can't be read: " + bad.what());
+    return unreadable(bad.what());
   }
   return {};
 }

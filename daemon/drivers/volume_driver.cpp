@@ -7,6 +7,7 @@
 
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/typed_call.hpp"
+#include "sdk/os/json.hpp"
 #include "skep/volume.h"
 
 namespace skep::drivers {
@@ -23,7 +24,7 @@ CallOptions with_deadline_of(const host::Operation& operation) {
 // A handle is JSON from the driver. Anything else can't be a valid handle and is omitted.
 void put_handle(json& document, const std::string& handle) {
   if (handle.empty()) return;
-  json value = json::parse(handle, nullptr, false);
+  json value = parse_json(handle);
   if (!value.is_discarded()) document["handle"] = std::move(value);
 }
 
@@ -138,7 +139,8 @@ std::string step_document(const model::ClusterVolume& volume, const model::Volum
   if (step.capacity_bytes > 0) all["capacity_bytes"] = step.capacity_bytes;
   if (const model::VolumeAttachment* one = attachment_of(volume, step.node)) {
     all["node"] = one->driver.storage_node.empty() ? one->node.str() : one->driver.storage_node;
-    if (json::accept(one->context)) all["context"] = json::parse(one->context);
+    json context = parse_json(one->context);
+    if (!context.is_discarded()) all["context"] = std::move(context);
   }
   json document = volume_document(volume.spec.name, {});
   for (const char* member : call_of(step.action).members) {

@@ -15,6 +15,7 @@
 #include "github.com/containerd/containerd/api/services/snapshots/v1/snapshots.pb.h"
 #include "runtime-containerd/child.hpp"
 #include "runtime-containerd/containers.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::containerd {
 
@@ -45,7 +46,7 @@ void report_copy(Copier& copier) {
   std::string text(kCopyAnswerMax, '\0');
   const ssize_t size = pread(copier.answer.get(), text.data(), text.size(), 0);
   text.resize(size > 0 ? static_cast<size_t>(size) : 0);
-  const json answer = json::parse(text, nullptr, false);
+  const json answer = parse_json(text);
   if (!answer.is_object()) return copier.held->fail(SKEP_E_INTERNAL, "skep-copy was killed");
   if (!answer.contains("code")) return copier.held->reply(answer);
   copier.held->fail(answer.at("code").get<int>(), answer.at("message").get<std::string>());
@@ -67,7 +68,7 @@ void Containers::copy(HeldPtr held, const char* action) {
   const std::string id = id_of(job);
   text_of(job, "path");
   const ContainerRecord known = record(id);
-  const json spec = json::parse(known.spec().value());
+  const json spec = parse_json(known.spec().value());
   job["user"] = spec.at("process").at("user");
   job["read_only"] = request_of(known).value("read_only", false);
   job["folder"] = streams_folder(id).string();

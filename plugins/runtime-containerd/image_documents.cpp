@@ -7,8 +7,6 @@
 namespace skep::containerd {
 namespace {
 
-constexpr int kDocumentDepthMax = 32;  // a config has five levels
-
 std::string own_architecture() {
   utsname about{};
   uname(&about);
@@ -23,18 +21,10 @@ std::string own_architecture() {
 }  // namespace
 
 sdk::json parse_document(std::string_view text) {
-  int depth = 0;
-  bool quoted = false;
-  for (size_t at = 0; at < text.size(); ++at) {
-    const char next = text[at];
-    if (next == '\\') ++at;
-    if (next == '"') quoted = !quoted;
-    if (!quoted && (next == ']' || next == '}')) --depth;
-    if (!quoted && (next == '[' || next == '{') && ++depth > kDocumentDepthMax) {
-      throw sdk::Failure(SKEP_E_INVALID, "a document of the image is nested too deeply");
-    }
-  }
-  return sdk::json::parse(text);
+  sdk::json document = parse_json(text, kDocumentBounds);
+  if (!document.is_discarded()) return document;
+  throw sdk::Failure(SKEP_E_INVALID,
+                     "a document of the image " + why_discarded(text, kDocumentBounds));
 }
 
 std::string own_platform() {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "sdk/os/json.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -16,8 +17,10 @@ namespace skep::containerd {
 inline constexpr size_t kDocumentBytesMax = 8u << 20;  // of a manifest or config
 inline constexpr int kIndexDepthMax = 4;               // an index may name an index
 inline constexpr const char* kOciManifestType = "application/vnd.oci.image.manifest.v1+json";
+// Also for a registry's answers. A config has five levels, and two values for each port that it exposes.
+inline constexpr JsonBounds kDocumentBounds{.depth = 32, .values = 300'000};
 
-// Throws json::exception, or Failure(SKEP_E_INVALID) if it is nested too deeply.
+// Throws Failure(SKEP_E_INVALID) if it is malformed or exceeds kDocumentBounds.
 sdk::json parse_document(std::string_view text);
 
 // "linux/amd64"

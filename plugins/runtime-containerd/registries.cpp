@@ -5,9 +5,11 @@
 #include <algorithm>
 
 #include "cri.pb.h"
+#include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/registry_client.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::containerd {
 
@@ -79,7 +81,7 @@ json describe_manifest(RegistryClient& client, const std::string& repository,
   if (object.starts_with("sha256:") && digest != object) {
     throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
   }
-  const json manifest = json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  const json manifest = parse_json(answer.body, kDocumentBounds);
   const json::json_pointer config("/config/digest");
   json platforms = json::array();
   if (manifest.contains("manifests")) {
@@ -87,7 +89,7 @@ json describe_manifest(RegistryClient& client, const std::string& repository,
   } else if (manifest.contains(config) && manifest[config].is_string()) {
     try {
       const std::string path = "/" + repository + "/blobs/" + manifest[config].get<std::string>();
-      const json platform = platform_of(json::parse(client.get(path + query).body, nullptr, false));
+      const json platform = platform_of(parse_json(client.get(path + query).body, kDocumentBounds));
       if (!platform.empty()) platforms.push_back(platform);
     } catch (const Failure&) {
       platforms.clear();  // blobs often come from another, slower server; the digest matters more
@@ -213,8 +215,9 @@ std::vector<RegistryHost> Registries::hosts_of(const std::string& registry) {
                                                                request, options);
   json config;
   for (const auto& entry : status.info()) {
-    if (entry.key() == "config") config = json::parse(entry.value());
+    if (entry.key() == "config") config = parse_json(entry.value());
   }
+  if (config.is_discarded()) throw Failure(SKEP_E_INTERNAL, "containerd's settings can't be read");
   // containerd 2 no longer shows these settings.
   if (!config.contains("registry")) return registry_hosts(kContainerd2Folders, registry);
   json& settings = config["registry"];

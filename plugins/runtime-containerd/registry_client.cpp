@@ -12,7 +12,9 @@
 #include <iterator>
 #include <memory>
 
+#include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/json.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -87,7 +89,7 @@ void throw_unless_ok(const RegistryAnswer& answer, const std::string& url, long 
     throw sdk::Failure(SKEP_E_DENIED, text + ", access denied");
   }
   if (answer.status == 404) throw sdk::Failure(SKEP_E_NOTFOUND, text + ", not found");
-  const sdk::json body = sdk::json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  const sdk::json body = parse_json(answer.body, kDocumentBounds);
   const sdk::json::json_pointer reason("/errors/0/message");
   const bool explains = body.contains(reason) && body[reason].is_string();
   throw sdk::Failure(
@@ -225,7 +227,7 @@ std::string RegistryClient::token_for(const std::string& challenge) const {
                                     ? send({"GET", realm + joint + query}, basic_authorization())
                                     : send({"POST", realm, form}, "");
   throw_unless_ok(answer, realm);
-  const sdk::json document = sdk::json::parse(answer.body, nullptr, /*allow_exceptions=*/false);
+  const sdk::json document = parse_json(answer.body, kDocumentBounds);
   for (const char* name : {"access_token", "token"}) {
     if (!document.contains(name) || !document[name].is_string()) continue;
     const std::string token = document[name];

@@ -9,6 +9,8 @@
 #include <sstream>
 #include <utility>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::containerd {
 
 using sdk::Failure;
@@ -107,7 +109,7 @@ json requested_seccomp_filter(const json& request, std::set<std::string> capabil
   if (uname(&system) != 0) throw Failure(SKEP_E_INTERNAL, "can't read the kernel's version");
   const SeccompTarget target{system.machine, system.release, std::move(capabilities)};
   if (const std::string text = request.value("seccomp_profile", ""); !text.empty()) {
-    const json profile = json::parse(text, nullptr, /*allow_exceptions=*/false);
+    const json profile = parse_json(text);
     if (!profile.is_object()) throw malformed_profile("not a JSON object");
     return seccomp_filter(profile, target);
   }

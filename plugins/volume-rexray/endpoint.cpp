@@ -5,10 +5,13 @@
 #include <filesystem>
 #include <fstream>
 
+#include "sdk/os/json.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::volume_rexray {
 namespace {
+
+constexpr size_t kDiscoveryBytesMax = 64 << 10;  // an address and three paths
 
 // `tcp_scheme` is what tcp:// stands for.
 Endpoint endpoint_at(const std::string& url, const std::string& tcp_scheme,
@@ -36,7 +39,12 @@ Endpoint read_spec(const std::string& file) {
 
 Endpoint read_json(const std::string& file) {
   try {
-    const sdk::json document = sdk::json::parse(std::ifstream(file));
+    std::string text(kDiscoveryBytesMax, '\0');
+    std::ifstream input(file);
+    text.resize(static_cast<size_t>(input.read(text.data(), kDiscoveryBytesMax).gcount()));
+    const sdk::json document = parse_json(text);
+    if (document.is_discarded())
+      throw sdk::Failure(SKEP_E_UNAVAILABLE, file + " can't be read: it " + why_discarded(text));
     const sdk::json tls = document.value("TLSConfig", sdk::json());
     Endpoint endpoint =
         endpoint_at(document.value("Addr", ""), tls.is_null() ? "http" : "https", file);

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "sdk/os/json.hpp"
+
 namespace skep::volume_rexray {
 namespace {
 
@@ -106,7 +108,7 @@ Answer Request::answer() const {
   long status = 0;
   curl_easy_getinfo(easy_.get(), CURLINFO_RESPONSE_CODE, &status);
   Answer answer;
-  answer.document = sdk::json::parse(received_, nullptr, /*allow_exceptions=*/false);
+  answer.document = parse_json(received_);
   // An error is "Err" with any status, or any body with a bad status.
   answer.refusal = answer.text("/Err");
   if (answer.ok() && status != 200) {

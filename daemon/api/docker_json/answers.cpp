@@ -1,17 +1,16 @@
 // Parsing and printing of JSON documents, and small responses that belong to no resource.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <array>
 
 #include "daemon/api/docker_json/tables.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::docker_json {
 namespace {
 
-// Deeper than any API object. Bounds recursion over client input.
-constexpr int kDepthMax = 64;
-// More than any API object has. Each new member is compared with all earlier ones.
-constexpr size_t kMembersMax = 4096;
+// A deploy has ten levels, and a service with all its ports 25 000 values. These bounds are tight,
+// because most bodies are parsed on the event loop, and each value may become a large struct.
+constexpr JsonBounds kBodyBounds{.depth = 16, .values = 100'000, .members = 4096};
 
 }  // namespace
 
@@ -32,25 +31,10 @@ const Json* find_path(const Json& json, std::string_view path) {
 }
 
 Result<Json> parse_document(std::string_view text) {
-  bool too_deep = false;
-  bool too_wide = false;
-  std::array<size_t, kDepthMax + 2> members = {};  // of the open object at each depth, so far
-  const Json::parser_callback_t watch = [&](int depth, Json::parse_event_t event, Json&) {
-    too_deep = too_deep || depth > kDepthMax;
-    if (too_deep || too_wide) return false;
-    const auto at = static_cast<size_t>(depth);
-    if (event == Json::parse_event_t::object_start) members[at + 1] = 0;
-    if (event == Json::parse_event_t::key) too_wide = ++members[at] > kMembersMax;
-    return !too_wide;
-  };
   if (text.empty()) return fail(ErrorKind::invalid, "the body is empty, expected JSON");
-  Json json = Json::parse(text, watch, false);
-  if (too_deep) return fail(ErrorKind::invalid, "the JSON is nested too deeply");
-  if (too_wide) {
-    return fail(ErrorKind::invalid,
-                "an object of the JSON has more than " + std::to_string(kMembersMax) + " members");
-  }
-  if (json.is_discarded()) return fail(ErrorKind::invalid, "the body is not valid JSON");
+  Json json = parse_json<Json>(text, kBodyBounds);
+  if (json.is_discarded())
+    return fail(ErrorKind::invalid, "the body " + why_discarded(text, kBodyBounds));
   return json;
 }
 

@@ -8,6 +8,7 @@
 
 #include "core/model/image_reference.hpp"
 #include "daemon/api/docker_json/tables.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::docker_json {
 namespace {
@@ -56,7 +57,7 @@ Json normalised(model::ServiceSpec spec) {
   }
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();
-  return Json::parse(value_text(spec));
+  return parse_json<Json>(value_text(spec));
 }
 
 }  // namespace

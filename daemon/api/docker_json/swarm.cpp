@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
+#include "sdk/os/json.hpp"
+
 namespace skep::docker_json {
 namespace {
 
@@ -167,7 +169,7 @@ std::string swarm_to_json(const SwarmView& swarm) {
 }
 
 std::string cluster_info_to_json(const SwarmView& swarm) {
-  Json json = Json::parse(value_text(swarm));
+  Json json = parse_json<Json>(value_text(swarm));
   json.erase("JoinTokens");
   return document_text(json);
 }

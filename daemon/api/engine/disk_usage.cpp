@@ -13,6 +13,7 @@
 #include "daemon/api/image_view.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/time_query.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -119,7 +120,7 @@ asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& re
       json["Images"].push_back(std::move(row));
     }
     for (const auto& row : types.contains("container") ? containers : ContainerRows()) {
-      json["Containers"].push_back(Json::parse(summary_to_json(*row, now)));
+      json["Containers"].push_back(parse_json<Json>(summary_to_json(*row, now)));
     }
     text = json_line(json);
     return Status();

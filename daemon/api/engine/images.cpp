@@ -19,6 +19,7 @@
 #include "daemon/api/image_view.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/progress_lines.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -85,7 +86,8 @@ asio::awaitable<Result<Response>> inspect_image(Context& context, const Request&
                                                 Exchange&) {
   SKEP_CO_TRY_ASSIGN(const agent::Image image,
                      co_await context.images.find(request.parameter("name")));
-  Json config = Json::parse(image.config_json, nullptr, false);
+  // An image may have 100 000 labels or ports, and parsing those in order takes quadratic time.
+  Json config = parse_json(image.config_json);
   if (!config.is_object()) config = Json::object();
   if (request.principal.role == Role::read) config.erase("Env");
   Json json = {{"Id", image.id},

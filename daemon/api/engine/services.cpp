@@ -18,6 +18,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/service_specs.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -33,7 +34,7 @@ Result<model::ServiceSpec> requested_spec(const Request& request) {
 // Adds to the JSON object `answer` what the client should show to the user.
 std::string with_warnings(std::string answer, const std::vector<std::string>& warnings) {
   if (warnings.empty()) return answer;
-  nlohmann::json json = nlohmann::json::parse(answer);
+  nlohmann::json json = parse_json(answer);
   json["Warnings"] = warnings;
   return json_text(json);
 }

@@ -12,6 +12,7 @@
 #include "daemon/api/host_facts.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -89,7 +90,7 @@ Json swarm_section(const Context& context) {
   docker_json::SwarmView view;
   view.cluster = *store->cluster();
   view.trust = trust_view(context);
-  swarm["Cluster"] = Json::parse(docker_json::cluster_info_to_json(view));
+  swarm["Cluster"] = parse_json<Json>(docker_json::cluster_info_to_json(view));
   return swarm;
 }
 

@@ -11,6 +11,7 @@
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/remote/forwarding.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -186,7 +187,7 @@ std::string audit_field(std::string_view name, std::string_view value) {
 // The id of the object that a request has created, or nothing.
 std::string created_id(const Response& response) {
   if (response.status != 201) return "";
-  const nlohmann::json made = nlohmann::json::parse(response.body, nullptr, false);
+  const nlohmann::json made = parse_json(response.body);
   for (const char* key : {"ID", "Id", "Name"}) {
     const auto found = made.find(key);
     if (found != made.end() && found->is_string()) return found->get<std::string>();

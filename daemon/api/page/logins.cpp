@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "daemon/agent/identity_text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -97,7 +98,7 @@ std::string Logins::text() const {
 Result<Logins> Logins::parse(std::string_view text) {
   Logins logins;
   try {
-    for (const nlohmann::json& row : nlohmann::json::parse(text)) {
+    for (const nlohmann::json& row : parse_json(text)) {
       const auto role = model::parse_role(row.at("role").get<std::string>());
       if (!role) return fail(ErrorKind::invalid, "a login has an unknown role");
       Login saved{.principal = {.role = *role}};

@@ -13,6 +13,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/page/files.hpp"
 #include "daemon/api/page/page.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -32,7 +33,7 @@ using TextMembers = std::map<std::string, std::string>;
 
 Result<TextMembers> text_members(const Request& request) {
   try {
-    return nlohmann::json::parse(request.body).get<TextMembers>();
+    return parse_json(request.body).get<TextMembers>();
   } catch (const nlohmann::json::exception&) {
     return fail(ErrorKind::invalid, "the body must be a JSON object whose members are strings");
   }

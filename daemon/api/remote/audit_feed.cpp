@@ -8,6 +8,7 @@
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -18,7 +19,7 @@ constexpr size_t kAuditLineBytesMax = 64 * 1024;  // far above the longest event
 Result<Event> parse_audit_event(std::string_view line) {
   Event event{.type = kAuditEvent, .scope = "local"};
   try {
-    const nlohmann::json json = nlohmann::json::parse(line);
+    const nlohmann::json json = parse_json(line);
     json.at("Action").get_to(event.action);
     json.at("Actor").at("ID").get_to(event.id);
     json.at("Actor").at("Attributes").get_to(event.attributes);

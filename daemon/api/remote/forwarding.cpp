@@ -11,6 +11,7 @@
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/slot_name.hpp"
 #include "daemon/api/task_views.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -58,7 +59,7 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   const store::Row<model::Task> present = store->task(task->id);
   if (!present) co_return fail(ErrorKind::not_found, "No such container: " + task->id.str());
-  nlohmann::ordered_json members = nlohmann::ordered_json::parse(
+  nlohmann::ordered_json members = parse_json<nlohmann::ordered_json>(
       docker_json::task_to_json(TaskViews(*store, request.principal.role).of(*present)));
   members.erase("ID");
   members["Status"].emplace("Err", "");  // in this answer, a template fails on a missing member

@@ -22,6 +22,7 @@
 #include "core/model/printable.hpp"
 #include "daemon/api/http/framing.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -193,7 +194,7 @@ asio::awaitable<Result<std::string>> TunnelReply::read_rest(size_t bytes_max) {
 asio::awaitable<Status> TunnelReply::check() {
   if (status() < 400) co_return Status();
   SKEP_CO_TRY_ASSIGN(const std::string body, co_await read_all(kReplyLinesMax));
-  const nlohmann::json json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json json = parse_json(body);
   const auto message = json.find("message");
   const bool told = message != json.end() && message->is_string();
   co_return fail(error_kind_from_http(status()),

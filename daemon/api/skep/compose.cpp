@@ -9,6 +9,7 @@
 #include "compose/translate.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -20,7 +21,7 @@ Result<compose::LoadOptions> parse_compose_request(const std::string& body) {
   const auto malformed = fail(
       ErrorKind::invalid,
       "the body must be a JSON object with the string File, and optionally Name and Variables");
-  const nlohmann::json json = nlohmann::json::parse(body, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json json = parse_json(body);
   if (!json.contains("File")) return malformed;
   for (auto member = json.begin(); member != json.end(); ++member) {
     if (!member->is_string() || !model::is_among(member.key(), "File Name Variables"))
@@ -47,7 +48,7 @@ Result<std::string> translate_compose_request(const std::string& body) {
   SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, disk));
   nlohmann::json json;
   json["Name"] = project.name;
-  json["Deploy"] = nlohmann::json::parse(translation.deploy);
+  json["Deploy"] = parse_json(translation.deploy);
   json["Notes"] = translation.notes;
   return json_text(json);
 }

@@ -9,6 +9,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/netcheck/view_digest.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::netcheck {
 // An unknown word reads as the first.
@@ -57,7 +58,7 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
   netcheck::ViewDigests views;
   netcheck::TableUses tables;
   try {
-    const nlohmann::json json = nlohmann::json::parse(text);
+    const nlohmann::json json = parse_json(text);
     for (const nlohmann::json& one : json.at("findings")) {
       findings.push_back({model::printable(one.at("network").get<std::string>()),
                           model::printable(one.at("text").get<std::string>()),
@@ -79,7 +80,8 @@ Status read_report(const std::string& text, netcheck::NodeReport& into) {
       if (one.contains("evicted")) table.evicted = one.at("evicted").get<int64_t>();
     }
   } catch (const nlohmann::json::exception&) {
-    return fail(ErrorKind::invalid, "the node's report can't be read");
+    return fail(ErrorKind::invalid,
+                "the node is faulty: its report can't be read; see its log, or remove the node");
   }
   into.findings = std::move(findings);
   into.views = std::move(views);

@@ -25,6 +25,7 @@
 #include "daemon/drivers/driver_set.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/plugin_log.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -111,7 +112,7 @@ Json figures(const drivers::Plugin& plugin) {
 
 // Parses a driver-supplied document. Returns null if it is missing or not JSON.
 Json document(const std::string& text) {
-  Json json = Json::parse(text, nullptr, false);
+  Json json = parse_json<Json>(text, {.values = 100'000, .members = 4096});
   return json.is_discarded() ? Json() : json;
 }
 
@@ -174,7 +175,7 @@ asio::awaitable<Result<Response>> set_log_level(Context& context, const Request&
                                                 Exchange&) {
   const std::string name = request.parameter("name");
   SKEP_CO_TRY(described(context, name));
-  const Json body = Json::parse(request.body, nullptr, false);
+  const Json body = parse_json<Json>(request.body);
   if (!body.is_object() || !body.contains("level") || !body.at("level").is_string()) {
     co_return fail(ErrorKind::invalid, "the body must be {\"level\": LEVEL}");
   }

@@ -20,6 +20,7 @@
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -80,7 +81,7 @@ struct ClusterStats {
 
 // Returns false if `body` is malformed.
 bool add_node_stats(const std::string& body, ServiceSums& sums) {
-  const nlohmann::json services = nlohmann::json::parse(body, nullptr, false);
+  const nlohmann::json services = parse_json(body);
   if (!services.is_object()) return false;
   for (const auto& service : services.items()) {
     for (const auto& field : service.value().items()) {

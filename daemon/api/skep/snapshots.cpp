@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/api/context.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -20,7 +21,7 @@ constexpr size_t kPieceBytes = 256 << 10;
 constexpr uint64_t kRestoreMax = uint64_t{4} << 30;  // bytes; a million tasks and their history fit
 
 Result<Json> parse_object(std::string_view text) {
-  Json json = text.empty() ? Json::object() : Json::parse(text, nullptr, false);
+  Json json = text.empty() ? Json::object() : parse_json<Json>(text);
   if (!json.is_object()) return fail(ErrorKind::invalid, "the body is not a JSON object");
   return json;
 }

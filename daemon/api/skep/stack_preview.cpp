@@ -14,6 +14,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/service_specs.hpp"
 #include "daemon/base/random_ids.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -55,8 +56,8 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
        docker_json::spec_differences(without_ids(draft, *old), without_ids(draft, *next))) {
     nlohmann::json& field = json["Fields"].emplace_back();
     field["Path"] = one.path;
-    if (!one.before.empty()) field["Before"] = nlohmann::json::parse(one.before);
-    if (!one.after.empty()) field["After"] = nlohmann::json::parse(one.after);
+    if (!one.before.empty()) field["Before"] = parse_json(one.before);
+    if (!one.after.empty()) field["After"] = parse_json(one.after);
   }
   return json;
 }

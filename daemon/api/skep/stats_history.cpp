@@ -12,6 +12,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::api {
 namespace {
@@ -66,7 +67,7 @@ asio::awaitable<void> add_history(Context& context, const Request& request, mode
     co_return;
   }
   try {
-    for (const auto& [age, cpu, memory] : nlohmann::json::parse(*body).get<HistoryRows>()) {
+    for (const auto& [age, cpu, memory] : parse_json(*body).get<HistoryRows>()) {
       if (age >= UsageHistory::kSteps) continue;
       sum.by_age[age].first += cpu;
       sum.by_age[age].second += memory;

@@ -7,6 +7,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::status {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Vitals, disk_percent, disk_trouble, drift, network_trouble,
@@ -21,7 +22,7 @@ constexpr size_t kVitalsBytesMax = 4096;
 status::Vitals parse_vitals(const Result<std::string>& body) {
   if (!body) return {body.error().message};
   try {
-    return nlohmann::json::parse(*body).get<status::Vitals>();
+    return parse_json(*body).get<status::Vitals>();
   } catch (const nlohmann::json::exception&) {
     return {"its answer is malformed"};
   }

@@ -166,7 +166,7 @@ TEST_CASE("a request object is limited to thousands of members") {
   CHECK(parse_service_spec(labels(1'000)));
   const auto refused = parse_service_spec(labels(500'000));
   REQUIRE_FALSE(refused);
-  CHECK(refused.error().message == "an object of the JSON has more than 4096 members");
+  CHECK(refused.error().message == "the body has an object with more than 4096 members");
 }
 
 TEST_CASE("templates are compared semantically, and the first differing field is named") {

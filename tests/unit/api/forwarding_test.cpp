@@ -233,7 +233,8 @@ TEST_CASE_METHOD(ForwardingWorld,
     return all.at("nodes").at(node).at("findings").at(0).at("text").get<std::string>();
   };
   CHECK(findings(0) == "the node is down");
-  CHECK(findings(1) == "the node's report can't be read");
+  CHECK(findings(1) ==
+        "the node is faulty: its report can't be read; see its log, or remove the node");
   reply = node_says(R"({"findings":[{"network":"","text":"a\nb","state":"present","age_ms":0}]})");
   CHECK(findings(1) == "a\\nb");
   reply = node_says(std::string(1 << 20, ' '));

@@ -1,0 +1,65 @@
+// The one parser for JSON from outside a program: from a client, a node, a driver or a registry.
+//
+// The library parses any depth, but it copies, compares and prints a value by recursion, so a deep
+// one overflows the stack later. A value of three bytes can also take a hundred in memory. So the text
+// is measured first, and nothing is built unless it is within bounds. The caller bounds its length.
+//
+// skep's programs and shipped drivers share this; it isn't part of the contract with drivers.
+// Pure; any thread. See docs/decisions/0085.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <cstdint>
+#include <nlohmann/json_fwd.hpp>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace skep {
+
+// The most that a document may have.
+struct JsonBounds {
+  size_t depth = 64;          // of objects and arrays, as in a request to a driver
+  size_t values = 2'000'000;  // in all; an empty object or array counts twice
+  // Of one object. Set it for ordered_json, which compares each new name with all earlier ones.
+  size_t members = SIZE_MAX;
+};
+
+// The first bound that `text` exceeds, as in "is nested too deeply", or "". It needn't be valid JSON.
+inline std::string json_excess(std::string_view text, const JsonBounds& bounds) {
+  std::vector<size_t> members;  // so far, of each object and array that is open
+  size_t values = 1;
+  bool quoted = false;
+  for (size_t at = 0; at < text.size(); ++at) {
+    const char next = text[at];
+    if (next == '\\') ++at;
+    if (next == '"') quoted = !quoted;
+    if (quoted) continue;
+    const bool opens = next == '[' || next == '{';
+    if (opens) members.push_back(0);
+    if (members.empty()) continue;
+    if (members.size() > bounds.depth) return "is nested too deeply";
+    if ((opens || next == ',') && ++values > bounds.values)
+      return "has more than " + std::to_string(bounds.values) + " values";
+    if (next == ':' && ++members.back() > bounds.members)
+      return "has an object with more than " + std::to_string(bounds.members) + " members";
+    if (next == ']' || next == '}') members.pop_back();
+  }
+  return "";
+}
+
+// Doesn't throw. If `text` is malformed or exceeds `bounds`, the result is_discarded(). Such a value
+// has no type and contains nothing, and its at(), value() and get() throw as for any wrong type.
+template <class Json = nlohmann::json>
+Json parse_json(std::string_view text, const JsonBounds& bounds = {}) {
+  if (!json_excess(text, bounds).empty()) return Json(Json::value_t::discarded);
+  return Json::parse(text, nullptr, /*allow_exceptions=*/false);
+}
+
+// Why parse_json() has discarded `text`, as the end of a sentence: "is not valid JSON".
+inline std::string why_discarded(std::string_view text, const JsonBounds& bounds = {}) {
+  const std::string excess = json_excess(text, bounds);
+  return excess.empty() ? "is not valid JSON" : excess;
+}
+
+}  // namespace skep
