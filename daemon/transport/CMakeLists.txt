@@ -6,7 +6,7 @@ skep_library(skep_pki SOURCES pki.cpp pki_store.cpp
   LINK skep_identity skep_model
   PRIVATE_LINK OpenSSL::Crypto skep_base)
 set(SKEP_HEADERS leader)
-skep_library(skep_frames SOURCES frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
+skep_library(skep_frames SOURCES bounded_message.cpp frame_reader.cpp LINK skep_model skep_identity skep_rpc_proto)
 # All that uses sockets. A library of its own, so that a simulator can link another RpcClient and RpcServer.
 skep_library(skep_rpc
   SOURCES address.cpp connection.cpp connection_slots.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp

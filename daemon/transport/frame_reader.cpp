@@ -3,6 +3,7 @@
 #include "daemon/transport/frame_reader.hpp"
 
 #include "core/model/printable.hpp"
+#include "daemon/transport/bounded_message.hpp"
 
 namespace skep::transport {
 namespace {
@@ -29,8 +30,7 @@ Result<std::optional<rpc::Frame>> FrameReader::next() {
   if (available - kFrameLengthBytes < length) return std::optional<rpc::Frame>();
   rpc::Frame frame;
   const char* body = buffer_.data() + consumed_ + kFrameLengthBytes;
-  if (!frame.ParseFromArray(body, static_cast<int>(length)) ||
-      frame.kind_case() == rpc::Frame::KIND_NOT_SET) {
+  if (!parse_bounded({body, length}, frame) || frame.kind_case() == rpc::Frame::KIND_NOT_SET) {
     broken_ = Error{ErrorKind::invalid, "what arrived isn't a frame of this protocol"};
     return fail(*broken_);
   }

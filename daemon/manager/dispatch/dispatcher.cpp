@@ -22,6 +22,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_log.hpp"
 #include "daemon/manager/dispatch/assignment_streams.hpp"
+#include "daemon/transport/bounded_message.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -226,7 +227,8 @@ asio::awaitable<Result<std::string>> Dispatcher::guests(transport::Caller caller
   const model::NodeId node = caller.identity->node;
   // The whole row is written again.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
-  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::GuestsRequest>(payload));
+  rpc::GuestsRequest request;
+  SKEP_CO_TRY(transport::parse_bounded(payload, request));
   SKEP_CO_TRY(session_of(caller, request.session()));
   std::vector<model::OverlayGuest> wanted;
   for (const proto::OverlayGuest& sent : request.guests()) {
@@ -250,7 +252,8 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
                                                         std::string payload) {
   const model::NodeId node = caller.identity->node;
   SKEP_CO_TRY(co_await pace(node, payload.size()));
-  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::StatusRequest>(payload));
+  rpc::StatusRequest request;
+  SKEP_CO_TRY(transport::parse_bounded(payload, request));
   std::optional<model::NodeDescription> description;
   if (request.has_description()) {
     SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));  // it writes as much
@@ -315,7 +318,8 @@ asio::awaitable<Result<std::string>> Dispatcher::wanted_images(transport::Caller
   const model::NodeId node = caller.identity->node;
   if (!find_session(node)) co_return fail(ErrorKind::precondition, "this node has no session here");
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::images));
-  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::ImageKeys>(payload));
+  rpc::ImageKeys request;
+  SKEP_CO_TRY(transport::parse_bounded(payload, request));
   if (!image_keys_) image_keys_ = image_keys_of_services(queue_.store());
   rpc::ImageKeys reply;
   for (const std::string& key : request.keys()) {
