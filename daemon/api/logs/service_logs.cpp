@@ -9,6 +9,10 @@
 // The tunnels' windows come from one budget, so a stalled client doesn't cost a wide one for each node.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <boost/asio/experimental/awaitable_operators.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/this_coro.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <map>
 #include <utility>
 
@@ -25,7 +29,9 @@ namespace skep::api {
 namespace {
 
 constexpr std::chrono::seconds kLogRetryPause{1};
-constexpr size_t kLogProblemsBytesMax = 4 << 10;  // of the error that names them all
+constexpr std::chrono::seconds kLogOrderWaitMax{10};  // for a silent node; then the others go ahead
+constexpr std::chrono::minutes kLogSilenceMax{5};     // --since may search a large log
+constexpr size_t kLogProblemsBytesMax = 4 << 10;      // of the error that names them all
 
 struct LogSubject {
   model::ServiceId service;
@@ -66,6 +72,24 @@ LogSurvey survey_logs(const store::View& store, const LogSubject& subject) {
 
 asio::awaitable<Status> failed_source(Status failure) {
   co_return failure;
+}
+
+asio::awaitable<void> outlast_silence(LogMerge::Queue& queue) {
+  asio::steady_timer timer(co_await asio::this_coro::executor, kLogOrderWaitMax);
+  co_await timer.async_wait(asio::use_awaitable);
+  queue.go_live();
+  timer.expires_after(kLogSilenceMax);
+  co_await timer.async_wait(asio::use_awaitable);
+}
+
+// Old lines are merged by time, so all nodes' lines wait for this read.
+asio::awaitable<Result<std::optional<std::string>>> read_old_lines(model::NodeId node,
+                                                                   NodeReply& reply,
+                                                                   LogMerge::Queue& queue) {
+  using namespace asio::experimental::awaitable_operators;
+  auto first = co_await (reply.read() || outlast_silence(queue));
+  if (first.index() == 0) co_return std::move(std::get<0>(first));
+  co_return fail(ErrorKind::unavailable, "node " + node.str() + ": no line within 5 minutes");
 }
 
 class ServiceLogFeed final : public LogFeed {
@@ -204,7 +228,8 @@ asio::awaitable<Status> ServiceLogFeed::receive(model::NodeId node, LogMerge::Qu
     Result<std::optional<TaskLine>> next = decoder.next();
     if (!next) co_return fail(next.error().within("node " + node.str()));
     if (!next->has_value()) {
-      SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await reply->read());
+      auto reading = is_live ? reply->read() : read_old_lines(node, *reply, queue);
+      SKEP_CO_TRY_ASSIGN(const std::optional<std::string> piece, co_await std::move(reading));
       if (!piece) co_return Status();
       decoder.feed(*piece);
       continue;
