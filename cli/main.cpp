@@ -4,9 +4,13 @@
 // families; each declares its own grammar, in a file of commands/ that is named after it. New commands
 // are only those of the cluster and those that docker lacks; the rest is left to the docker client.
 // SPDX-License-Identifier: Apache-2.0
+#include <cstdio>
+#include <nlohmann/json.hpp>
+
 #include "cli/commands/commands.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/playground/commands.hpp"
+#include "core/model/printable.hpp"
 
 int main(int argc, char** argv) {
   using namespace skep::cli;
@@ -60,5 +64,11 @@ int main(int argc, char** argv) {
                        "load login logout manifest push save search tag trust");
 
   add_playground_commands(grammar.library_app());
-  return grammar.parse_and_run(argc, argv);
+  try {
+    return grammar.parse_and_run(argc, argv);
+  } catch (const nlohmann::json::exception& wrong) {  // with --node, a worker writes the answer
+    std::fprintf(stderr, "the daemon's answer can't be read: %s\n",
+                 skep::model::printable(wrong.what()).c_str());
+    return 1;
+  }
 }

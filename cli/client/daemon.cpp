@@ -98,6 +98,8 @@ Status Daemon::stream_lines(Method method, std::string_view path,
   };
   SKEP_TRY_ASSIGN(const Response response, client_.stream(method, path, {}, options, sink));
   if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
+  if (pending.size() > kLineBytesMax)
+    return fail(ErrorKind::too_large, "the daemon sent a line of more than 16 MiB");
   if (!pending.empty()) line(pending);
   return {};
 }

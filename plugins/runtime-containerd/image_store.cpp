@@ -30,8 +30,11 @@ void drop_nulls(sdk::json& config) {
 }
 
 Blob blob_of(const sdk::json& descriptor) {
-  return {descriptor.at("digest").get<std::string>(), descriptor.value("size", int64_t{0}),
-          descriptor.value("mediaType", "")};
+  constexpr int64_t kSizeMax = int64_t{1} << 44;  // so that the sum of all blobs can't overflow
+  const int64_t size = descriptor.value("size", int64_t{0});
+  if (size < 0 || size > kSizeMax)
+    throw sdk::Failure(SKEP_E_INVALID, "the image's manifest has a wrong size for a blob");
+  return {descriptor.at("digest").get<std::string>(), size, descriptor.value("mediaType", "")};
 }
 
 }  // namespace

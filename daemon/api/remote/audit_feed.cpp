@@ -27,6 +27,8 @@ Result<Event> parse_audit_event(std::string_view line) {
   } catch (const nlohmann::json::exception& wrong) {
     return fail(ErrorKind::invalid, wrong.what());
   }
+  if (event.time.unix_ns < 0 || event.time.unix_ns == INT64_MAX)
+    return fail(ErrorKind::invalid, "an event has an impossible time");
   return event;
 }
 

@@ -81,13 +81,13 @@ struct ClusterStats {
 
 // Returns false if `body` is malformed.
 bool add_node_stats(const std::string& body, ServiceSums& sums) {
-  const nlohmann::json services = parse_json(body);
-  if (!services.is_object()) return false;
-  for (const auto& service : services.items()) {
-    for (const auto& field : service.value().items()) {
-      if (!field.value().is_number_unsigned()) continue;
-      sums[service.key()][field.key()] += field.value().get<uint64_t>();
+  try {
+    for (const auto& [service, counters] : parse_json(body).get<ServiceSums>()) {
+      ContainerUsage::Counters& sum = sums[service];
+      for (const auto& [name, count] : counters) sum[name] += count;
     }
+  } catch (const nlohmann::json::exception&) {
+    return false;
   }
   return true;
 }
