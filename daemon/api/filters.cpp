@@ -13,10 +13,49 @@
 namespace skep::api {
 namespace {
 
+// Each value is compared with each listed object. A stack has at most 256 services.
+constexpr size_t kFilterValuesMax = 1024;
+// The next three are for all regular expressions of a request together. RE2 parses without a limit,
+// and three bytes such as \pL become 5 KiB.
+constexpr size_t kExpressionBytesMax = 2048;
+constexpr int64_t kExpressionMemoryBytesMax = 4 << 20;  // programs and their caches
+constexpr int kExpressionStepsMax = 10'000;  // at worst, each is taken for each byte of a name
+// Of one expression. It has room for all those steps. Compiling more can take quadratic time.
+constexpr int64_t kProgramBytesMax = 128 << 10;
+
 const std::vector<std::string> kNone;
 
 tl::unexpected<Error> malformed() {
   return fail(ErrorKind::invalid, "filters: expected {\"name\": {\"value\": true}} or lists");
+}
+
+using Expressions = std::vector<std::shared_ptr<const RE2>>;
+
+bool is_expression(const std::string& value) {
+  return value.find_first_of("\\.+*?()|[]{}^$") != std::string::npos;
+}
+
+// Leaves out plain texts and malformed expressions.
+Result<Expressions> compile_expressions(std::vector<std::string> values) {
+  const auto too_complex =
+      fail(ErrorKind::invalid,
+           "filters: the regular expressions are too complex; use fewer or simpler ones");
+  std::erase_if(values, std::not_fn(is_expression));
+  if (joined(values).size() > kExpressionBytesMax) return too_complex;
+  Expressions expressions;
+  int steps = 0;
+  for (const std::string& value : values) {
+    RE2::Options options;
+    options.set_log_errors(false);
+    options.set_max_mem(std::min(kProgramBytesMax, kExpressionMemoryBytesMax / std::ssize(values)));
+    auto expression = std::make_shared<const RE2>(value, options);
+    if (expression->error_code() == RE2::ErrorPatternTooLarge) return too_complex;
+    if (!expression->ok()) continue;
+    steps += expression->ProgramSize();
+    if (steps > kExpressionStepsMax) return too_complex;
+    expressions.push_back(std::move(expression));
+  }
+  return expressions;
 }
 
 }  // namespace
@@ -29,7 +68,11 @@ Result<Filters> Filters::parse(const Request& request,
   const nlohmann::json json = parse_json(text);
   if (json.is_null()) return filters;
   if (!json.is_object()) return malformed();
+  size_t count = 0;
   for (const auto& item : json.items()) {
+    count += item.value().size();
+    if (count > kFilterValuesMax)
+      return fail(ErrorKind::invalid, "filters: more than 1024 values; ask in several requests");
     const std::string& name = item.key();
     if (std::find(known.begin(), known.end(), name) == known.end()) {
       return fail(ErrorKind::invalid, "invalid filter '" + name + "'");
@@ -75,22 +118,18 @@ bool Filters::allows_prefix(std::string_view name, std::string_view value) const
   return allows(name, [&](const std::string& wanted) { return value.starts_with(wanted); });
 }
 
-std::function<bool(std::string_view)> Filters::pattern(std::string_view name) const {
-  if (!has(name)) return [](std::string_view) { return true; };
-  RE2::Options quiet;
-  quiet.set_log_errors(false);
-  auto expressions = std::make_shared<std::vector<std::unique_ptr<const RE2>>>();
-  for (const std::string& value : values(name)) {
-    auto expression = std::make_unique<const RE2>(value, quiet);
-    if (expression->ok()) expressions->push_back(std::move(expression));
-  }
-  return [texts = values(name), expressions](std::string_view value) {
-    return std::find(texts.begin(), texts.end(), value) != texts.end() ||
-           std::any_of(expressions->begin(), expressions->end(), [&](const auto& expression) {
-             const re2::StringPiece piece(value.data(), value.size());
-             return RE2::PartialMatch(piece, *expression);
-           });
-  };
+Result<Filters::Matcher> Filters::pattern(std::string_view name) const {
+  SKEP_TRY_ASSIGN(const Expressions expressions, compile_expressions(values(name)));
+  return Matcher([texts = values(name), expressions](std::string_view value) {
+    const auto has_text = [&](const std::string& text) {
+      return value == text || (value.find(text) != value.npos && !is_expression(text));
+    };
+    const auto has_match = [&](const std::shared_ptr<const RE2>& expression) {
+      return RE2::PartialMatch(re2::StringPiece(value.data(), value.size()), *expression);
+    };
+    return texts.empty() || std::ranges::any_of(texts, has_text) ||
+           std::ranges::any_of(expressions, has_match);
+  });
 }
 
 Result<std::optional<bool>> Filters::truth(std::string_view name) const {

@@ -25,7 +25,9 @@ namespace skep::api {
 
 class Filters {
  public:
-  // `invalid` for bad JSON and "invalid filter 'x'" for a name not in `known`.
+  using Matcher = std::function<bool(std::string_view)>;
+
+  // `invalid` for bad JSON or too many values, and "invalid filter 'x'" for a name not in `known`.
   static Result<Filters> parse(const Request& request,
                                std::initializer_list<std::string_view> known);
 
@@ -39,8 +41,9 @@ class Filters {
   bool allows_prefix(std::string_view name, std::string_view value) const;
   // Returns a reusable matcher. It accepts a value that equals a filter value or contains a match
   // for it as a regular expression (RE2 syntax, as in Go). Matching is linear in the value for any
-  // expression. The matcher may outlive the filters.
-  std::function<bool(std::string_view)> pattern(std::string_view name) const;
+  // expression. The matcher may outlive the filters. Errors: invalid, if the expressions together
+  // would take too much memory or time.
+  Result<Matcher> pattern(std::string_view name) const;
   // Parses "0", "1", "false" or "true"; nullopt if there is no such filter. Errors: invalid, with
   // Docker's message, also if both values are given.
   Result<std::optional<bool>> truth(std::string_view name) const;

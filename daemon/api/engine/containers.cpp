@@ -105,7 +105,7 @@ Result<List> select_containers(std::vector<Row> rows, const Filters& filters,
   const size_t limit = asked && *asked > 0 ? static_cast<size_t>(*asked) : 0;  // 0: none
   const bool all =
       request.query_flag("all") || filters.has("status") || filters.has("exited") || limit > 0;
-  const std::function<bool(std::string_view)> named = filters.pattern("name");
+  SKEP_TRY_ASSIGN(const Filters::Matcher named, filters.pattern("name"));
   std::erase_if(rows, [&](const Row& row) {
     const std::string_view state = container_state(*row);
     return (!all && state != "running" && state != "paused" && state != "restarting") ||

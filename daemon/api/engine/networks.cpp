@@ -105,7 +105,7 @@ Result<List> select_networks(const NetworkSources& sources, const Request& reque
   SKEP_TRY_ASSIGN(const Filters filters, Filters::parse(request, {"driver", "id", "label", "name",
                                                                   "scope", "type", "dangling"}));
   SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
-  const std::function<bool(std::string_view)> named = filters.pattern("name");
+  SKEP_TRY_ASSIGN(const Filters::Matcher named, filters.pattern("name"));
   const auto used = networks_in_use(dangling ? sources.snapshot : nullptr);
   const auto unused = [&](const NetworkView& network) {
     return !predefined(network) && !network.ingress && network.containers.empty() &&

@@ -81,7 +81,7 @@ Result<List> select_volumes(std::vector<agent::Volume> volumes, const store::Vie
   SKEP_TRY_ASSIGN(const Filters filters,
                   Filters::parse(request, {"dangling", "driver", "label", "name"}));
   SKEP_TRY_ASSIGN(const std::optional<bool> dangling, filters.truth("dangling"));
-  const std::function<bool(std::string_view)> named = filters.pattern("name");
+  SKEP_TRY_ASSIGN(const Filters::Matcher named, filters.pattern("name"));
   std::erase_if(volumes, [&](const agent::Volume& volume) {
     const auto is_driver = [&](const std::string& wanted) {
       return model::volume_driver_name(wanted) == volume.driver;

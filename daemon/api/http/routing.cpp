@@ -96,12 +96,16 @@ std::vector<std::string_view> split(std::string_view path) {
 }
 
 Status parse_query(std::string_view text, Request& request) {
+  constexpr size_t kParametersMax = 2048;  // each takes 64 bytes; `save` may name 1000 images
   request.query.clear();
   while (!text.empty()) {
     const size_t end = std::min(text.find('&'), text.size());
     const std::string_view pair = text.substr(0, end);
     text.remove_prefix(std::min(end + 1, text.size()));
     if (pair.empty()) continue;
+    if (request.query.size() == kParametersMax)
+      return fail(ErrorKind::invalid,
+                  "the query has more than 2048 parameters; ask in several requests");
     const size_t equal = std::min(pair.find('='), pair.size());
     std::optional<std::string> key = unescape(pair.substr(0, equal), true);
     std::optional<std::string> value =
