@@ -26,11 +26,13 @@ std::string flaw_of(const FileKind& kind, const FileReference& reference) {
 }
 
 // What is mounted below such a bind appears on the node, and outlives the container there.
-bool is_below_shared_bind(const ContainerSpec& container, const std::string& path) {
-  return std::ranges::any_of(container.mounts, [&](const Mount& mount) {
-    return mount.bind && mount.bind->propagation.ends_with("shared") &&
-           path.starts_with(clean_path(mount.target) + "/");
-  });
+std::vector<std::string> shared_bind_prefixes(const ContainerSpec& container) {
+  std::vector<std::string> prefixes;
+  for (const Mount& mount : container.mounts) {
+    if (mount.bind && mount.bind->propagation.ends_with("shared"))
+      prefixes.push_back(clean_path(mount.target) + "/");
+  }
+  return prefixes;
 }
 
 }  // namespace
@@ -54,6 +56,7 @@ std::optional<uint32_t> owner_number(std::string_view text) {
 Status validate_file_references(const ContainerSpec& container) {
   std::map<std::string, std::string> targets;  // each with what is mounted there
   for (const Mount& mount : container.mounts) targets[clean_path(mount.target)] = "a mount";
+  const std::vector<std::string> shared = shared_bind_prefixes(container);
   for (const FileKind* kind : kFileKinds) {
     const auto refuse = [&](const std::string& why) {
       return fail(ErrorKind::invalid,
@@ -70,10 +73,11 @@ Status validate_file_references(const ContainerSpec& container) {
       if (const std::string flaw = flaw_of(*kind, reference); !flaw.empty()) {
         return refuse(what + " " + flaw);
       }
-      if (is_below_shared_bind(container, target_path(*kind, reference))) {
+      const std::string path = target_path(*kind, reference);
+      if (std::ranges::any_of(shared, [&](const auto& bind) { return path.starts_with(bind); })) {
         return refuse(what + " is below a bind with shared propagation, so the node would see it");
       }
-      const auto [place, is_free] = targets.emplace(target_path(*kind, reference), what);
+      const auto [place, is_free] = targets.emplace(path, what);
       if (is_free) continue;
       return refuse(place->second + " and " + what + " have a conflicting target: " + place->first);
     }

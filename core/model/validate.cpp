@@ -7,6 +7,7 @@
 #include <array>
 #include <cctype>
 #include <string>
+#include <tuple>
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/anonymous_volumes.hpp"
@@ -27,6 +28,7 @@
 #include "core/model/signal.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
+#include "core/model/templates/template.hpp"
 
 namespace skep::model {
 namespace {
@@ -282,10 +284,32 @@ Status validate_log_driver(const LogDriver& driver) {
   return fail(ErrorKind::invalid, "TaskTemplate.LogDriver." + settings.error().message);
 }
 
+// The leader goes through these lists for each node or each task, on its event loop. For preferences,
+// its memory grows with the square of their number.
+Status validate_scheduling_cost(const TaskSpec& task) {
+  const Placement placement = task.placement.value_or(Placement());
+  const auto is_templated = [](const Mount& mount) {
+    return mount.type != MountType::bind && templates::is_template(mount.source);
+  };
+  const std::tuple<const char*, size_t, size_t> lists[] = {
+      {"placement constraints", placement.constraints.size(), 256},
+      {"placement preferences", placement.spread_over.size(), 16},
+      {"platforms", placement.platforms.size(), 256},
+      {"volumes that a template names", std::ranges::count_if(task.container.mounts, is_templated),
+       16}};
+  for (const auto& [noun, count, most] : lists) {
+    if (count > most)
+      return refuse("TaskTemplate",
+                    "more than " + std::to_string(most) + " " + noun + "; use fewer");
+  }
+  return {};
+}
+
 Status validate_task(const TaskSpec& task) {
   if (!task.runtime.empty() && task.runtime != "container") {
     return refuse("TaskTemplate.Runtime", "unknown runtime '" + task.runtime + "'");
   }
+  SKEP_TRY(validate_scheduling_cost(task));
   SKEP_TRY(validate_task_resources(task));
   SKEP_TRY(validate_swap(task));
   SKEP_TRY(validate_attachments(task.networks));

@@ -156,9 +156,9 @@ Json ports_json(const Container& c) {
 
 // Docker writes a set as an object.
 Json keys_json(const std::vector<std::string>& keys, const Json& value) {
-  Json object = Json::object();
-  for (const std::string& key : keys) object[key] = value;
-  return object;
+  std::map<std::string, Json> members;  // a Json would compare each key with all earlier ones
+  for (const std::string& key : keys) members.emplace(key, value);
+  return Json(members);
 }
 
 Json summary(const Container& c, model::WallTime now) {

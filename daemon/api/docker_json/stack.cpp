@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/stack.hpp"
 
+#include <utility>
+
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -11,6 +13,9 @@ template <class Spec, class Parse>
 Status parse_objects(const Json& list, const Path& path, const std::string& noun,
                      std::vector<Spec>& specs, Parse parse) {
   if (!list.is_array()) return wrong_type(path, "a list", list);
+  constexpr size_t kListedMax = 4096;  // far above a stack's limits; an empty spec takes 2 KiB
+  if (list.size() > kListedMax)
+    return fail(ErrorKind::too_large, "this stack has too many " + noun + "s; split it");
   for (const Json& object : list) {
     const Json* name = find_member(object, "Name");
     if (!name || !name->is_string())
@@ -64,7 +69,8 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
     return fail(ErrorKind::invalid, "ResolveImage: must be always, changed or never");
   for (size_t i = 0; i < deploy.change.services.size(); ++i) {
     model::ServiceSpec& spec = deploy.change.services[i];
-    spec.task.registry_auth = logins[spec.name];
+    // Not copied: a name may occur thousands of times, which is only refused later.
+    spec.task.registry_auth = std::exchange(logins[spec.name], "");
     if (!std::holds_alternative<model::Replicated>(spec.mode) ||
         find_path(json["Services"][i], "Mode.Replicated.Replicas"))
       continue;
