@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "core/model/templates/syntax.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::templates {
 namespace {
@@ -25,6 +26,24 @@ Result<Value> field_of(const Value& value, const std::string& name) {
   return fail(ErrorKind::invalid, why);
 }
 
+Status spend_steps(Budget& budget, size_t bytes) {
+  const size_t steps = 1 + bytes / kBytesPerStep;
+  if (steps > budget.steps) return fail(ErrorKind::invalid, "it takes too many steps");
+  budget.steps -= steps;
+  return {};
+}
+
+// About the length of the value as text.
+size_t shown_bytes(const Value& value) {
+  size_t bytes = value.size();
+  if (const List* list = value.list()) {
+    for (const Value& item : *list) bytes += shown_bytes(item);
+  } else if (const Object* object = value.object()) {
+    for (const auto& [key, member] : object->members) bytes += key.size() + shown_bytes(member);
+  }
+  return bytes;
+}
+
 class Printer {
  public:
   Printer(const Value& data, Budget& budget) : variables_(1, data), budget_(budget) {}
@@ -38,12 +57,7 @@ class Printer {
  private:
   enum class Jump : uint8_t { none, leave_loop, next_turn };
 
-  Status spend(size_t bytes) {
-    const size_t steps = 1 + bytes / kBytesPerStep;
-    if (steps > budget_.steps) return fail(ErrorKind::invalid, "it takes too many steps");
-    budget_.steps -= steps;
-    return {};
-  }
+  Status spend(size_t bytes) { return spend_steps(budget_, bytes); }
 
   Status write(const std::string& text) {
     if (text.size() > budget_.output_bytes) {
@@ -71,6 +85,11 @@ class Printer {
     if (term.kind != Term::Kind::call) {
       if (arguments.empty()) return fail(ErrorKind::invalid, term.name + ": expected arguments");
       return arguments.back();
+    }
+    // A list or a map is passed at no cost, but most functions turn all of it into text.
+    for (const Value& argument : arguments) {
+      if ((argument.list() || argument.object()) && !model::is_among(term.name, "index len not"))
+        SKEP_TRY(spend(shown_bytes(argument)));
     }
     Result<Value> result = term.function(arguments);
     if (!result) return fail(ErrorKind::invalid, result.error().within(term.name).message);
@@ -190,6 +209,9 @@ Result<std::string> expand(std::string_view text, const Value& data, const Funct
                            Budget& budget) {
   if (!is_template(text)) return std::string(text);
   SKEP_TRY_ASSIGN(const Template parsed, Template::parse(text, functions));
+  // One text can be expanded many times, and parts that never run are parsed too.
+  if (const Status paid = spend_steps(budget, text.size()); !paid)
+    return fail(error_at(1, paid.error()));
   return parsed.print(data, budget);
 }
 

@@ -135,6 +135,15 @@ TEST_CASE("a template can't take unbounded time, memory or stack") {
   for (const auto& [text, wanted] : rows) CHECK(expanded(text) == "template: line 1: " + wanted);
 }
 
+TEST_CASE("a template pays for text that it only parses, and for a map that it only formats") {
+  CHECK(expanded("{{if 0}}" + repeated("x", 10'000) + "{{end}}", {.steps = 100}) ==
+        "template: line 1: it takes too many steps");
+  const Value labels(Object{Object::Kind::strict_map, {{"a", "1"}, {"b", repeated("x", 10'000)}}});
+  Budget budget{.steps = 100};
+  CHECK(expand(R"({{index . "a"}})", labels, {}, budget).value() == "1");
+  CHECK_FALSE(expand(R"({{printf "%.0v" .}})", labels, {}, budget).has_value());
+}
+
 TEST_CASE("templates that share a budget use it up together") {
   Budget budget{.output_bytes = 5};
   CHECK(expand("{{.Name}}", sample(), {}, budget).has_value());
