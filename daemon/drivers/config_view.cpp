@@ -11,13 +11,16 @@ namespace {
 
 using json = nlohmann::json;
 
-constexpr int kDepthMax = 32;  // for references and nesting; deeper values are hidden
+constexpr int kDepthMax = 32;        // for references and nesting; deeper values are hidden
+constexpr int kVisitsMax = 100'000;  // references can double them at each level
 
 class Redactor {
  public:
   explicit Redactor(const json& root) : root_(root) {}
 
-  void hide(json& value, const json& schema, int depth) const {
+  void hide(json& value, const json& schema, int depth) {
+    if (visits_ == kVisitsMax) return;
+    ++visits_;
     if (!schema.is_object()) return;
     const auto secret = schema.find("secret");
     if (depth > kDepthMax || (secret != schema.end() && *secret == true)) {
@@ -43,6 +46,9 @@ class Redactor {
     if (value.is_array()) hide_items(value, schema, depth);
   }
 
+  // Whether the schema took too many visits, so that secrets may be left.
+  bool gave_up() const { return visits_ == kVisitsMax; }
+
  private:
   const json* referred(const json& schema) const {
     const auto found = schema.find("$ref");
@@ -57,7 +63,7 @@ class Redactor {
     }
   }
 
-  void hide_members(json& value, const json& schema, int depth) const {
+  void hide_members(json& value, const json& schema, int depth) {
     const auto properties = schema.find("properties");
     const auto patterns = schema.find("patternProperties");
     const auto others = schema.find("additionalProperties");
@@ -72,7 +78,7 @@ class Redactor {
     }
   }
 
-  void hide_items(json& value, const json& schema, int depth) const {
+  void hide_items(json& value, const json& schema, int depth) {
     for (const char* what : {"items", "additionalItems", "contains"}) {
       const auto items = schema.find(what);
       if (items == schema.end()) continue;
@@ -87,6 +93,7 @@ class Redactor {
   }
 
   const json& root_;
+  int visits_ = 0;
 };
 
 }  // namespace
@@ -95,7 +102,9 @@ std::string shown_config(const std::string& config, const std::string& schema) {
   json shown = parse_json(config);
   if (shown.is_discarded()) return "{}";
   const json described = parse_json(schema);
-  if (described.is_object()) Redactor(described).hide(shown, described, 0);
+  Redactor redactor(described);
+  redactor.hide(shown, described, 0);
+  if (redactor.gave_up() || !json_excess(schema, {}).empty()) shown = "(hidden)";
   return shown.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 

@@ -66,6 +66,13 @@ TEST_CASE("circular or dangling schema references are harmless") {
   }
 }
 
+TEST_CASE("a schema that is too costly to follow hides everything") {
+  for (const std::string& schema :
+       {std::string(R"({"allOf":[{"$ref":"#"},{"$ref":"#"},{"$ref":"#"},{"$ref":"#"}]})"),
+        R"({"a":)" + std::string(100, '[') + std::string(100, ']') + "}"})
+    CHECK(shown_config(R"({"a":1})", schema) == R"x("(hidden)")x");
+}
+
 TEST_CASE("without a schema everything is shown, except invalid JSON") {
   CHECK(shown_config(R"({"a":1})", "") == R"({"a":1})");
   CHECK(shown_config("no json", "{}") == "{}");
