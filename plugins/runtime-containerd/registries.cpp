@@ -1,11 +1,10 @@
-// Tries a registry's servers in order, and reads the platforms from the manifest.
+// Tries a registry's servers in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/registries.hpp"
 
 #include <algorithm>
 
 #include "cri.pb.h"
-#include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/registry_client.hpp"
 #include "runtime-containerd/text.hpp"
@@ -52,55 +51,6 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
     }
   }
   throw Failure(code, reasons.empty() ? "its hosts.toml allows no server to answer" : reasons);
-}
-
-json platform_of(const json& described) {
-  json platform = json::object();
-  for (const char* name : {"os", "architecture", "variant"}) {
-    if (described.contains(name) && described[name].is_string()) platform[name] = described[name];
-  }
-  return platform;
-}
-
-// An entry without a platform runs anywhere. "unknown" marks an attestation, which is no image.
-json platforms_of_index(const json& entries) {
-  json platforms = json::array();
-  for (const json& entry : entries) {
-    if (!entry.contains("platform")) return json::array();
-    json platform = platform_of(entry["platform"]);
-    if (platform.value("os", "") != "unknown") platforms.push_back(std::move(platform));
-  }
-  return platforms;
-}
-
-// `object` is a tag or a digest. `query` is appended to each path.
-json describe_manifest(RegistryClient& client, const std::string& repository,
-                       const std::string& object, const std::string& query) {
-  const RegistryAnswer answer = client.get("/" + repository + "/manifests/" + object + query);
-  const std::string digest = sha256_digest(answer.body);
-  if (object.starts_with("sha256:") && digest != object) {
-    throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
-  }
-  const json manifest = parse_json(answer.body, kDocumentBounds);
-  const json::json_pointer config("/config/digest");
-  json platforms = json::array();
-  if (manifest.contains("manifests")) {
-    platforms = platforms_of_index(manifest["manifests"]);
-  } else if (manifest.contains(config) && manifest[config].is_string()) {
-    try {
-      const std::string path = "/" + repository + "/blobs/" + manifest[config].get<std::string>();
-      const json platform = platform_of(parse_json(client.get(path + query).body, kDocumentBounds));
-      if (!platform.empty()) platforms.push_back(platform);
-    } catch (const Failure&) {
-      platforms.clear();  // blobs often come from another, slower server; the digest matters more
-    }
-  } else {
-    throw Failure(SKEP_E_UNAVAILABLE, "the registry's answer is not a manifest of schema 2");
-  }
-  return {{"digest", digest},
-          {"media_type", answer.media_type},
-          {"size", answer.body.size()},
-          {"platforms", std::move(platforms)}};
 }
 
 // `progress` gets the number of bytes that were read so far.

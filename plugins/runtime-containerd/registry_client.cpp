@@ -18,6 +18,10 @@
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
+
+using sdk::Failure;
+using sdk::json;
+
 namespace {
 
 constexpr size_t kAnswerBytesMax = 4u << 20;  // containerd's limit for a manifest
@@ -142,6 +146,25 @@ void set_limits(CURL* curl, std::chrono::steady_clock::time_point deadline) {
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kConnectS);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, kSilenceS);
+}
+
+json platform_of(const json& described) {
+  json platform = json::object();
+  for (const char* name : {"os", "architecture", "variant"}) {
+    if (described.contains(name) && described[name].is_string()) platform[name] = described[name];
+  }
+  return platform;
+}
+
+// An entry without a platform runs anywhere. "unknown" marks an attestation, which is no image.
+json platforms_of_index(const json& entries) {
+  json platforms = json::array();
+  for (const json& entry : entries) {
+    if (!entry.contains("platform")) return json::array();
+    json platform = platform_of(entry["platform"]);
+    if (platform.value("os", "") != "unknown") platforms.push_back(std::move(platform));
+  }
+  return platforms;
 }
 
 }  // namespace
@@ -293,6 +316,35 @@ RegistryAnswer RegistryClient::send(const Request& request,
     answer.challenges = headers_named(curl, "WWW-Authenticate");
   }
   return answer;
+}
+
+json describe_manifest(RegistryClient& client, const std::string& repository,
+                       const std::string& object, const std::string& query) {
+  const RegistryAnswer answer = client.get("/" + repository + "/manifests/" + object + query);
+  const std::string digest = sha256_digest(answer.body);
+  if (object.starts_with("sha256:") && digest != object) {
+    throw Failure(SKEP_E_UNAVAILABLE, "the registry's manifest has the digest " + digest);
+  }
+  const json manifest = parse_json(answer.body, kDocumentBounds);
+  const json::json_pointer config("/config/digest");
+  json platforms = json::array();
+  if (manifest.contains("manifests")) {
+    platforms = platforms_of_index(manifest["manifests"]);
+  } else if (manifest.contains(config) && manifest[config].is_string()) {
+    try {
+      const std::string path = "/" + repository + "/blobs/" + manifest[config].get<std::string>();
+      const json platform = platform_of(parse_json(client.get(path + query).body, kDocumentBounds));
+      if (!platform.empty()) platforms.push_back(platform);
+    } catch (const Failure&) {
+      platforms.clear();  // blobs often come from another, slower server; the digest matters more
+    }
+  } else {
+    throw Failure(SKEP_E_UNAVAILABLE, "the registry's answer is not a manifest of schema 2");
+  }
+  return {{"digest", digest},
+          {"media_type", answer.media_type},
+          {"size", answer.body.size()},
+          {"platforms", std::move(platforms)}};
 }
 
 }  // namespace skep::containerd
