@@ -23,13 +23,17 @@ templates::Functions file_functions(const model::ContainerSpec& container,
           return fail(ErrorKind::invalid, "the service has none with that target");
         });
   }
+  // Shared, because a template copies the function for each use.
+  const auto variables = std::make_shared<std::map<std::string_view, std::string_view>>();
+  for (const std::string_view variable : container.env) {
+    const size_t equals = variable.find('=');
+    if (equals != variable.npos)
+      (*variables)[variable.substr(0, equals)] = variable.substr(equals + 1);
+  }
   functions["env"] =
-      templates::text_function([&container](const std::string& name) -> Result<std::string> {
-        std::string value;
-        for (const std::string& variable : container.env) {
-          if (variable.starts_with(name + "=")) value = variable.substr(name.size() + 1);
-        }
-        return value;
+      templates::text_function([variables](const std::string& name) -> Result<std::string> {
+        const auto found = variables->find(name);
+        return std::string(found == variables->end() ? "" : found->second);
       });
   return functions;
 }
