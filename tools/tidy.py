@@ -77,6 +77,13 @@ HEAVY_ALLOWED = {
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
 }
 
+# Files that may use the JSON library's parser. They read what skep or its user has written on the same machine.
+OWN_JSON = "|".join([
+    r"daemon/(agent/agent_db|agent/copies/node_copies|membership/membership_file)\.cpp",
+    r"cli/(playground/\w+|plugin/console_line|client/registry_login)\.cpp",
+    r"plugins/runtime-containerd/(\w+/main|container_create|containers|exec|record|seccomp_default)\.cpp",
+    r"plugins/(volume-local/folders|volume-rexray/records)\.cpp"])
+
 # (pattern, where it is forbidden, exceptions, message)
 EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
@@ -91,6 +98,9 @@ FORBIDDEN_CODE = [
     # Storage has its own seam to the file system, for tests that lose unsynced writes. Staging is inside a volume.
     (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system|archive/staging)\.cpp",
      "make folders with base::make_folder, which states their mode"),
+    # A raw string literal is blank here, and may be parsed.
+    (r"[jJ]son::(parse|sax_parse|accept)\((?!\s*\))", r"(daemon|cli|plugins)/", OWN_JSON,
+     "it has no bounds: use parse_json() of sdk/os/json.hpp"),
     (r"<boost/asio\.hpp>", EVERYWHERE, None, "include only the Asio headers you need"),
     (r"\basio::detached\b", r"daemon/", None, "it drops exceptions: use async::spawn"),
     (r"(\.|->)detach\(\)", EVERYWHERE, None, "a detached thread"),

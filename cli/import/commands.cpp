@@ -15,6 +15,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -251,8 +252,7 @@ class Import {
     for (auto& [name, node] : machines_) {
       Json& label = spec["Labels"][name];
       if (!label.is_null())
-        node["Availability"] =
-            text_at(Json::parse(text_at(label, ""), nullptr, false), "/Availability");
+        node["Availability"] = text_at(parse_json<Json>(text_at(label, "")), "/Availability");
       label = compact(node);
     }
     return record.is_null() ? create("config", spec) : update_spec(skep_, "configs", record, spec);

@@ -8,6 +8,7 @@
 
 #include "core/model/local_volumes.hpp"
 #include "core/model/time_text.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -160,8 +161,7 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
 }
 
 Json import_state(const Json& spec) {
-  const Json state =
-      Json::parse(text_at(spec, std::string("/Labels/") + kImportName), nullptr, false);
+  const Json state = parse_json<Json>(text_at(spec, std::string("/Labels/") + kImportName));
   return state.is_object() ? state : Json();
 }
 

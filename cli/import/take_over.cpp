@@ -10,6 +10,7 @@
 #include "cli/client/program.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/terminal.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -55,7 +56,7 @@ class TakeOver {
     if (!assured.lost.empty()) SKEP_TRY(forget(assured.lost));
     SKEP_TRY(copy_volumes());
     if (taken_.insert(host_).second) {
-      const Json before = Json::parse(machines_.value(host_, ""), nullptr, false);
+      const Json before = parse_json<Json>(machines_.value(host_, ""));
       // A copy can take hours, and the node's version changes meanwhile.
       SKEP_TRY_ASSIGN(node_, skep_.get("/nodes/" + text_at(node_, "/ID")));
       Json spec = node_["Spec"];

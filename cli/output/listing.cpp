@@ -7,6 +7,7 @@
 
 #include "cli/output/format.hpp"
 #include "cli/output/table.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -51,7 +52,7 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
   }
   if (format == "json") {
     // Keys are sorted by name as in docker, not in column order.
-    for (const Json& row : rows) put(nlohmann::json::parse(compact(row)).dump() + "\n");
+    for (const Json& row : rows) put(parse_json(compact(row)).dump() + "\n");
     return {};
   }
   const bool as_table = format.starts_with("table ");

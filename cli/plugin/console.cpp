@@ -26,6 +26,7 @@
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -120,7 +121,7 @@ std::string code_word(skep_status status) {
 }
 
 std::string pretty(const std::string& document) {
-  const Json parsed = Json::parse(document, nullptr, false);
+  const Json parsed = parse_json<Json>(document);
   return parsed.is_discarded() ? document : indented(parsed);
 }
 

@@ -5,12 +5,13 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/json.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
 
 Json parsed(std::string_view text) {
-  Json document = Json::parse(text, nullptr, false);
+  Json document = parse_json<Json>(text);
   return document.is_object() ? document : Json::object();
 }
 
@@ -43,7 +44,7 @@ void ObjectBook::saw(const host::Operation& operation, std::string_view request_
 std::vector<std::string> ObjectBook::restore_requests() const {
   std::vector<std::string> requests;
   for (const auto& [id, object] : objects_) {
-    Json request = {{"id", id}, {"handle", Json::parse(object.handle)}};
+    Json request = {{"id", id}, {"handle", parse_json<Json>(object.handle)}};
     if (object.holders) {
       request["holders"] = object.holders->empty() ? Json::array() : Json(*object.holders);
     }

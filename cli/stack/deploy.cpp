@@ -21,6 +21,7 @@
 #include "cli/values.hpp"
 #include "compose/translate.hpp"
 #include "core/model/stack.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
@@ -290,7 +291,7 @@ Result<int> deploy_project(const DeployOptions& options, const Words& words,
   SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
   for (const std::string& note : translation.notes) say("note: " + note, stderr);
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  Json body = Json::parse(translation.deploy), logins;
+  Json body = parse_json<Json>(translation.deploy), logins;
   for (const Json& spec : body["Services"]) {
     SKEP_TRY_ASSIGN(logins[text_at(spec, "/Name")],
                     login_for(options, text_at(spec, "/TaskTemplate/ContainerSpec/Image")));

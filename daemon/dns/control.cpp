@@ -8,6 +8,8 @@
 #include <nlohmann/json.hpp>
 #include <system_error>
 
+#include "sdk/os/json.hpp"
+
 template <>
 struct nlohmann::adl_serializer<skep::model::Ipv4> {
   static void to_json(json& out, skep::model::Ipv4 address) { out = address.bits; }
@@ -59,7 +61,7 @@ std::string encode_command(const Command& command) {
 
 Result<Command> decode_command(std::string_view line) {
   try {
-    const json parsed = json::parse(line);
+    const json parsed = parse_json(line);
     return command_of(parsed.at(0).get<std::string>(), parsed.at(1));
   } catch (const json::exception& error) {
     return fail(ErrorKind::invalid, error.what());
@@ -74,7 +76,9 @@ std::string encode_status(const Status& status) {
 
 Status decode_status(std::string_view line) {
   try {
-    const json parsed = json::parse(line);
+    const json parsed = parse_json(line);
+    if (parsed.is_discarded())
+      return fail(ErrorKind::invalid, "the answer of skep-dns " + why_discarded(line));
     if (!parsed.contains("error")) return {};
     return fail(ErrorKind::internal, "skep-dns: " + parsed.at("error").get<std::string>());
   } catch (const json::exception& error) {

@@ -23,6 +23,7 @@
 #include "daemon/drivers/plugin_log.hpp"
 #include "daemon/membership/node_name.hpp"
 #include "daemon/membership/plugin_configs.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::membership {
 namespace {
@@ -31,7 +32,7 @@ namespace {
 std::string local_volumes_folder(const base::Config& config, const std::string& name) {
   const auto section = config.plugins.find(name);
   if (section != config.plugins.end()) {
-    const auto own = nlohmann::json::parse(section->second.config_json, nullptr, false);
+    const auto own = parse_json(section->second.config_json);
     if (own.contains("root") && own["root"].is_string()) return own["root"].get<std::string>();
   }
   return config.data_dir + "/plugins/" + name + "/volumes";

@@ -9,6 +9,7 @@
 #include <sstream>
 
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::volume_rbd {
 namespace {
@@ -96,7 +97,7 @@ std::string Ceph::blocklist(Words arguments) const {
 std::optional<Image> Ceph::find(const std::string& image) const {
   const std::string text = rbd({"info", image, "--format=json"}, ENOENT);
   if (text.empty()) return std::nullopt;
-  const json info = json::parse(text);
+  const json info = parse_json(text);
   Image found = {info.at("id"), info.at("size"), ""};
   if (const auto parent = info.find("parent"); parent != info.end()) {
     found.parent = parent->value("image", "") + "@" + parent->value("snapshot", "");
@@ -106,11 +107,11 @@ std::optional<Image> Ceph::find(const std::string& image) const {
 
 sdk::TextMap Ceph::metadata(const std::string& image) const {
   const std::string text = rbd({"image-meta", "list", image, "--format=json"});
-  return text.empty() ? sdk::TextMap() : json::parse(text).get<sdk::TextMap>();
+  return text.empty() ? sdk::TextMap() : parse_json(text).get<sdk::TextMap>();
 }
 
 Words Ceph::clients(const std::string& image) const {
-  const json status = json::parse(rbd({"status", image, "--format=json"}));
+  const json status = parse_json(rbd({"status", image, "--format=json"}));
   Words names;
   for (const json& watcher : status.at("watchers")) names.push_back(watcher.at("address"));
   return names;

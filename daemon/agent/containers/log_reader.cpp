@@ -29,6 +29,7 @@
 #include "core/model/time_text.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::agent {
 
@@ -160,7 +161,7 @@ std::optional<Record> parse_usual_record(std::string_view text) {
 // Returns nullopt for a malformed record.
 std::optional<Record> parse_record(std::string_view text) {
   if (std::optional<Record> usual = parse_usual_record(text)) return usual;
-  const nlohmann::json object = nlohmann::json::parse(text, nullptr, false);
+  const nlohmann::json object = parse_json(text);
   if (!object.is_object()) return std::nullopt;
   const auto log = object.find("log");
   const auto time = object.find("time");

@@ -8,6 +8,7 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/signal.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::agent {
 namespace {
@@ -48,7 +49,7 @@ model::HealthCheck health_check_of(const nlohmann::json& object) {
 }  // namespace
 
 ImageConfig parse_image_config(const std::string& json) {
-  const nlohmann::json config = nlohmann::json::parse(json, nullptr, /*allow_exceptions=*/false);
+  const nlohmann::json config = parse_json(json);
   ImageConfig image;
   const nlohmann::json volumes = object_member(config, "Volumes");
   std::set<std::string> paths;

@@ -13,6 +13,7 @@
 #include "core/model/image_reference.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::agent {
 namespace {
@@ -57,8 +58,7 @@ asio::awaitable<void> until_stalled(const Downloads* downloads, std::chrono::mil
 }  // namespace
 
 std::optional<RegistryAuth> registry_auth(const std::string& text) {
-  const nlohmann::json object =
-      nlohmann::json::parse(model::from_base64(text).value_or(""), nullptr, false);
+  const nlohmann::json object = parse_json(model::from_base64(text).value_or(""));
   if (!object.is_object()) return std::nullopt;
   RegistryAuth auth{text_member(object, "username"), text_member(object, "password"),
                     text_member(object, "serveraddress"), text_member(object, "identitytoken")};

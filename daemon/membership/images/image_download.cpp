@@ -9,6 +9,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/membership/images/image_folders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "sdk/os/json.hpp"
 
 namespace skep::membership {
 namespace {
@@ -52,7 +53,7 @@ Result<std::vector<drivers::Blob>> blobs_of_manifest(const std::string& text,
     blobs.push_back({entry.at("digest").get<std::string>(), entry.at("size").get<int64_t>()});
   };
   try {
-    const nlohmann::json manifest = nlohmann::json::parse(text);
+    const nlohmann::json manifest = parse_json(text);
     add(manifest.at("config"));
     for (const nlohmann::json& layer : manifest.at("layers")) add(layer);
   } catch (const nlohmann::json::exception&) {
