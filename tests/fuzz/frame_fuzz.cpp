@@ -12,6 +12,7 @@
 #include "core/raft/codec/message_codec.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
 #include "daemon/transport/address.hpp"
+#include "daemon/transport/bounded_message.hpp"
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
@@ -21,11 +22,20 @@ namespace {
 
 void read_payload(const std::string& payload) {
   rpc::SessionRequest session;
-  if (session.ParseFromString(payload)) (void)codec::decode(session.description());
+  if (session.ParseFromString(payload)) {
+    (void)codec::decode(session.description());
+    (void)codec::decode(session.trust());
+  }
+  rpc::GuestsRequest guests;
+  if (guests.ParseFromString(payload)) {
+    for (const proto::OverlayGuest& guest : guests.guests()) (void)codec::decode(guest);
+  }
   rpc::SessionItem session_item;
   if (session_item.ParseFromString(payload)) (void)codec::decode(session_item.node());
   rpc::StatusRequest status;
-  if (status.ParseFromString(payload)) {
+  status.set_session(std::string(2 * transport::kMessagePartsMax, 's'));  // so that it is measured
+  if (transport::parse_bounded(status.SerializeAsString() + payload, status)) {
+    (void)codec::decode(status.volume());
     for (const rpc::TaskStatusUpdate& update : status.updates()) {
       (void)codec::decode(update.status());
     }

@@ -9,7 +9,6 @@
 #include <boost/asio/local/connect_pair.hpp>
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
-#include <catch2/catch.hpp>
 #include <cstdio>
 #include <exception>
 #include <nlohmann/json.hpp>
@@ -274,7 +273,7 @@ T run(boost::asio::io_context& loop, asio::awaitable<T> body) {
   loop.restart();
   loop.run();
   if (failure) std::rethrow_exception(failure);
-  REQUIRE(result.has_value());
+  SKEP_ASSERT(result.has_value(), "a request ends before the loop runs out of work");
   return std::move(*result);
 }
 
