@@ -1,0 +1,60 @@
+"""A worker's answers harm neither its manager nor the client (docs/inputs.md).
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import select
+import subprocess
+
+import pytest
+
+from fake_worker import STATUS, FakeWorker, encode
+from harness import BUSYBOX, DOCKER, Cluster, eventually
+
+NESTED = b"[" * 130_000 + b"]" * 130_000
+
+
+@pytest.fixture(scope="module")
+def pair(shared):
+    """A manager and a worker. Each runs a task of the service `greeter`."""
+    cluster = Cluster(2)
+    cluster[1].docker("swarm update --dispatcher-heartbeat 20s")
+    cluster[1].docker(f"service create -d --name greeter --mode global {BUSYBOX} sh -c 'echo hello; sleep 1000'")
+    eventually(lambda: len(cluster[1].tasks("greeter", "running")), 2)
+    eventually(lambda: cluster[1].docker("service logs --raw greeter"), "hello\nhello")
+    return cluster
+
+
+@pytest.fixture(scope="module")
+def worker(pair):
+    fake = FakeWorker(pair[2], pair[1])
+    yield fake
+    fake.close()
+
+
+def test_a_worker_that_stalls_does_not_hold_back_the_logs_of_other_nodes(pair, worker):
+    worker.body = None
+    with subprocess.Popen([DOCKER, "-H", pair[1].host, "service", "logs", "--raw", "greeter"], stdout=subprocess.PIPE) as logs:
+        select.select([logs.stdout], [], [], 40)
+        logs.kill()
+        assert logs.stdout.read() == b"hello\n"
+
+
+def test_a_report_with_a_million_empty_entries_is_not_decoded(worker):
+    report = {1: worker.session, 2: {1: b"t" * 16, 2: encode({12: b""}) * 1_000_000}}
+    assert "more than 200000 parts" in worker.refusal(STATUS, report)
+
+
+def test_the_client_refuses_a_deeply_nested_answer(pair, worker):
+    worker.body = b'{"Labels":%s,"Name":"x"}' % NESTED
+    pair[1].skep(f"--node {pair[2].name} volume inspect x", fails="nested too deeply")
+
+
+def test_statistics_of_the_wrong_type_are_not_counted(pair, worker):
+    worker.body = b'{"greeter":[1,2]}'
+    assert "malformed" in "".join(pair[1].get("/skep/v1/stats")["Missing"])
+
+
+def test_a_worker_that_answers_net_check_with_nested_arrays_is_reported_as_faulty(pair, worker):
+    worker.body = b'{"findings":[],"tables":%s}' % NESTED
+    pair[1].skep("net check", fails=f"{pair[2].name} .*the node is faulty")
+    assert pair[1].docker("node ls --format {{.Status}}") == "Ready\nReady"
