@@ -14,6 +14,7 @@
 #include <filesystem>
 
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/free_space.hpp"
 
 namespace skep::storage {
 namespace {
@@ -128,7 +129,7 @@ class MachineFiles final : public FileSystem {
   Result<uint64_t> free_bytes(const std::string& folder) override {
     struct statvfs found {};
     if (::statvfs(folder.c_str(), &found) != 0) return failure(folder, errno);
-    return static_cast<uint64_t>(found.f_bavail) * found.f_frsize;
+    return usable_bytes(found);
   }
 
  private:

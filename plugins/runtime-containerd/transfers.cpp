@@ -17,6 +17,7 @@
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/unpack.hpp"
+#include "sdk/os/free_space.hpp"
 
 namespace skep::containerd {
 
@@ -111,7 +112,7 @@ json Transfers::space() {
                   "containerd's folder " + path + " can't be measured: " + std::strerror(errno));
   }
   return {{"used_bytes", (disk.f_blocks - disk.f_bfree) * disk.f_frsize},
-          {"free_bytes", disk.f_bavail * disk.f_frsize}};
+          {"free_bytes", usable_bytes(disk)}};
 }
 
 json Transfers::read(const Held& held) {

@@ -1,0 +1,22 @@
+// The free space of a file system, as far as it can be used.
+//
+// A disk without inodes refuses every new file, however many bytes `df` shows. It counts as full, so
+// that all rules for a full disk apply to it.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <cstdint>
+
+namespace skep {
+
+// The bytes that are available to any user. Zero if fewer than 1000 inodes are left, or fewer than
+// 5 % on a small disk. A file system that doesn't count inodes, such as btrfs, never lacks them.
+inline uint64_t usable_bytes(const struct statvfs& disk) {
+  const uint64_t inodes_min = std::min<uint64_t>(1000, disk.f_files / 20);
+  return disk.f_favail < inodes_min ? 0 : uint64_t{disk.f_bavail} * disk.f_frsize;
+}
+
+}  // namespace skep
