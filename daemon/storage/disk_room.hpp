@@ -1,7 +1,7 @@
 // Tracks free space on the log's disk, and keeps a ballast file to delete when it runs out.
 //
 // The store reports `read_only` well before the disk is full. The manager then rejects writes that
-// grow the log, and a leader transfers leadership. If other writers fill the disk anyway, the
+// add objects, and a leader transfers leadership. If other writers fill the disk anyway, the
 // ballast is deleted to make space for writes in flight, compaction and a restart. It is recreated
 // automatically once there is space.
 // SPDX-License-Identifier: Apache-2.0

@@ -4,7 +4,11 @@
 
 #include <sqlite3.h>
 
+#include <fcntl.h>
+#include <cerrno>
+#include <cstring>
 #include <limits>
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::storage {
 namespace {
@@ -142,6 +146,15 @@ Status Connection::take_over_checkpoints() {
   const int code = sqlite3_file_control(connection_.get(), "main", SQLITE_FCNTL_PERSIST_WAL, &keep);
   if (code != SQLITE_OK && code != SQLITE_NOTFOUND) return failure(connection_.get(), code);
   return {};
+}
+
+// The log has no locks that closing a second descriptor could drop.
+Status Connection::reserve_log(int64_t bytes) {
+  const std::string path = std::string(sqlite3_db_filename(connection_.get(), "main")) + "-wal";
+  const Descriptor log(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
+  if (log && ::fallocate(log.get(), FALLOC_FL_KEEP_SIZE, 0, bytes) == 0) return {};
+  return fail(ErrorKind::exhausted,
+              path + " has no reserve for a full disk: " + std::strerror(errno));
 }
 
 Status Connection::checkpoint() {

@@ -23,6 +23,8 @@ constexpr int kCheckpointPages = 1000;
 // The write-ahead log is preallocated to this size, which it rarely exceeds. Flushing a file that
 // doesn't grow writes only its data.
 constexpr size_t kLogFileBytes = (kCheckpointPages + 24) * size_t{4096 + 24};
+// About two thousand writes on a full disk, when no checkpoint succeeds.
+constexpr int64_t kLogReserveBytes = 32 << 20;
 // Fully received snapshots awaiting installation. A leader change can produce a second one; any
 // more are leftovers.
 constexpr size_t kReceivedMax = 2;
@@ -95,6 +97,7 @@ class SqliteLogStore final : public LogStore {
   std::unique_ptr<SnapshotWriter> incoming_;  // from a leader
   std::vector<SnapshotFile> received_;        // whole, not installed
   bool old_keys_ = false;                     // some keys may be ready to drop
+  bool reserved_ = false;                     // the write-ahead log has kLogReserveBytes
   std::optional<Error> broken_;
 };
 
@@ -460,6 +463,8 @@ Status SqliteLogStore::tidy() {
   if (tables_->connection().log_pages() >= kCheckpointPages) SKEP_TRY(move_log());
   forget_old_keys();
   ballast_.check();
+  if (!reserved_ && !ballast_.room().read_only)
+    reserved_ = tables_->connection().reserve_log(kLogReserveBytes).has_value();
   return {};
 }
 

@@ -172,6 +172,8 @@ def leader_on_a_full_disk():
 
 def to_the_last_byte():
     """Keep writing until the full manager has used up even its ballast's space."""
+    # Frees the reserve beyond the file's end, which would take minutes to use up. tests/nodes/test_full_disk.py tests it.
+    on_disk("truncate", "-s", "+0", f"{DATA}/raft.db-wal")
     fill_to_the_last_byte()
     count = 0
 

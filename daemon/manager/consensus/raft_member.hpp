@@ -100,7 +100,7 @@ class RaftMember {
   // See Persister. Errors: the disk's.
   asio::awaitable<Result<bool>> set_unlock_key(std::optional<storage::UnlockKey> key);
 
-  // Set while the disk is nearly full and nothing new should be proposed.
+  // Set while the disk is nearly full and nothing should be added.
   const std::optional<Error>& read_only() const { return read_only_; }
   // A warning that the disk is nearly full or unresponsive. Empty if it is healthy.
   std::string disk_warning() const;

@@ -107,8 +107,13 @@ asio::awaitable<void> LeaderClient::finish_election() {
 asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id) {
   // A completed request gets its recorded outcome, even if writes are impossible now.
   if (const auto before = queue_.store().answered(id)) co_return before->outcome;
-  // Node reports are still accepted: losing track of what is running would be worse.
-  if (const auto& full = queue_.member().read_only()) co_return fail(*full);
+  const std::optional<Error>& full = queue_.member().read_only();
+  if (full && needs_disk_space(write, queue_.store())) {
+    co_return fail(
+        full->kind,
+        full->message +
+            ", so nothing can be added: remove or scale down what uses up its space or its inodes");
+  }
   Queue::Asked request = [this, write = std::move(write)](store::Draft& draft) {
     GroupFacts facts;
     facts.configuration = queue_.member().raft().configuration();

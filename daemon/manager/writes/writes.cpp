@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/modes.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/planner/claim_requests.hpp"
 #include "core/planner/feature_level.hpp"
@@ -42,6 +43,42 @@ Status may_lose(const model::Node& node, const GroupFacts& facts) {
                   std::to_string(left) + " that would be left, only " + std::to_string(answering) +
                   " can be reached, which is not a quorum");
 }
+
+bool adds_replicas(const model::ServiceSpec& spec, const store::Row<model::Service>& present,
+                   const store::View& view) {
+  if (!present) return !model::is_job(spec.mode);
+  const store::Row<model::ServiceSpec> old_spec = view.spec_of(*present);
+  const auto* before = std::get_if<model::Replicated>(&old_spec->mode);
+  const auto* after = std::get_if<model::Replicated>(&spec.mode);
+  return before && after && after->replicas > before->replicas;
+}
+
+struct SpaceNeed {
+  const store::View& view;
+
+  bool operator()(const CreateService& write) const {
+    return adds_replicas(write.spec, nullptr, view);
+  }
+  bool operator()(const UpdateService& write) const {
+    return adds_replicas(write.spec, view.service(write.service), view);
+  }
+  bool operator()(const model::StackChange& write) const {
+    return !write.networks.empty() || !write.configs.empty() || !write.secrets.empty() ||
+           std::ranges::any_of(write.services, [this](const model::ServiceSpec& spec) {
+             return adds_replicas(spec, view.service_by_name(spec.name), view);
+           });
+  }
+  bool operator()(const model::VolumeChange& write) const {
+    return write.kind == model::VolumeChange::Kind::create;
+  }
+  bool operator()(const CreateNetwork&) const { return true; }
+  bool operator()(const AddImage&) const { return true; }
+  template <class File>
+  bool operator()(const CreateFile<File>&) const {
+    return true;
+  }
+  bool operator()(const auto&) const { return false; }
+};
 
 struct Performer {
   store::Draft& draft;
@@ -207,6 +244,10 @@ Result<std::string> Performer::operator()(const JoinGroup& write) {
 }
 
 }  // namespace
+
+bool needs_disk_space(const Write& write, const store::View& view) {
+  return std::visit(SpaceNeed{view}, write);
+}
 
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
                             model::IdSource& ids, model::WallTime now) {

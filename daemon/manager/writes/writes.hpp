@@ -148,6 +148,10 @@ struct GroupFacts {
   std::function<bool(raft::RaftId)> reachable;
 };
 
+// Whether the write creates an object or adds replicas. A leader with a full disk refuses only these,
+// since any other write may be part of the cure. So may a new job (decision 0091).
+bool needs_disk_space(const Write& write, const store::View& view);
+
 // Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created
 // object, the raft id for JoinGroup, the moves of a rebalance, and otherwise an empty string.
 Result<std::string> perform(const Write& write, store::Draft& draft, const GroupFacts& facts,
