@@ -176,7 +176,7 @@ class Agent::Core {
 
 asio::awaitable<Status> Agent::Core::start() {
   static constexpr std::array kDataFolders = {"/containers", "/copies", "/logs"};
-  static constexpr std::array kRunFolders = {"/balancers", "/exec", "/images", "/netns"};
+  static constexpr std::array kRunFolders = {"/balancers", "/copies", "/exec", "/images", "/netns"};
   SKEP_CO_TRY(remove_folder(options_.run_dir + "/images"));  // FIFOs of interrupted transfers
   for (const char* name : kDataFolders) {
     SKEP_CO_TRY(base::make_folder(options_.data_dir + name, base::FolderMode::closed));

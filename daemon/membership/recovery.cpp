@@ -122,8 +122,7 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
   // Copying the state is quick. The worker thread does the rest.
   const auto state = std::make_shared<const store::State>(present.dump());
   const auto made = std::make_shared<std::optional<storage::NamelessFile>>();
-  std::function<Status()> save = [state, manifest, passphrase, made,
-                                  folder = data_dir_]() -> Status {
+  const auto save_in = [state, manifest, passphrase, made](const std::string& folder) -> Status {
     SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
     const auto sink = [&](std::string_view bytes) { return file.append(bytes); };
     SKEP_TRY_ASSIGN(storage::ArchiveWriter writer,
@@ -133,6 +132,11 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
     SKEP_TRY(writer.finish());
     made->emplace(std::move(file));
     return {};
+  };
+  std::function<Status()> save = [save_in, folder = data_dir_] {
+    const Status saved = save_in(folder);
+    // On a full disk the archive is kept in memory until the client has read it.
+    return !saved && saved.error().kind == ErrorKind::exhausted ? save_in("/dev/shm") : saved;
   };
   SKEP_CO_TRY(co_await archive_work_.run(std::move(save)));
   co_return std::move(**made);

@@ -259,26 +259,39 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
 
 // --- the end
 
+// A backup must work on a full disk. It changes no files, so its record need not survive a reboot.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
-  return node_.disk.run([record, path = folder_ + record.volume + kRecordSuffix] {
-    const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
-    if (record.created || record.staging || !record.paused.empty() || !record.stopped.empty())
-      return storage::replace_file(*files, path, nlohmann::json(record).dump());
-    return files->remove(path).and_then(
-        [&] { return files->sync_folder(storage::folder_of(path)); });
-  });
+  const std::string name = record.volume + kRecordSuffix;
+  return node_.disk.run(
+      [record, path = folder_ + name, in_memory = run_folder_ + name]() -> Status {
+        const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
+        const bool changes_files = record.created || record.staging;
+        if (changes_files || !record.paused.empty() || !record.stopped.empty()) {
+          const std::string text = nlohmann::json(record).dump();
+          const Status saved = storage::replace_file(*files, path, text);
+          if (!saved && saved.error().kind == ErrorKind::exhausted && !changes_files)
+            return storage::replace_file(*files, in_memory, text);
+          SKEP_TRY(saved);
+        } else {
+          SKEP_TRY(files->remove(path));
+          SKEP_TRY(files->sync_folder(storage::folder_of(path)));
+        }
+        return files->remove(in_memory);
+      });
 }
 
 Status NodeCopies::load() {
-  SKEP_TRY_ASSIGN(const std::vector<std::string> names, storage::machine_files()->list(folder_));
-  for (const std::string& name : names) {
-    if (!name.ends_with(kRecordSuffix)) continue;
-    try {
-      const auto record = nlohmann::json::parse(std::ifstream(folder_ + name)).get<CopyRecord>();
-      node_.volumes.reserve(record.volume, record.holder);
-      records_[record.volume] = record;
-    } catch (const nlohmann::json::exception& damaged) {
-      base::log_error("agent", folder_ + name + ": " + damaged.what());
+  for (const std::string& folder : {run_folder_, folder_}) {
+    SKEP_TRY_ASSIGN(const std::vector<std::string> names, storage::machine_files()->list(folder));
+    for (const std::string& name : names) {
+      if (!name.ends_with(kRecordSuffix)) continue;
+      try {
+        const auto record = nlohmann::json::parse(std::ifstream(folder + name)).get<CopyRecord>();
+        node_.volumes.reserve(record.volume, record.holder);
+        records_[record.volume] = record;
+      } catch (const nlohmann::json::exception& damaged) {
+        base::log_error("agent", folder + name + ": " + damaged.what());
+      }
     }
   }
   return {};

@@ -75,7 +75,8 @@ class NodeCopies final : public VolumeCopies {
   const NodeContext node_;
   PlainContainers& plain_;
   const std::string folder_ = node_.options.data_dir + "/copies/";
-  std::map<std::string, CopyRecord> records_;  // by volume
+  const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
+  std::map<std::string, CopyRecord> records_;                          // by volume
   async::Signal ended_{node_.loop};
 };
 
