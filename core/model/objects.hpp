@@ -243,6 +243,7 @@ struct NodeDescription {
   std::string public_key{};        // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
+  bool low_on_disk = false;  // it gets only the tasks that no other node can take
   bool operator==(const NodeDescription&) const = default;
 };
 

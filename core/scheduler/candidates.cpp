@@ -111,8 +111,9 @@ void Candidates::rank(Branch& branch, model::NodeId node) {
   const NodeLoad& load = loads_.all().at(node);
   const size_t failures = load.recent_failures(demand_.key, now_);
   const auto of_service = static_cast<size_t>(loads_.presence(demand_.key.service, node).active);
+  const size_t for_disk = load.node->description.low_on_disk ? 1 : 0;
   branch.ranked.push_back(
-      {failures >= kFailuresThatCount ? failures : 0, of_service, load.active_tasks, node});
+      {failures >= kFailuresThatCount ? failures : for_disk, of_service, load.active_tasks, node});
   std::ranges::push_heap(branch.ranked, std::greater());
 }
 

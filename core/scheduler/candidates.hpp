@@ -80,7 +80,7 @@ class Candidates {
  private:
   // Lower is better.
   struct Rank {
-    size_t failures = 0;    // recent ones, once they are many
+    size_t failures = 0;    // recent ones, once they are many; a nearly full disk counts as one
     size_t of_service = 0;  // tasks of the service there
     size_t tasks = 0;
     model::NodeId node;

@@ -31,6 +31,7 @@ struct Site {
   }
   // Whether it takes one more task. Its own are read only if they can be in the way.
   bool accepts(const store::View& view, const Demand& demand) {
+    if (load.node->description.low_on_disk) return false;
     const bool competes = demand.spec->task.reservations || !demand.spec->task.host_ports.empty();
     if (competes && !std::exchange(loaded, true))
       view.each_task_of_node(load.node->id, [&](const auto& task) { load.add(view, *task); });

@@ -35,6 +35,8 @@
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/storage/file_system.hpp"
+#include "daemon/storage/nameless_file.hpp"
 
 namespace skep::agent {
 
@@ -45,6 +47,16 @@ namespace {
 // A verdict takes 6 s. A manager waits 15 s for a node's check, but a join has time for a slow machine.
 constexpr std::chrono::seconds kProbingLimit{10};
 constexpr std::chrono::seconds kJoinProbingLimit{20};
+
+// Errors: exhausted if the folder's disk has no room for a container's first files. Root may have
+// blocks that aren't counted as free, so only a write can tell. Blocks.
+Status check_room_for_a_container(const std::string& folder) {
+  constexpr size_t kNeededBytes = 1 << 20;
+  SKEP_TRY_ASSIGN(const uint64_t free, storage::machine_files()->free_bytes(folder));
+  if (free >= kNeededBytes) return {};
+  SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
+  return file.append(std::string(kNeededBytes, 'x'));
+}
 
 // The volumes that these containers hold or are about to hold.
 VolumeHolders holders_of(const OwnedContainers& containers) {
@@ -102,6 +114,7 @@ class Agent::Core {
   NetworkAudit& audit() { return *audit_; }
   TunnelProbes& probes() { return networks_->cluster().probes(); }
   bool disk_full() const { return collector_ && collector_->full(); }
+  bool out_of_space() const { return out_of_space_; }
 
  private:
   void add_task(const StoredTask& stored, bool adopted);
@@ -114,6 +127,7 @@ class Agent::Core {
   asio::awaitable<void> restore_volumes(VolumeHolders holders);
   drivers::RestorePlan known_containers() const;
   asio::awaitable<void> follow_health();
+  asio::awaitable<void> watch_free_space();
   asio::awaitable<void> sweep_forever();
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
@@ -142,6 +156,7 @@ class Agent::Core {
   async::Signal tasks_changed_;
   async::Signal swept_;
   async::Signal flush_asked_;
+  bool out_of_space_ = false;  // data_dir has no room for a new container
   bool flush_due_ = false;
   bool sweep_due_ = false;  // the runtime has recovered since the last sweep began
   std::optional<TaskNetworks> networks_;
@@ -229,6 +244,7 @@ asio::awaitable<Status> Agent::Core::start() {
   group_.start(audit_->run());
   group_.start(sweep_volumes_forever());
   group_.start(collector_->run());
+  group_.start(watch_free_space());
   co_return Status();
 }
 
@@ -468,6 +484,19 @@ asio::awaitable<void> Agent::Core::follow_health() {
   }
 }
 
+// Tasks that fail over and over would use up the databases' reserves, which are meant for the cure.
+asio::awaitable<void> Agent::Core::watch_free_space() {
+  async::Signal never(loop_);
+  while (true) {
+    std::function<Status()> check = std::bind_front(check_room_for_a_container, options_.data_dir);
+    const Status room = co_await disk_.run(std::move(check));
+    const bool lacks_room = !room && room.error().kind == ErrorKind::exhausted;
+    if (std::exchange(out_of_space_, lacks_room) != lacks_room && options_.description_changed)
+      options_.description_changed();
+    co_await never.changed_within(options_.disk_period);
+  }
+}
+
 asio::awaitable<void> Agent::Core::sweep_forever() {
   while (true) {
     sweep_due_ = false;
@@ -629,8 +658,13 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   model::NodeDescription node = describe_node(core_->options().hostname);
   node.plugins = std::move(plugins);
   node.cluster_drivers = core_->volumes().cluster_drivers();
-  node.takes_no_tasks = core_->disk_full();
-  if (node.takes_no_tasks) node.trouble = "the disk that holds the images is full";
+  node.low_on_disk = core_->disk_full();
+  if (node.low_on_disk) node.trouble = "the disk that holds the images is full";
+  node.takes_no_tasks = core_->out_of_space();
+  if (node.takes_no_tasks)
+    node.trouble =
+        "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
+        "or files there";
   ClusterNetworks& cluster = core_->networks().cluster();
   const std::set<model::Port> in_use = cluster.reserved().closed(cluster.plane().own_address());
   node.ports_in_use.assign(in_use.begin(), in_use.end());

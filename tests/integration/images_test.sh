@@ -204,8 +204,6 @@ scene_full_disk() {
   wait_until 30 eval '"$SKEP" node ls | grep "the disk that holds the images is full"'
   wait_until 30 eval 'has "^old " && ! has "^team/oci "'
   has "$previous" || fail "the image of a previous spec was removed"
-  create waits old:1 2>/dev/null
-  wait_until 30 eval 'docker service ps --no-trunc waits | grep "not available for new tasks"'
 }
 
 (($# > 0)) || set -- archives digest tag login volume read_only push full_disk

@@ -197,6 +197,7 @@ void fields(auto& visit, Is<model::NodeDescription> auto& value) {
   SKEP_FIELD(plugins);
   SKEP_FIELD(trouble);
   SKEP_FIELD(takes_no_tasks);
+  SKEP_FIELD(low_on_disk);
   SKEP_FIELD(feature_level);
   SKEP_FIELD(routes);
   SKEP_FIELD(ports_in_use);

@@ -27,7 +27,7 @@ asio::awaitable<void> ImageCollector::run() {
     }
     if (full_ != (pressure_ == images::Pressure::full)) {
       full_ = !full_;
-      base::log_warning("agent", full_ ? "the disk is full: this node takes no new tasks"
+      base::log_warning("agent", full_ ? "the disk is full: other nodes get new tasks first"
                                        : "the disk has room again");
       if (options_.description_changed) options_.description_changed();
     }

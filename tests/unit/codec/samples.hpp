@@ -61,6 +61,7 @@ inline model::Node node() {
   n.description.resources.generic = {{"gpu", 1, "a"}};
   n.description.trouble = "driver x is unhealthy";
   n.description.takes_no_tasks = true;
+  n.description.low_on_disk = true;
   n.description.feature_level = model::FeatureLevel{7};
   n.description.routes = {{{0xc0a80100}, 24}};
   n.description.ports_in_use = {{53, model::PortProtocol::udp}};
