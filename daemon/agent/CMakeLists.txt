@@ -10,7 +10,7 @@ skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_asyn
 
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
-    task_container.cpp task_controller.cpp task_files.cpp
+    row_copies.cpp task_container.cpp task_controller.cpp task_files.cpp
     lifecycle/container_controller.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/runtime_step.cpp
     lifecycle/secrets_step.cpp lifecycle/node_access.cpp containers/attachments.cpp
@@ -29,7 +29,8 @@ skep_library(skep_agent
     networks/overlay_guests.cpp networks/plain_networks.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
     skep_volume_queues Boost::headers Threads::Threads
-  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage ZLIB::ZLIB ${SKEP_RE2})
+  PRIVATE_LINK skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage skep_transport
+    ZLIB::ZLIB ${SKEP_RE2})
 target_compile_definitions(skep_agent PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 
 add_subdirectory(session)

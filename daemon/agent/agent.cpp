@@ -121,6 +121,9 @@ class Agent::Core {
   void begin(StoredTask stored, bool adopted);
   void reconcile(const AssignmentSet& wanted);
   std::set<model::TaskId> lost_tasks() const;
+  bool has_files_without_row(const std::vector<StoredTask>& rows) const;
+  // Whether the container belongs to no task and no user, and may be removed.
+  bool is_orphan(const std::string& id) const;
   asio::awaitable<void> adopt_existing();
   asio::awaitable<void> run(model::TaskId id);
   asio::awaitable<void> restore();
@@ -174,7 +177,7 @@ class Agent::Core {
   std::map<model::TaskId, std::unique_ptr<TaskController>> tasks_;
   std::map<model::TaskId, AssignedTask> wanted_again_;  // reassigned while being removed
   std::set<model::TaskId> leaving_;
-  // The database had no tasks and may have been lost. The local state is unknown until the first
+  // The database may have lost tasks. The local state is unknown until the first
   // assignment has arrived and the agent has taken inventory.
   bool adoption_pending_ = false;
   std::optional<AssignmentSet> first_wanted_;  // while adoption_pending_
@@ -199,7 +202,7 @@ asio::awaitable<Status> Agent::Core::start() {
   for (const char* name : kRunFolders) {
     SKEP_CO_TRY(base::make_folder(options_.run_dir + name, base::FolderMode::closed));
   }
-  SKEP_CO_TRY_ASSIGN(db_, AgentDb::open(database_path()));
+  SKEP_CO_TRY_ASSIGN(db_, AgentDb::open_and_repair(database_path()));
   SKEP_CO_TRY_ASSIGN(std::vector<StoredTask> tasks, db_->tasks());
   networks_.emplace(loop_, options_, *db_, network_drivers_, group_);
   audit_.emplace(loop_, options_, *networks_);
@@ -223,8 +226,8 @@ asio::awaitable<Status> Agent::Core::start() {
   SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, db_->plain_containers());
   std::vector<StoredTask> network_users = tasks;
   for (const StoredPlain& one : plain) network_users.push_back(as_network_user(one));
-  adoption_pending_ = network_users.empty();
-  SKEP_CO_TRY(co_await networks_->start(network_users));
+  adoption_pending_ = network_users.empty() || has_files_without_row(network_users);
+  SKEP_CO_TRY(co_await networks_->start(network_users, !adoption_pending_));
   const auto flush = [this] {
     flush_due_ = true;
     flush_asked_.notify();
@@ -246,6 +249,23 @@ asio::awaitable<Status> Agent::Core::start() {
   group_.start(collector_->run());
   group_.start(watch_free_space());
   co_return Status();
+}
+
+// A container's folder is made after its row, and removed before it.
+bool Agent::Core::has_files_without_row(const std::vector<StoredTask>& rows) const {
+  std::set<std::string> known;
+  for (const StoredTask& row : rows)
+    known.insert(row.assigned.plain ? row.assigned.plain->id
+                                    : container_id_of(row.assigned.task.id));
+  const auto found = storage::machine_files()->list(options_.data_dir + "/containers");
+  return !found || !std::ranges::includes(known, *found);
+}
+
+// Nothing can describe a plain container whose row and copy are both damaged, but it has a user's files.
+bool Agent::Core::is_orphan(const std::string& id) const {
+  std::error_code unreadable;
+  return !owned_.contains(id) && !std::filesystem::exists(db_->plain_copy_path(id), unreadable) &&
+         !unreadable;
 }
 
 // Runs at startup. The same restore is repeated whenever a driver process restarts.
@@ -313,10 +333,11 @@ void Agent::Core::add_task(const StoredTask& stored, bool adopted) {
 }
 
 asio::awaitable<void> Agent::Core::adopt_existing() {
-  const std::vector<AssignedTask> first = first_wanted_->tasks;
+  std::vector<AssignedTask> first = first_wanted_->tasks;
+  std::erase_if(first, [this](const AssignedTask& one) { return tasks_.contains(one.task.id); });
   std::vector<std::string> containers;
   for (const AssignedTask& task : first) containers.push_back(container_id_of(task.task.id));
-  for (const auto& [id, plain] : owned_) containers.push_back(id);
+  for (const auto& [id, container] : owned_) containers.push_back(id);
   // From here on the drivers may remove anything that was not listed.
   const Status done = co_await runtime_.restore_done(std::move(containers));
   if (!done && done.error().kind != ErrorKind::unimplemented) {
@@ -531,6 +552,14 @@ asio::awaitable<void> Agent::Core::sweep() {
     std::set<std::string> strays;
     for (const drivers::ContainerState& container : *all) {
       if (owned_.contains(container.id)) continue;
+      if (!is_orphan(container.id)) {
+        base::log_warning("agent",
+                          "a container is hidden because its record is damaged; to remove the "
+                          "container, delete " +
+                              db_->plain_copy_path(container.id));
+        strays.insert(container.id);
+        continue;
+      }
       base::log_info("agent", "container " + container.id + " has no owner and is removed");
       const Status gone = co_await runtime_.remove(container.id, /*force=*/true);
       if (gone || gone.error().kind == ErrorKind::not_found) continue;
@@ -568,7 +597,7 @@ void Agent::Core::sweep_folders(const std::string& folder,
   std::vector<std::string> stale;
   for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
        at.increment(error)) {
-    if (!owned_.contains(at->path().filename().string())) stale.push_back(at->path().string());
+    if (is_orphan(at->path().filename().string())) stale.push_back(at->path().string());
   }
   for (const std::string& path : stale) {
     if (const Status gone = remove(path); !gone) {

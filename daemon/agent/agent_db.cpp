@@ -15,6 +15,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
+#include "core/model/networks.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -49,14 +50,6 @@ constexpr int64_t kGenerationBlock = 1 << 20;
 
 // Two thousand writes, which a node with a full disk needs to stop its tasks and give up its volumes.
 constexpr off_t kReservedLogBytes = 8 << 20;
-
-// SQLite reuses its log and never shrinks it, so these blocks stay ours. A ballast file's would go to
-// the container that has filled the disk. The log has no locks that closing it could drop.
-void reserve_log_space(const std::string& path) {
-  const Descriptor log(::open((path + "-wal").c_str(), O_WRONLY | O_CLOEXEC));
-  if (log && ::fallocate(log.get(), FALLOC_FL_KEEP_SIZE, 0, kReservedLogBytes) == 0) return;
-  base::log_info("agent", path + " has no reserve for a full disk: " + std::strerror(errno));
-}
 
 Status set_up_database(storage::Connection& connection) {
   SKEP_TRY(connection.execute(kDbSettings));
@@ -141,8 +134,9 @@ void each_plain_member(Record& record, const Visit& visit) {
   visit("finished_at", record.finished_at.unix_ns);
 }
 
-std::string more_of(const StoredPlain& plain) {
+std::string more_of(const StoredPlain& plain, uint64_t revision) {
   json more = container_json(plain.container);
+  more["revision"] = revision;
   each_plain_member(plain.record,
                     [&more](const char* name, const auto& value) { more[name] = value; });
   return more.dump(-1, ' ', false, json::error_handler_t::replace);
@@ -294,6 +288,24 @@ Result<StoredPlain> read_plain(const Statement& row) {
   return plain;
 }
 
+bool is_bridge_row(const StoredNetwork& network) {
+  return network.user_defined || network.name == model::kBridgeNetwork;
+}
+
+std::string more_of(const StoredNetwork& network) {
+  const json more = {{"name", network.name},
+                     {"handle", network.handle},
+                     {"subnet", network.subnet},
+                     {"gateway", network.gateway},
+                     {"created_at", network.created_at.unix_ns},
+                     {"user_defined", network.user_defined},
+                     {"internal", network.internal},
+                     {"attachable", network.attachable},
+                     {"labels", network.labels},
+                     {"options", network.options}};
+  return more.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
 Result<StoredNetwork> read_network(const Statement& row) {
   const std::string id(row.bytes(0));
   const json text = json::parse(row.bytes(1), nullptr, false);
@@ -314,6 +326,10 @@ Result<StoredNetwork> read_network(const Statement& row) {
                        is_true("attachable"),
                        texts(text, "labels"),
                        texts(text, "options")};
+}
+
+Result<std::string> read_first_column(const Statement& row) {
+  return std::string(row.bytes(0));
 }
 
 // Callers don't retry a failure of this file, so all but a full disk become `internal`.
@@ -349,13 +365,80 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   // The file holds task environments and registry credentials, so only its owner may read it.
   if (const Descriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
       !file || ::fchmod(file.get(), 0600) != 0) {
-    return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
+    return fail(ErrorKind::unavailable, path + ": " + std::strerror(errno));
   }
   Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
   const Status ready = connection ? set_up_database(*connection) : fail(connection.error());
   if (!ready) return fail(ready.error().within(path));
-  reserve_log_space(path);
-  return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection)));
+  SKEP_TRY(connection->take_over_checkpoints());  // keeps the reserve while skepd is stopped
+  if (const Status reserved = connection->reserve_log(kReservedLogBytes); !reserved)
+    base::log_info("agent", reserved.error().message);
+  return std::unique_ptr<AgentDb>(
+      new AgentDb(std::move(*connection), storage::folder_of(path) + "/records"));
+}
+
+Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& path) {
+  Result<std::unique_ptr<AgentDb>> db = open(path);
+  const Status intact = db ? (*db)->check_all_rows() : fail(db.error());
+  if (!intact) {
+    // A full disk, another process's lock or another format is no damage.
+    if (intact.error().kind != ErrorKind::internal) return fail(intact.error());
+    base::log_error("agent", intact.error().message + "; the file is set aside as " + path +
+                                 ".damaged, and the node finds its containers and volumes again");
+    if (db) db->reset();
+    const std::unique_ptr<storage::FileSystem> files = storage::machine_files();
+    SKEP_TRY(files->rename(path, path + ".damaged"));
+    SKEP_TRY(files->remove(path + "-wal"));
+    SKEP_TRY_ASSIGN(db, open(path));
+  }
+  SKEP_TRY((*db)->merge_plain_copies());
+  SKEP_TRY((*db)->merge_bridge_copies());
+  return db;
+}
+
+Status AgentDb::check_all_rows() {
+  SKEP_TRY_ASSIGN(const std::vector<std::string> findings,
+                  read_all(connection_, "PRAGMA integrity_check(1)", read_first_column));
+  if (findings.at(0) != "ok") return fail(ErrorKind::internal, "agent.db: " + findings.at(0));
+  SKEP_TRY(tasks());
+  SKEP_TRY(plain_containers());
+  SKEP_TRY(networks());
+  SKEP_TRY(volumes());
+  return {};
+}
+
+// A copy has the row's JSON, a line feed, and its spec.
+Status AgentDb::merge_plain_copies() {
+  SKEP_TRY_ASSIGN(auto copies, plain_copies_.load());
+  for (const auto& [id, copy] : copies) {
+    const size_t end = copy.find('\n');
+    SKEP_TRY(write(
+        "INSERT INTO plain VALUES(?1, ?2, ?3) ON CONFLICT(id) DO UPDATE SET spec = ?2, more = ?3"
+        " WHERE json_extract(?3, '$.revision') > json_extract(more, '$.revision')",
+        Text{id}, copy.substr(end + 1), Text{copy.substr(0, end)}));
+  }
+  SKEP_TRY_ASSIGN(
+      Statement row,
+      connection_.prepare("SELECT id, spec, more, json_extract(more, '$.revision') FROM plain"));
+  while (true) {
+    SKEP_TRY_ASSIGN(const bool has_row, row.next());
+    if (!has_row) return {};
+    const std::string id(row.bytes(0));
+    const std::string copy = std::string(row.bytes(2)) + "\n" + std::string(row.bytes(1));
+    if (copies[id] != copy) plain_copies_.put(id, copy);
+    revision_ = std::max(revision_, row.number(3));
+  }
+}
+
+Status AgentDb::merge_bridge_copies() {
+  SKEP_TRY_ASSIGN(const auto copies, bridge_copies_.load());
+  for (const auto& [id, copy] : copies)
+    SKEP_TRY(write("INSERT OR IGNORE INTO network VALUES(?, ?)", Text{id}, Text{copy}));
+  SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, networks());
+  for (const StoredNetwork& row : rows) {
+    if (is_bridge_row(row) && !copies.contains(row.id)) bridge_copies_.put(row.id, more_of(row));
+  }
+  return {};
 }
 
 Status AgentDb::checkpoint(const std::string& path) {
@@ -391,11 +474,18 @@ Result<std::vector<StoredPlain>> AgentDb::plain_containers() {
 }
 
 Status AgentDb::put(const StoredPlain& plain) {
-  return write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{plain.record.id},
-               encoded<proto::TaskSpec>(plain.record.spec.task), Text{more_of(plain)});
+  const std::string spec = encoded<proto::TaskSpec>(plain.record.spec.task);
+  const std::string more = more_of(plain, ++revision_);
+  SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{plain.record.id}, spec,
+                 Text{more}));
+  // If such a copy stayed behind on a full disk, it would have the container removed.
+  if (plain.record.stage != PlainStage::creating)
+    plain_copies_.put(plain.record.id, more + "\n" + spec);
+  return {};
 }
 
 Status AgentDb::remove_plain(const std::string& id) {
+  SKEP_TRY(plain_copies_.remove(id));
   return write("DELETE FROM plain WHERE id = ?", Text{id});
 }
 
@@ -404,21 +494,14 @@ Result<std::vector<StoredNetwork>> AgentDb::networks() {
 }
 
 Status AgentDb::put(const StoredNetwork& network) {
-  const json more = {{"name", network.name},
-                     {"handle", network.handle},
-                     {"subnet", network.subnet},
-                     {"gateway", network.gateway},
-                     {"created_at", network.created_at.unix_ns},
-                     {"user_defined", network.user_defined},
-                     {"internal", network.internal},
-                     {"attachable", network.attachable},
-                     {"labels", network.labels},
-                     {"options", network.options}};
-  return write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id},
-               Text{more.dump(-1, ' ', false, json::error_handler_t::replace)});
+  const std::string text = more_of(network);
+  SKEP_TRY(write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id}, Text{text}));
+  if (is_bridge_row(network)) bridge_copies_.put(network.id, text);
+  return {};
 }
 
 Status AgentDb::remove_network(const std::string& id) {
+  SKEP_TRY(bridge_copies_.remove(id));
   return write("DELETE FROM network WHERE id = ?", Text{id});
 }
 
@@ -459,11 +542,8 @@ Status AgentDb::remove_volume(const std::string& name) {
 }
 
 Result<std::set<std::string>> AgentDb::volume_drivers() {
-  const auto name = [](const Statement& row) -> Result<std::string> {
-    return std::string(row.bytes(0));
-  };
   SKEP_TRY_ASSIGN(const std::vector<std::string> names,
-                  read_all<std::string>(connection_, "SELECT name FROM volume_driver", name));
+                  read_all(connection_, "SELECT name FROM volume_driver", read_first_column));
   return std::set<std::string>(names.begin(), names.end());
 }
 

@@ -7,6 +7,9 @@
 // A power loss can lose the latest rows. The managers send the tasks again; call checkpoint() to
 // make any other row durable.
 //
+// The file may be lost. The managers know the tasks, and the drivers the volumes. Plain containers
+// and bridges have second copies in the folder `records` beside it (decision 0092).
+//
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -23,6 +26,7 @@
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/plain/plain_spec.hpp"
+#include "daemon/agent/row_copies.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 
 namespace skep::agent {
@@ -101,6 +105,9 @@ class AgentDb {
   // Creates the file and its tables if missing. A file of another format is `unimplemented`. An
   // unreadable row causes an error that names the task, network or volume.
   static Result<std::unique_ptr<AgentDb>> open(const std::string& path);
+  // Like open(), but renames a damaged file to PATH.damaged and begins a new one. Then it restores
+  // missing rows from their copies, and missing copies from their rows. Reads the whole file.
+  static Result<std::unique_ptr<AgentDb>> open_and_repair(const std::string& path);
   AgentDb(const AgentDb&) = delete;
   AgentDb& operator=(const AgentDb&) = delete;
 
@@ -117,6 +124,8 @@ class AgentDb {
   Result<std::vector<StoredPlain>> plain_containers();
   Status put(const StoredPlain& plain);
   Status remove_plain(const std::string& id);
+  // The file that holds the copy of a plain container's row, if there is such a container.
+  std::string plain_copy_path(const std::string& id) const { return plain_copies_.path(id); }
 
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
@@ -135,12 +144,21 @@ class AgentDb {
   Status put_volume_driver(const std::string& name);
 
  private:
-  explicit AgentDb(storage::Connection connection) : connection_(std::move(connection)) {}
+  AgentDb(storage::Connection connection, const std::string& records)
+      : connection_(std::move(connection)),
+        plain_copies_(records + "/containers"),
+        bridge_copies_(records + "/networks") {}
+  Status check_all_rows();
+  Status merge_plain_copies();
+  Status merge_bridge_copies();
   template <class... Values>
   Status write(std::string_view sql, const Values&... values);
   Result<int64_t> reserve_generations();  // returns the last
 
   storage::Connection connection_;
+  RowCopies plain_copies_;
+  RowCopies bridge_copies_;
+  uint64_t revision_ = 0;  // the highest of any plain container; tells whether row or copy is newer
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file
 };

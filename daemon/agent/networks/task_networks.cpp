@@ -53,8 +53,8 @@ TaskNetworks::TaskNetworks(asio::any_io_executor loop, const AgentOptions& optio
       locks_(loop),
       changed_(loop) {}
 
-asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks) {
-  all_known_ = !tasks.empty();
+asio::awaitable<Status> TaskNetworks::start(const std::vector<StoredTask>& tasks, bool all_known) {
+  all_known_ = all_known;
   SKEP_CO_TRY(user_bridges_.load());
   for (const StoredTask& task : tasks) {
     const Endpoints& endpoints = task.container.endpoints;

@@ -45,10 +45,10 @@ class TaskNetworks final : public Networks {
   TaskNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                NetworkDrivers drivers, async::CoroutineGroup& background);
 
-  // Restores the drivers with the tasks of agent.db. If there are none, the database may have been lost,
+  // Restores the drivers with the tasks of agent.db. Unless `all_known`, the database may have lost some,
   // and nothing is removed before adopt_existing(). Errors: the database's.
-  boost::asio::awaitable<Status> start(const std::vector<StoredTask>& tasks);
-  // After starting with no stored tasks, adopts these tasks' existing resources and has all others
+  boost::asio::awaitable<Status> start(const std::vector<StoredTask>& tasks, bool all_known);
+  // After a start without `all_known`, adopts these tasks' existing resources and has all others
   // removed.
   boost::asio::awaitable<void> adopt_existing(std::vector<AssignedTask> tasks);
   void take(const NetworkChanges& news);
