@@ -5,10 +5,13 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "core/model/base64.hpp"
+#include "core/model/networks.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/transport/topic_pages.hpp"
 
 namespace skep::agent {
 
@@ -19,6 +22,8 @@ namespace {
 constexpr std::chrono::seconds kLocalAddressPeriod{2};
 // WireGuard may come to a node, or leave it, without any event.
 constexpr std::chrono::seconds kKeyPeriod{10};
+// Of nodes and networks. Each change of the directory writes them all, on the loop.
+constexpr size_t kStoredEntriesMax = 1000;
 
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
@@ -42,6 +47,7 @@ asio::awaitable<Status> ClusterNetworks::start() {
   if (!plane_.configured()) co_return Status();
   SKEP_CO_TRY_ASSIGN(std::vector<StoredNetwork> rows, context_.db.networks());
   for (StoredNetwork& row : rows) {
+    if (row.id == directory_row_.id) directory_row_ = row;
     if (const auto id = model::NetworkId::parse(row.id)) network(*id).adopt(std::move(row));
   }
   co_await reserve_after_reboot();
@@ -64,8 +70,41 @@ asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
   for (const auto& [id, network] : networks_) {
     if (network.is_ingress()) co_await reserved_.restore(network.stored().options);
   }
-  if (!base::make_folder(mark, base::FolderMode::closed))
-    base::log_warning("agent", "can't create " + mark);
+  for (const std::string& folder : {no_services_mark_, mark}) {
+    if (!base::make_folder(folder, base::FolderMode::closed))
+      base::log_warning("agent", "can't create " + folder);
+  }
+}
+
+void ClusterNetworks::store_directory() {
+  using endpoints::NetworkEntry;
+  using endpoints::NodeEntry;
+  const endpoints::Table& directory = plane_.directory();
+  const bool in_cluster = model::is_remote_unicast(plane_.own_address());
+  std::string page;
+  if (in_cluster && directory.count<NodeEntry, NetworkEntry>() <= kStoredEntriesMax) {
+    for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
+    for (const auto* one : directory.all<NetworkEntry>()) page += transport::encode_entry(*one);
+  }
+  const StoredNetwork row{directory_row_.id, plane_.self().str(), model::to_base64(page)};
+  if (row.handle == directory_row_.handle) return;
+  const Status stored = context_.db.put(row);
+  if (stored) directory_row_ = row;
+  if (!stored) base::log_warning("agent", "storing the list of nodes: " + stored.error().message);
+}
+
+void ClusterNetworks::use_stored_directory() {
+  std::error_code missing;
+  if (informed_ || ingress_ || !std::filesystem::exists(no_services_mark_, missing)) return;
+  const auto self = model::NodeId::parse(directory_row_.name);
+  const auto page = transport::decode_page(model::from_base64(directory_row_.handle).value_or(""));
+  if (!self || !page || page->change.upsert.empty()) return;
+  plane_.take(page->change, *self);
+  plane_.follow_address();
+  for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) {
+    if (entry->ingress) ingress_ = entry->id;
+  }
+  if (ingress_) network(ingress_).take({.topic = ingress_, .full = true});
 }
 
 drivers::RestorePlan ClusterNetworks::overlay_plan() {
@@ -121,6 +160,7 @@ asio::awaitable<void> ClusterNetworks::keep_tunnels_guarded() {
     if (!guard_due_) co_await guard_woken_.changed_within(kKeyPeriod);
     if (!std::exchange(guard_due_, false)) plane_.mark_key();
     const Status guarded = co_await plane_.guard_tunnels();
+    if (guarded && informed_) store_directory();
     if (guarded) continue;
     base::log_warning("agent", "the tunnels aren't guarded: " + guarded.error().message);
     if (!guard_due_) co_await guard_woken_.changed_within(context_.options.retry_max);
@@ -146,7 +186,10 @@ void ClusterNetworks::resend() {
 }
 
 void ClusterNetworks::take(const NetworkChanges& news) {
-  informed_ = true;
+  if (!std::exchange(informed_, true)) {
+    reserved_.end_restore();
+    if (ingress_) networks_.at(ingress_).wake();
+  }
   for (const endpoints::Change& change : news.changes) {
     if (change.topic != endpoints::kDirectory) continue;
     const model::Ipv4 inner = plane_.inner_address();
@@ -162,7 +205,11 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     if (change.topic == endpoints::kDirectory) continue;
     ClusterNetwork& changed = network(change.topic);
     changed.take(change);
-    if (changed.is_ingress()) ingress_ = change.topic;
+    if (!changed.is_ingress()) continue;
+    ingress_ = change.topic;
+    std::error_code missing;
+    if (!change.upsert.empty() && !std::exchange(got_services_, true))
+      std::filesystem::remove(no_services_mark_, missing);
   }
   for (auto& [id, network] : networks_) {
     if (!news.followed.contains(id)) network.close();

@@ -46,6 +46,12 @@ class ClusterNetworks {
   void resend_nodes();
 
   void take(const NetworkChanges& news);
+  // Lets host-mode ports open before a manager has answered, with the nodes and networks that were
+  // known last. Does nothing if the balancer may have services from an earlier skepd, which it would lose.
+  void use_stored_directory();
+  // Whether the overlay driver has got this cluster's nodes, from this skepd or an earlier one. Its
+  // guard of the tunnels outlasts restarts and reboots.
+  bool was_guarded() const { return plane_.guarded() || !directory_row_.handle.empty(); }
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 
@@ -95,6 +101,7 @@ class ClusterNetworks {
   boost::asio::awaitable<void> watch_local_address();
   drivers::RestorePlan overlay_plan();
   drivers::RestorePlan balancer_plan();
+  void store_directory();
   void resend();
   void wake_guard();
   void host_ports_changed(model::TaskId task);
@@ -108,6 +115,11 @@ class ClusterNetworks {
   std::map<model::NetworkId, ClusterNetwork> networks_;
   TunnelProbes probes_{context_, networks_};
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
+  // The name is this node's id, and the handle a page of the feed in base64. Both may be empty.
+  StoredNetwork directory_row_{.id = "last-directory"};
+  // This folder exists from a boot until the managers first send a service's port.
+  std::string no_services_mark_ = context_.options.run_dir + "/no-services";
+  bool got_services_ = false;
   bool started_ = false;
   bool informed_ = false;
   bool guard_due_ = true;

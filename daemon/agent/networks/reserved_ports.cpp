@@ -20,6 +20,7 @@ std::set<model::Port> taken_beyond_loopback(const ports::Taken& taken) {
 }
 
 boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
+  wanted.insert(restored_.begin(), restored_.end());
   if (wanted_ == wanted && (settled() || base::mono_time() < next_look_)) co_return false;
   wanted_ = wanted;
   next_look_ = base::mono_time() + kLookPeriod;
@@ -52,6 +53,7 @@ boost::asio::awaitable<void> ReservedPorts::restore(model::Labels stored) {
     wanted[port].address = model::Ipv4::parse(address).value_or(model::Ipv4());
     wanted[port].ipv6_clients.clear();
   }
+  restored_ = wanted;
   if (!wanted.empty()) co_await reserve(std::move(wanted));
 }
 

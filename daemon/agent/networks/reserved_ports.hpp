@@ -33,6 +33,8 @@ class ReservedPorts {
   model::Labels to_store() const;
   // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
   boost::asio::awaitable<void> restore(model::Labels stored);
+  // Until this call, each reserve() keeps the restored ports too.
+  void end_restore() { restored_.clear(); }
   // The next reserve() assumes nothing.
   void forget() { wanted_.reset(); }
   // If false, call reserve() again after kLookPeriod.
@@ -48,6 +50,7 @@ class ReservedPorts {
  private:
   ports::Reservations* sockets_;
   std::optional<ports::WantedPorts> wanted_;  // by the last reserve() that did something
+  ports::WantedPorts restored_;
   base::MonoTime next_look_;
   ports::Reserved reserved_;
 };

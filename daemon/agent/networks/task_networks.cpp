@@ -194,7 +194,7 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
   Reservation& task = tasks_.at(id);
   if (task.on_host()) co_return task.endpoints;
   if (!task.spec->host_ports.empty()) cluster_.expect_host_ports(id);
-  if (!cluster_.plane().guarded()) {
+  if (!cluster_.was_guarded()) {
     const Status guarded = co_await cluster_.plane().guard_tunnels();
     if (!guarded)
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
@@ -214,6 +214,7 @@ asio::awaitable<Result<HostPorts::List>> TaskNetworks::open_host_ports(model::Ta
   HostPorts::List wanted = task.spec->host_ports;
   if (task.on_host()) co_return wanted;  // the process opens them itself
   SKEP_CO_TRY(cluster_.plane().usable());
+  if (task.plain) cluster_.use_stored_directory();
   std::set<model::Port> candidates = HostPorts::candidates(wanted);
   for (const auto& [place, range] : ranges) {
     for (unsigned number = range.first; number <= range.second; ++number)
