@@ -114,26 +114,35 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
                                        " any more: removing it needs a restart of skepd");
 }
 
-// The first local driver serves the bridge, and the first global one the overlays.
+// The first local driver serves the bridge, and the first global one the overlays. Drivers that don't
+// answer yet get the parts that are left, in that order.
 asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
   drivers::NetworkDriver* local = nullptr;
-  drivers::NetworkDriver* overlay = nullptr;
+  std::vector<std::string> silent;
   for (const std::string& id : drivers_->network_ids()) {
     SKEP_CO_TRY_ASSIGN(drivers::NetworkDriver * driver, drivers_->network(id));
     const Result<bool> global = co_await driver->is_global();
     if (!global) {
-      base::log_warning("node",
-                        "network driver " + id +
-                            " counts as local until skepd is restarted: " + global.error().message);
-    }
-    if (!global.value_or(false)) {
+      base::log_warning("node", "network driver " + id + ": " + global.error().message);
+      silent.push_back(id);
+    } else if (!*global) {
       if (!local) local = driver;
-    } else if (!overlay) {
-      overlay = driver;
+    } else if (overlay_driver_.empty()) {
       overlay_driver_ = id;
-      resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
-      reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
     }
+  }
+  for (const std::string& id : silent) {
+    if (!local) {
+      SKEP_CO_TRY_ASSIGN(local, drivers_->network(id));
+    } else if (overlay_driver_.empty()) {
+      overlay_driver_ = id;
+    }
+  }
+  drivers::NetworkDriver* overlay = nullptr;
+  if (!overlay_driver_.empty()) {
+    SKEP_CO_TRY_ASSIGN(overlay, drivers_->network(overlay_driver_));
+    resolver_ = dns::make_resolver(loop_, {sibling_program("skep-dns"), config_.run_dir});
+    reservations_ = ports::make_reservations({sibling_program("skep-ports"), config_.run_dir});
   }
   if (!local) {
     co_return fail(ErrorKind::precondition,
