@@ -40,7 +40,9 @@ std::string LogHealth::message() const {
   return why +
          "; this log will not be used again, and the node continues as a worker: on another "
          "manager, demote and promote it (skep node demote " +
-         failure_->node.str() + "), or, if there is no other, restore a snapshot";
+         failure_->node.str() +
+         "), or, if there is no other, restore a snapshot (skep swarm leave --force, then skep "
+         "snapshot restore FILE)";
 }
 
 }  // namespace skep::membership

@@ -16,6 +16,21 @@ namespace fs = std::filesystem;
 
 constexpr std::chrono::milliseconds kHandOverPoll{5};
 
+// Without its write-ahead log, SQLite silently goes back to the last checkpoint. The manager would
+// forget votes and services, and the nodes would remove those services' containers.
+Status check_latest_writes(const std::string& log_path) {
+  const auto has_content = [](const std::string& path) {
+    std::error_code missing;
+    return fs::file_size(path, missing) > 0 && !missing;
+  };
+  const std::string wal = log_path + "-wal";
+  if (!has_content(log_path) || has_content(wal)) return {};
+  return fail(ErrorKind::internal, wal +
+                                       " is missing or empty, so the latest writes may be lost "
+                                       "(the only manager can go on without them: `truncate -s 1 " +
+                                       wal + "`, and restart skepd)");
+}
+
 }  // namespace
 
 ManagerHost::ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
@@ -83,7 +98,8 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
     const bool too_new = why.kind == ErrorKind::unimplemented;
     log_failed(node, {too_new ? why.kind : ErrorKind::unavailable, why.message});
   };
-  Result<manager::OpenLog> log = manager::Manager::open_log(options);
+  Result<manager::OpenLog> log =
+      check_latest_writes(log_path()).and_then([&] { return manager::Manager::open_log(options); });
   if (!log) {
     log_failed(node, log.error());
     return fail(log.error());
