@@ -4,6 +4,7 @@
 
 #include "daemon/base/log.hpp"
 #include "daemon/membership/advertise.hpp"
+#include "daemon/membership/spare_file.hpp"
 #include "daemon/transport/address.hpp"
 
 namespace skep::membership {
@@ -32,7 +33,21 @@ Result<MembershipFile> first_manager_addresses(const std::string& listen_address
   return addresses;
 }
 
+Result<std::optional<MembershipFile>> AddressBook::read() const {
+  restore_from_spare(path_);
+  SKEP_TRY_ASSIGN(std::optional<MembershipFile> addresses, load_membership(path_));
+  if (addresses) update_spare(path_);
+  return addresses;
+}
+
+Status AddressBook::write(const MembershipFile& addresses) const {
+  SKEP_TRY(save_membership(path_, addresses));
+  update_spare(path_);
+  return {};
+}
+
 void AddressBook::remove() const {
+  remove_spare(path_);
   std::error_code error;
   std::filesystem::remove(path_, error);
   if (error) base::log_error("node", path_ + ": " + error.message());
@@ -59,7 +74,7 @@ bool AddressBook::follow() {
 }
 
 Status AddressBook::commit(MembershipFile addresses) {
-  SKEP_TRY(save_membership(path_, addresses));
+  SKEP_TRY(write(addresses));
   set(std::move(addresses));
   return {};
 }

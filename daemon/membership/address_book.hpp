@@ -37,8 +37,8 @@ class AddressBook {
 
   // These leave the working copy unchanged. remove() logs a failure.
   const std::string& path() const { return path_; }
-  Result<std::optional<MembershipFile>> read() const { return load_membership(path_); }
-  Status save() const { return save_membership(path_, current_); }
+  Result<std::optional<MembershipFile>> read() const;
+  Status save() const { return write(current_); }
   void remove() const;
 
   // Saves `addresses`, and makes them the working copy only if that succeeded.
@@ -51,6 +51,8 @@ class AddressBook {
   bool follow();
 
  private:
+  Status write(const MembershipFile& addresses) const;
+
   std::string path_;
   MembershipFile current_;
 };

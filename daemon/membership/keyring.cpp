@@ -7,9 +7,14 @@
 #include <utility>
 
 #include "daemon/base/log.hpp"
+#include "daemon/membership/spare_file.hpp"
 
 namespace skep::membership {
 namespace {
+
+void each_pki_file(const std::string& folder, void (*act)(const std::string& path)) {
+  for (const char* name : {transport::kNodeFile, transport::kRootFile}) act(folder + "/" + name);
+}
 
 tl::unexpected<Error> wrong_key() {
   return fail(ErrorKind::invalid, "swarm could not be unlocked: invalid key provided");
@@ -22,11 +27,14 @@ void Keyring::add_key(const LockKey& key) {
 }
 
 Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
-  SKEP_TRY_ASSIGN(auto sealed, transport::load_sealed_credentials(pki_dir_));
-  if (sealed) return StoredCredentials(std::move(*sealed));
-  SKEP_TRY_ASSIGN(auto plain, transport::load_credentials(pki_dir_));
-  if (plain) return StoredCredentials(std::move(*plain));
-  return std::nullopt;
+  each_pki_file(pki_dir_, restore_from_spare);
+  std::optional<StoredCredentials> stored;
+  SKEP_TRY_ASSIGN(stored, transport::load_sealed_credentials(pki_dir_));
+  if (!stored) {
+    SKEP_TRY_ASSIGN(stored, transport::load_credentials(pki_dir_));
+  }
+  if (stored) each_pki_file(pki_dir_, update_spare);
+  return stored;
 }
 
 Status Keyring::save_credentials(const transport::NodeCredentials& credentials) const {
@@ -38,10 +46,14 @@ Status Keyring::save_credentials(const transport::NodeCredentials& credentials) 
     SKEP_TRY_ASSIGN(std::string wrapped, storage::wrap(*key, credentials.key_pem));
     sealed.push_back(std::move(wrapped));
   }
-  return transport::save_credentials(pki_dir_, credentials, sealed);
+  each_pki_file(pki_dir_, remove_spare);  // a crash must not leave a plain key beside a sealed one
+  const Status saved = transport::save_credentials(pki_dir_, credentials, sealed);
+  each_pki_file(pki_dir_, update_spare);
+  return saved;
 }
 
 void Keyring::remove_credentials() const {
+  each_pki_file(pki_dir_, remove_spare);
   const Status removed = transport::remove_credentials(pki_dir_);
   if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);
 }

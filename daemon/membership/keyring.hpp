@@ -30,6 +30,8 @@ class Keyring {
   // Replaces all keys. The next save_credentials() writes the change to disk.
   void set_key(const LockKey& key) { keys_ = {key}; }
 
+  // The folder of the credentials. Without it the node is in no cluster.
+  const std::string& folder() const { return pki_dir_; }
   // nullopt: the node is not in a cluster.
   Result<std::optional<StoredCredentials>> load_credentials() const;
   // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.

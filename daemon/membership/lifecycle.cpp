@@ -27,6 +27,24 @@ constexpr std::chrono::seconds kLeaveGroupWait{15};
 constexpr std::chrono::milliseconds kGroupPoll{100};
 constexpr std::chrono::seconds kFindWait{5};
 
+// For a file of the membership that its spare couldn't replace.
+tl::unexpected<Error> lost_membership(const std::string& why, const Keyring& keyring) {
+  return fail(
+      ErrorKind::internal,
+      why + "; put the file back from a backup, or take this node out of its cluster with `rm -r " +
+          keyring.folder() +
+          "` and join again after `node rm` (named volumes and plain containers stay; the only "
+          "manager needs `skep "
+          "snapshot restore`)");
+}
+
+Result<MembershipFile> stored_addresses(const AddressBook& book, const Keyring& keyring) {
+  Result<std::optional<MembershipFile>> read = book.read();
+  if (!read) return lost_membership(read.error().message, keyring);
+  if (!*read) return lost_membership(book.path() + " is missing", keyring);
+  return std::move(**read);
+}
+
 Result<std::vector<agent::ManagerAddress>> managers_at(const std::vector<std::string>& remotes) {
   if (remotes.empty()) {
     return fail(ErrorKind::invalid, "at least one remote address of a manager is needed");
@@ -52,7 +70,9 @@ Lifecycle::Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addr
       session_(session) {}
 
 asio::awaitable<Status> Lifecycle::load() {
-  SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored, keyring_.load_credentials());
+  Result<std::optional<StoredCredentials>> loaded = keyring_.load_credentials();
+  if (!loaded) co_return lost_membership(loaded.error().message, keyring_);
+  std::optional<StoredCredentials>& stored = *loaded;
   if (!stored) {
     // An interrupted leave may have left orphaned tasks.
     host_.agent().assign_nothing();
@@ -65,26 +85,21 @@ asio::awaitable<Status> Lifecycle::load() {
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
   // Only for status reporting. Code that needs the addresses reloads them.
-  SKEP_CO_TRY_ASSIGN(auto addresses, addresses_.read());
-  if (addresses) addresses_.set(std::move(*addresses));
+  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_, keyring_));
+  addresses_.set(std::move(addresses));
   state_.become_locked(std::move(*stored));
   base::log_warning("node", "this manager is locked: it waits for \"swarm unlock\"");
   co_return Status{};
 }
 
 asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials) {
-  SKEP_CO_TRY_ASSIGN(auto addresses, addresses_.read());
-  if (!addresses) {
-    co_return fail(ErrorKind::internal, addresses_.path() +
-                                            " is missing: this node has a "
-                                            "certificate but does not know where its cluster is");
-  }
-  addresses_.set(std::move(*addresses));
+  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_, keyring_));
+  addresses_.set(std::move(addresses));
   addresses_.follow();
   addresses_.note();
   const bool is_manager = credentials.identity.role == model::NodeRole::manager;
   if (!is_manager && addresses_.get().managers.empty()) {
-    co_return fail(ErrorKind::internal, addresses_.path() + " names no manager");
+    co_return lost_membership(addresses_.path() + " names no manager", keyring_);
   }
   const bool knows_others =
       std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),

@@ -4,16 +4,20 @@
 
 #include <fstream>
 
+#include "daemon/membership/spare_file.hpp"
 #include "daemon/storage/file_system.hpp"
 
 namespace skep::membership {
 
 Result<std::string> persistent_name(const std::string& file, const std::string& hostname) {
-  std::string kept;
-  if (std::getline(std::ifstream(file), kept) && !kept.empty()) return kept;
-  const auto files = storage::machine_files();
-  SKEP_TRY(storage::replace_file(*files, file, hostname + "\n"));
-  return hostname;
+  restore_from_spare(file);
+  std::string name;
+  if (!std::getline(std::ifstream(file), name) || name.empty()) {
+    name = hostname;
+    SKEP_TRY(storage::replace_file(*storage::machine_files(), file, name + "\n"));
+  }
+  update_spare(file);
+  return name;
 }
 
 }  // namespace skep::membership

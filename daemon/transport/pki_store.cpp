@@ -19,8 +19,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kRootFile = "root.crt";
-constexpr const char* kNodeFile = "node.pem";
 constexpr size_t kFileBytesMax = 256 * 1024;
 constexpr std::string_view kSealedName = "SKEP SEALED PRIVATE KEY";
 constexpr std::string_view kCertificateBegin = "-----BEGIN CERTIFICATE-----";

@@ -26,6 +26,10 @@
 
 namespace skep::transport {
 
+// The names of the two files in the folder.
+inline constexpr const char* kRootFile = "root.crt";
+inline constexpr const char* kNodeFile = "node.pem";
+
 // The stored credentials of a node whose key is encrypted. The certificate isn't verified against
 // the roots until the key is available; check_credentials checks both.
 struct SealedCredentials {

@@ -1,0 +1,49 @@
+// The files are text, so a zero byte marks where a torn write has stopped.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/spare_file.hpp"
+
+#include <fstream>
+
+#include "daemon/base/log.hpp"
+#include "daemon/storage/file_system.hpp"
+
+namespace skep::membership {
+namespace {
+
+constexpr const char* kSpareSuffix = ".spare";
+
+// Empty if the file can't be read.
+std::string written_part_of(const std::string& path) {
+  std::string text;
+  std::getline(std::ifstream(path), text, '\0');
+  return text;
+}
+
+void warn_of_spare(const Status& done) {
+  if (!done) base::log_warning("node", done.error().message);
+}
+
+}  // namespace
+
+void restore_from_spare(const std::string& path) {
+  const std::string present = written_part_of(path);
+  const std::string spare = written_part_of(path + kSpareSuffix);
+  // A complete file ends with a line feed.
+  if (present == spare || !spare.starts_with(present) || !spare.ends_with('\n')) return;
+  base::log_warning("node", path + " is missing or incomplete, and is restored from its spare");
+  // Unlike a copy, this works on a full disk.
+  warn_of_spare(storage::machine_files()->rename(path + kSpareSuffix, path));
+}
+
+void update_spare(const std::string& path) {
+  const std::string present = written_part_of(path);
+  if (present == written_part_of(path + kSpareSuffix)) return;
+  const auto spare = storage::machine_files()->create(path + kSpareSuffix);
+  warn_of_spare(spare ? (*spare)->write(0, present) : fail(spare.error()));
+}
+
+void remove_spare(const std::string& path) {
+  warn_of_spare(storage::machine_files()->remove(path + kSpareSuffix));
+}
+
+}  // namespace skep::membership

@@ -1,0 +1,20 @@
+// A second copy, PATH.spare, of each small file that says who a node is and where its cluster is.
+//
+// The file itself counts, so an operator may edit it. The spare is used only if the file is missing or
+// is a part of the spare, which is what a power cut on a careless disk leaves (decision 0092). A spare
+// isn't flushed; each start writes it again if it differs. All calls block, and log their failures.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <string>
+
+namespace skep::membership {
+
+// Call this before the file is read.
+void restore_from_spare(const std::string& path);
+// Call this after the file was written, or was read and found valid.
+void update_spare(const std::string& path);
+// Call this before the file is removed or shortened, or the spare would undo that.
+void remove_spare(const std::string& path);
+
+}  // namespace skep::membership
