@@ -115,7 +115,11 @@ asio::awaitable<Status> Page::restore() {
   const Result<std::string> text = read_small_file(file_);
   if (!text && text.error().kind == ErrorKind::not_found) co_return Status();
   Result<Logins> saved = text.and_then(&Logins::parse);
-  if (!saved) co_return fail(saved.error().within(file_));
+  if (!saved) {
+    base::log_warning("api", file_ + ": " + saved.error().message +
+                                 "; the page is off until `skep ui` makes a new login");
+    co_return Status();
+  }
   logins_ = std::move(*saved);
   co_return co_await turn_on();
 }
