@@ -81,7 +81,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     sdk::only_file_name(request.volume, "volume");
     const Shape shape = shape_of(request.options, request.capacity_bytes);
     sdk::CreatedVolume created;
-    created.handle = handle();
+    created.handle = handle({request.options, request.capacity_bytes});
     created.capacity_bytes = shape.capacity_bytes;
     if (const std::optional<Record> present = folders_->read(request.volume)) {
       if (present->options == request.options &&
@@ -165,7 +165,10 @@ class LocalVolumes final : public sdk::VolumeDriver {
     return all;
   }
 
-  void restore(const sdk::RestoreVolume& request) override { needed(request.volume); }
+  void restore(const sdk::RestoreVolume& request) override {
+    needed(request.volume);
+    if (request.handle == handle(Record())) folders_->repair_plain_record(request.volume);
+  }
 
   // Keeps volumes that the host didn't list: deleting data is the user's decision. Removes mounts
   // without a holder and leftovers from a crash.
@@ -192,6 +195,12 @@ class LocalVolumes final : public sdk::VolumeDriver {
 
  private:
   static json handle() { return {{"version", 1}}; }
+  // It says that the volume is a plain folder. A guess could put an empty folder in place of a mount.
+  static json handle(const Record& record) {
+    json known = handle();
+    if (record.options.empty() && !record.capacity_bytes) known["plain"] = true;
+    return known;
+  }
 
   void needed(const std::string& volume) const {
     sdk::only_file_name(volume, "volume");
@@ -213,6 +222,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     volume.path = folders_->data(name);
     try {
       const Record record = folders_->read(name).value_or(Record());
+      volume.handle = handle(record);
       volume.options = record.options;
       const Shape shape = shape_of(record.options, record.capacity_bytes);
       volume.capacity_bytes = shape.capacity_bytes;

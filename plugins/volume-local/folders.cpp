@@ -104,6 +104,11 @@ std::optional<Record> Folders::read(const std::string& volume) const {
   std::ostringstream text;
   text << file.rdbuf();
   const json document = json::parse(text.str(), nullptr, false);
+  if (document.is_discarded()) {
+    throw Failure(SKEP_E_INTERNAL,
+                  path + R"( is missing or damaged: write {"version":1,"options":{}} into it, )"
+                         "with the volume's options between the inner braces");
+  }
   try {
     const sdk::Members members(document);
     if (members.integer("version") != kRecordVersion) {
@@ -114,6 +119,11 @@ std::optional<Record> Folders::read(const std::string& volume) const {
   } catch (const Failure& failure) {
     throw Failure(SKEP_E_INTERNAL, path + ": " + failure.what());
   }
+}
+
+void Folders::repair_plain_record(const std::string& volume) const {
+  const std::string path = folder(volume) + "/volume.json";
+  if (!json::accept(std::ifstream(path))) write_record(path, Record());
 }
 
 void Folders::make(
