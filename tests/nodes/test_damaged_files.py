@@ -1,0 +1,161 @@
+"""Each file of a node is missing, empty or half-written. The node recovers by itself, or names a command that works.
+
+The tests share a manager and a worker, whose containers must never notice. The last ones take the cluster apart.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import contextlib
+import os
+import re
+import shutil
+
+import pytest
+
+from harness import BUSYBOX, HTTPD, Cluster, eventually
+
+DAMAGES = {"missing": os.remove,
+           "empty": lambda path: os.truncate(path, 0),
+           "half": lambda path: os.truncate(path, path.stat().st_size // 2)}
+# Patterns below data/. The files of one row are damaged together.
+REPAIRED = {
+    "originals": ["agent.db", "agent.db-wal", "membership.json", "node-name", "pki/node.pem", "pki/root.crt",
+                  "page-logins.json", "skepd.lock", "raft.ballast", "plugins/net-*/*", "plugins/runtime-containerd/**/*"],
+    "copies": ["*.spare", "pki/*.spare", "records/*/*", "plugins/volume-local/volumes/*/volume.json"],
+    "latest rows": ["agent.db-wal"],
+}
+RAFT_LOG = ["raft.db", "raft.db-wal", "raft.key"]
+CONTAINERS_OWN = ["containers/*/*", "logs/*/*", "plugins/volume-local/volumes/*/_data/*"]
+
+
+def files(node, patterns):
+    return {path for pattern in patterns for path in (node.folder / "data").glob(pattern) if path.is_file()}
+
+
+@contextlib.contextmanager
+def stopped(node):
+    node.stop_skepd()
+    yield node.folder / "data"
+    node.playground("start")
+
+
+def belongings(node):
+    """What the user has on the node. A container that was restarted has another process id."""
+    containers = [node.get(f"/containers/{one['Id']}/json") for one in node.get("/containers/json?all=1")]
+    return ({one["Name"]: (one["State"]["Status"], one["State"]["Pid"]) for one in containers},
+            {one["Name"] for one in node.get("/volumes")["Volumes"]}, node.get("/networks/own")["Id"])
+
+
+def swarm(node):
+    return node.get("/info")["Swarm"]
+
+
+def check_unharmed(node, before):
+    eventually(lambda: swarm(node)["LocalNodeState"], "active")
+    eventually(lambda: belongings(node), before, within_s=30)
+    script = f"wget -qO/dev/null plain/who && wget -qO/dev/null {node.address}:8080/who && cat /data/file"
+    assert node.docker(f"run --rm --network own -v kept:/data {BUSYBOX} sh -c", script) == "rows"
+    assert belongings(node) == before
+
+
+def named_command(message):
+    return re.search("`(.*?)`", message)[1]
+
+
+@pytest.fixture(scope="module")
+def pair(shared):
+    manager, _ = cluster = Cluster(2)
+    manager.skep("ui")
+    manager.docker("network create -d overlay net")
+    manager.docker(f"service create -d --name web --mode global --network net --stop-signal KILL --mount target=/data {HTTPD}")
+    for node in cluster:
+        node.docker("network create own")
+        node.docker(f"run -d --name plain --restart always --network own -p 8080:80 -v /data {HTTPD}")
+        node.docker(f"run --name ended -v kept:/data {BUSYBOX} sh -c 'echo rows >/data/file'")
+    eventually(lambda: len(manager.tasks("web", "running")), 2)
+    return cluster
+
+
+def test_the_tables_have_every_file(pair):
+    for node in pair:
+        assert files(node, ["**/*"]) == files(node, sum(REPAIRED.values(), RAFT_LOG + CONTAINERS_OWN))
+
+
+def test_an_unreadable_database_is_set_aside(pair):
+    before = belongings(pair[2])
+    with stopped(pair[2]) as data:
+        for path in data.glob("agent.db*"):
+            path.write_text("garbage" * 1000)
+    check_unharmed(pair[2], before)
+    (data / "agent.db.damaged").unlink()
+
+
+@pytest.mark.parametrize("row", REPAIRED)
+@pytest.mark.parametrize("damage", reversed(DAMAGES))
+def test_a_node_recovers_by_itself(pair, row, damage):
+    for node in pair if row == "originals" else [pair[2]]:
+        before = belongings(node)
+        with stopped(node):
+            for path in files(node, REPAIRED[row]):
+                DAMAGES[damage](path)
+        check_unharmed(node, before)
+
+
+def test_a_container_without_any_record_keeps_its_files(pair):
+    node = pair[2]
+    before = belongings(node)
+    record = node.folder / "data/records/containers" / node.get("/containers/ended/json")["Id"]
+    with stopped(node) as data:
+        intact = record.read_bytes()
+        (data / "logs/leftover").mkdir()
+        for path in (record, data / "agent.db"):
+            DAMAGES["empty"](path)
+    eventually(lambda: not (data / "logs/leftover").exists())  # the sweep has ended
+    with stopped(node):
+        record.write_bytes(intact)
+    check_unharmed(node, before)
+    assert (data / "logs" / record.name).exists()
+
+
+def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair):
+    manager = pair[1]
+    before = belongings(manager)
+    with stopped(manager) as data:
+        (data / "raft.db-wal").unlink()
+    message = manager.docker("service ls", fails="the latest writes may be lost")
+    with stopped(manager):
+        manager.shell(named_command(message))
+    check_unharmed(manager, before)
+
+
+def test_a_manager_with_a_damaged_log_keeps_its_containers_and_returns_from_a_snapshot(pair, tmp_path):
+    manager, worker = pair
+    manager.skep("snapshot save --plain", tmp_path / "snapshot")
+    before = belongings(manager)
+    with stopped(manager) as data:
+        for name in RAFT_LOG:
+            shutil.copy(data / name, tmp_path)
+    (tmp_path / "raft.db-wal").write_bytes(b"\0")  # its pages could replace the lost ones
+    for damaged in ("raft.db", "raft.key"):
+        for damage in DAMAGES.values():
+            with stopped(manager):
+                for name in RAFT_LOG:
+                    shutil.copy(tmp_path / name, data)
+                damage(data / damaged)
+            manager.docker("service ls", fails="skep swarm leave --force, then skep snapshot restore FILE")
+            eventually(lambda: belongings(manager), before)
+    manager.skep("swarm leave --force")
+    manager.skep("snapshot restore", tmp_path / "snapshot")
+    eventually(lambda: manager.get(f"/nodes/{worker.name}")["Status"]["State"], "ready")
+
+
+def test_a_worker_that_has_lost_its_key_and_the_spare_is_told_how_to_join_again(pair):
+    manager, worker = pair
+    with stopped(worker):
+        for path in files(worker, ["pki/node.pem*"]):
+            DAMAGES["empty"](path)
+        worker.playground("start", fails="skepd")
+        worker.shell(named_command((worker.folder / "skepd.log").read_text().rpartition("skepd: ")[2]))
+    manager.docker("node rm --force", worker.name)
+    worker.docker("swarm join --token", manager.docker("swarm join-token -q worker"), manager.address)
+    assert worker.docker(f"run --rm -v kept:/data {BUSYBOX} cat /data/file") == "rows"
+    assert worker.get("/containers/plain/json")["State"]["Running"]
