@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "core/model/result.hpp"
+#include "core/store/clock_step.hpp"
 
 namespace skep::store {
 namespace {
@@ -44,6 +45,12 @@ void Totals::count(const model::ServiceSpec* spec, int by) {
 Applied Store::apply(uint64_t index, const Transaction& transaction) {
   SKEP_ASSERT(index > applied_index_, "entries are applied in order, once");
   applied_index_ = index;
+  time_ = transaction.time;
+  if (transaction.stepped_from) {
+    const ClockStep step{transaction.stepped_from, transaction.time};
+    each_noun([&]<class T>() { step.move(this->stored<T>().table); });
+    step.move(answered_);
+  }
   Applied out{index, transaction.time, {}};
   out.changes.reserve(transaction.changes.size());
   for (const Change& change : transaction.changes) {
@@ -138,6 +145,13 @@ void Store::load(uint64_t index_loaded, State state) {
       });
     }
   });
+  // Other rows may keep a date from a clock that was ahead.
+  const auto note_time = [this](auto, const auto& row) {
+    time_ = std::max(time_, row->meta.updated_at);
+  };
+  stored<model::Node>().table.each(note_time);
+  stored<model::Service>().table.each(note_time);
+  stored<model::Task>().table.each(note_time);
   state.answered.each([&](uint64_t, const Row<AnsweredRequest>& request) {
     answer_numbers_[request->id] = next_answer_;
     answered_.at(next_answer_++) = request;

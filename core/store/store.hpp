@@ -34,6 +34,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
  public:
   // Applies a committed transaction, and returns each changed row's old and new value. The store
   // keeps no history. Requires: `index` is greater than every earlier one.
+  // Rows that only a step of the clock has changed aren't returned.
   Applied apply(uint64_t index, const Transaction& transaction);
 
   // dump() takes a cheap snapshot that any thread may read. load() replaces the whole state;
@@ -45,6 +46,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   std::shared_ptr<const View> snapshot() const;
 
   uint64_t applied_index() const { return applied_index_; }
+  // The time of the last transaction. After load(), that of the last change to a node, service or task.
+  model::WallTime time() const { return time_; }
 
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
@@ -95,6 +98,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   void drop_unreferenced_specs();
 
   uint64_t applied_index_ = 0;
+  model::WallTime time_;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs_;
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 

@@ -60,6 +60,8 @@ struct Transaction {
   model::WallTime time;  // the leader's when it decided
   std::vector<Change> changes;
   std::vector<std::shared_ptr<const AnsweredRequest>> answered;  // none is null
+  // If set, the cluster's time jumps from here to `time`, before the changes (clock_step.hpp).
+  model::WallTime stepped_from{};
 };
 
 // upsert(task) builds a change from a value.

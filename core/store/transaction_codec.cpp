@@ -165,6 +165,7 @@ std::string encode(const Transaction& transaction) {
     SKEP_ASSERT(part.AppendToString(&bytes), "a row stays below protobuf's 2 GiB");
   };
   part.set_wall_time_ns(transaction.time.unix_ns);
+  part.set_stepped_from_ns(transaction.stepped_from.unix_ns);
   append();
   part.Clear();
   Encoder encoder{part.add_change()};
@@ -189,6 +190,7 @@ Result<Transaction> decode_transaction(std::string_view bytes) {
   }
   Transaction transaction;
   transaction.time = {entry.wall_time_ns()};
+  transaction.stepped_from = {entry.stepped_from_ns()};
   transaction.changes.reserve(static_cast<size_t>(entry.change_size()));
   for (int i = 0; i < entry.change_size(); ++i) {
     Result<Change> change = decode_change(entry.change(i));

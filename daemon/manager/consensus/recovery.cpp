@@ -16,9 +16,8 @@
 namespace skep::manager {
 namespace {
 
-// Applies every entry in the log, committed or not. Advances `time` to the last entry's if that is
-// later.
-Result<store::Store> everything_in(const storage::Loaded& loaded, model::WallTime* time) {
+// Applies every entry in the log, committed or not.
+Result<store::Store> everything_in(const storage::Loaded& loaded) {
   store::Store all;
   if (!loaded.snapshot.state.empty()) {
     auto state = store::decode_state(loaded.snapshot.state);
@@ -31,7 +30,6 @@ Result<store::Store> everything_in(const storage::Loaded& loaded, model::WallTim
     if (!transaction) {
       return fail(transaction.error().within("entry " + std::to_string(entry.index.value)));
     }
-    *time = std::max(*time, transaction->time);
     all.apply(entry.index.value, *transaction);
   }
   return all;
@@ -79,7 +77,8 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
                                             model::WallTime now, uint64_t random) {
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
-  SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded, &now));
+  SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded));
+  now = std::max(now, held.time());  // only the queue sets the cluster's time back
   store::Draft draft(held);
   const store::Row<model::Node> row = held.node(survivor.node);
   model::Node self = row ? *row : model::Node{};
@@ -130,7 +129,7 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
   store::Draft draft(rows);
   SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
   const raft::Index index = manifest.index.next();
-  rows.apply(index.value, draft.transaction(std::max(now, manifest.saved_at)));
+  rows.apply(index.value, draft.transaction(std::max(now, rows.time())));
 
   const raft::MemberDisk disk{member, {random | 1}};
   const raft::Configuration alone{{member}, {}, {}, {disk}};

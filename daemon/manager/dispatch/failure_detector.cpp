@@ -112,10 +112,10 @@ void FailureDetector::expire_leases() {
     const store::Row<model::Node> row = queue_.store().node(node);
     if (!row || row->status.state == model::NodeState::down) continue;
     ++expiries_;
-    model::WallTime away_until;
-    if (expiry.in_wide_outage.contains(node))
-      away_until = queue_.now() + dispatcher::kWideOutageGrace;
-    queue_.post([&queue = queue_, node, away_until](store::Draft& draft) {
+    const bool waits = expiry.in_wide_outage.contains(node);
+    queue_.post([&queue = queue_, node, waits](store::Draft& draft) {
+      const auto away_until =
+          waits ? queue.now() + dispatcher::kWideOutageGrace : model::WallTime();
       planner::node_silent(draft, node, queue.now(), away_until);
       return Status{};
     });

@@ -9,6 +9,7 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <utility>
 
+#include "core/model/time_text.hpp"
 #include "core/store/split.hpp"
 #include "core/store/state_codec.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -37,6 +38,11 @@ Status acceptable(const std::vector<store::Part>& parts) {
                                         " bytes: the limit of one change is " +
                                         std::to_string(raft::kUncommittedBytesMax));
 }
+
+// The managers' clocks may differ by this much, and elections still move no stored time.
+constexpr model::Nanoseconds kClockTolerance = std::chrono::seconds(5);
+// 2026-01-01. A board without a battery boots with an earlier date, such as 1970.
+constexpr model::WallTime kEarliestSetClock{1'767'225'600'000'000'000};
 
 // Each request costs an answer. One that changed nothing may have compared many rows.
 constexpr size_t kAnswerWeight = 1;
@@ -70,6 +76,7 @@ Result<std::unique_ptr<Queue>> Queue::open(asio::io_context& loop,
     auto state = store::decode_state(loaded.snapshot.state);
     if (!state) return fail(state.error().within("the snapshot can't be read"));
     queue->store_.load(loaded.snapshot.at.index.value, std::move(*state));
+    queue->continue_from_store(base::mono_now());
   }
   return queue;
 }
@@ -134,9 +141,35 @@ void Queue::refuse_waiting(const Error& why) {
 
 model::WallTime Queue::now() {
   const std::chrono::nanoseconds mono = base::mono_now();
-  last_time_ = std::max(base::wall_now(), last_time_ + (mono - last_mono_));
-  last_mono_ = mono;
+  last_time_ = last_time_ + (mono - std::exchange(last_mono_, mono));
+  // A manager that doesn't lead yet can't tell a step forward from the time since the last entry.
+  const model::WallTime wall = base::wall_now();
+  if (!leading_ || wall - last_time_ <= kClockTolerance) last_time_ = std::max(last_time_, wall);
   return last_time_;
+}
+
+model::WallTime Queue::date() const {
+  const model::WallTime wall = base::wall_now();
+  return wall >= kEarliestSetClock ? wall : last_time_ + (base::mono_now() - last_mono_);
+}
+
+// `mono` is when the store's time was read.
+void Queue::continue_from_store(std::chrono::nanoseconds mono) {
+  last_time_ = store_.time();
+  last_mono_ = mono;
+}
+
+// Returns false if the cluster's time agrees with the clock.
+bool Queue::propose_clock_step() {
+  const store::Transaction step{.time = date(), .stepped_from = now()};
+  if (std::chrono::abs(step.time - step.stepped_from) <= kClockTolerance) return false;
+  base::log_warning("manager", "the cluster's time follows this machine's clock from " +
+                                   model::time_text(step.stepped_from) + " to " +
+                                   model::time_text(step.time));
+  invalidate_planner();
+  planner_due_ = true;
+  propose({{step, store::encode(step)}}, {});
+  return true;
 }
 
 asio::awaitable<Status> Queue::submit(Request request, Lane lane, size_t reads) {
@@ -235,7 +268,7 @@ void Queue::pump() {
   if (!leading_ || in_flight_ || (waiting_.empty() && !planner_due_)) return;
   // Raft accepts no proposals during a leadership transfer, so retrying is pointless.
   held_back_ = raft().transferring();
-  if (held_back_) return;
+  if (held_back_ || propose_clock_step()) return;
   if (!planner_.load(store_)) return schedule_pump();
   const model::WallTime now = this->now();
   const std::chrono::nanoseconds began = base::mono_now();
@@ -347,12 +380,11 @@ Status Queue::apply(const raft::Committed& committed) {
     transaction = std::move(*decoded);
     invalidate_planner();
   }
-  if (transaction.time > last_time_) {
-    last_time_ = transaction.time;
-    last_mono_ = base::mono_now();
-  }
   bytes_since_snapshot_ += committed.entry.bytes->size();
-  events_.applied(store_.apply(committed.entry.index.value, transaction));
+  const store::Applied applied = store_.apply(committed.entry.index.value, transaction);
+  if (!own || transaction.stepped_from)
+    continue_from_store(own ? in_flight_->proposed_at : base::mono_now());
+  events_.applied(applied);
   if (own && in_flight_->proposals.empty()) {
     const InFlight finished = std::move(*in_flight_);
     in_flight_.reset();
@@ -370,6 +402,7 @@ Result<std::function<void()>> Queue::load(raft::Index at, const std::string& sta
   fresh->load(at.value, std::move(rows));
   return [this, fresh] {
     std::swap(store_, *fresh);
+    continue_from_store(base::mono_now());
     bytes_since_snapshot_ = 0;
     if (events_.reloaded) events_.reloaded();
   };
@@ -397,6 +430,7 @@ void Queue::note_broken() {
 // A manager elected while it catches up has a complete log but an incomplete store.
 void Queue::maybe_lead() {
   if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
+  now();  // catches up with the clock
   leading_ = true;
   invalidate_planner();
   planner_due_ = true;

@@ -103,9 +103,12 @@ class Queue {
   // the queue limit.
   void post(Request request);
 
-  // The cluster's time, used in rows and for deadlines. It increases with every call and keeps
-  // advancing even if the machine's clock is set back.
+  // The cluster's time, used in rows and for deadlines. It goes on steadily when the machine's clock
+  // is set, until the leader has committed that step (core/store/clock_step.hpp). So read it inside
+  // the request that stores it.
   model::WallTime now();
+  // The machine's clock. If that was never set, the cluster's time instead.
+  model::WallTime date() const;
   bool leading() const;
   const store::Store& store() const { return store_; }
   // Snapshots and compacts the current log as soon as possible.
@@ -150,6 +153,8 @@ class Queue {
   void enqueue(Waiting waiting);
   void schedule_pump();
   void pump();
+  bool propose_clock_step();
+  void continue_from_store(std::chrono::nanoseconds mono);
   std::vector<Waiting> run_batch(store::Draft& draft);
   void drop(std::vector<Waiting> batch, const Error& why);
   void propose(std::vector<store::Part> parts, std::vector<Settled> settled);

@@ -18,7 +18,7 @@ using namespace std::chrono_literals;
 
 // What the clocks show when a run begins.
 constexpr Time kFirstMonotonic = 1h;
-constexpr Time kFirstWall = 1'700'000'000s;
+constexpr Time kFirstWall = 1'900'000'000s;
 
 // Global, because the C library's functions take no context.
 Machines* only_machines = nullptr;

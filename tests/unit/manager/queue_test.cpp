@@ -467,7 +467,7 @@ TEST_CASE(
   CHECK(bench.ask({bench.create("web", 1)})[0]);
 }
 
-TEST_CASE("cluster time continues from the last entry after the clock is set back") {
+TEST_CASE("the cluster's time returns to the clock after an entry from the future") {
   Disk disk;
   Bench bench(disk);
   bench.found();
@@ -481,11 +481,10 @@ TEST_CASE("cluster time continues from the last entry after the clock is set bac
       {later.content.hard_state.term, raft::Index{index}, raft::EntryKind::normal,
        std::make_shared<const std::string>(store::encode(transaction))});
   Bench again(later);
-  again.run_until([&] { return again.queue->store().applied_index() >= index; });
-  const model::WallTime first = again.queue->now();
-  CHECK(first >= ahead);
-  CHECK(first < ahead + std::chrono::minutes(5));
-  CHECK(again.queue->now() > first);
+  again.run_until([&] { return again.queue->leading(); });
+  REQUIRE(again.ask({again.create("web", 1)})[0]);
+  CHECK(again.queue->store().service_by_name("web")->meta.created_at <
+        bench.queue->now() + std::chrono::minutes(1));
 }
 
 TEST_CASE("a request retried with its id runs once and gets the same answer") {

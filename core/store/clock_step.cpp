@@ -1,0 +1,88 @@
+// Each type of row lists its times once. A row is copied only if one of them moves.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/store/clock_step.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+namespace skep::store {
+namespace {
+
+// Longer than nearly all waits.
+constexpr model::Nanoseconds kMovingSpan = std::chrono::hours(1);
+
+// The square root keeps the order, and packs 30 years into a second. IEEE 754 prescribes its result,
+// so all managers get the same.
+model::WallTime after_step(const ClockStep& step, model::WallTime time, model::Nanoseconds span) {
+  if (!time) return time;
+  const model::Nanoseconds before_span = step.from - time - span;
+  if (before_span.count() < 0) return time + (step.to - step.from);
+  const model::Nanoseconds packed(std::llround(std::sqrt(before_span.count())));
+  return std::min(time, step.to + (-span - packed));
+}
+
+// `times(row, set)` calls `set(member, its new value)` for each time of the row.
+template <class Key, class T, class Times>
+void move_times(Table<Key, Row<T>>& table, Times times) {
+  const Table<Key, Row<T>> before = table;
+  before.each([&](const Key& key, const Row<T>& row) {
+    bool moves = false;
+    times(*row, [&](model::WallTime time, model::WallTime to) { moves = moves || time != to; });
+    if (!moves) return;
+    const auto copy = std::make_shared<T>(*row);
+    times(*copy, [](model::WallTime& time, model::WallTime to) { time = to; });
+    table.at(key) = copy;
+  });
+}
+
+}  // namespace
+
+model::WallTime ClockStep::timer(model::WallTime time) const {
+  return after_step(*this, time, kMovingSpan);
+}
+
+model::WallTime ClockStep::date(model::WallTime time) const {
+  return after_step(*this, time, {});
+}
+
+void ClockStep::move(TableOf<model::Task>& tasks) const {
+  move_times(tasks, [this](auto& task, auto set) {
+    for (auto* time :
+         {&task.meta.created_at, &task.meta.updated_at, &task.status.applied_at, &task.start_at})
+      set(*time, timer(*time));
+  });
+}
+
+void ClockStep::move(TableOf<model::Service>& services) const {
+  move_times(services, [this](auto& service, auto set) {
+    for (auto* time : {&service.meta.created_at, &service.meta.updated_at}) set(*time, date(*time));
+    if (service.job) set(service.job->last_execution, timer(service.job->last_execution));
+    if (auto& update = service.update_status) {
+      for (auto* time : {&update->started_at, &update->completed_at}) set(*time, timer(*time));
+    }
+  });
+}
+
+void ClockStep::move(TableOf<model::Node>& nodes) const {
+  move_times(nodes, [this](auto& node, auto set) {
+    for (auto* time : {&node.meta.created_at, &node.meta.updated_at, &node.status.down_since,
+                       &node.status.away_until})
+      set(*time, timer(*time));
+  });
+}
+
+void ClockStep::move(TableOf<model::VolumeClaim>& claims) const {
+  move_times(claims, [this](auto& claim, auto set) {
+    for (auto* time : {&claim.meta.created_at, &claim.meta.updated_at}) set(*time, timer(*time));
+  });
+}
+
+void ClockStep::move(TableOf<model::VolumeHold>& holds) const {
+  move_times(holds, [this](auto& hold, auto set) { set(hold.expires_at, timer(hold.expires_at)); });
+}
+
+void ClockStep::move(Table<uint64_t, Row<AnsweredRequest>>& answers) const {
+  move_times(answers, [this](auto& answer, auto set) { set(answer.at, timer(answer.at)); });
+}
+
+}  // namespace skep::store
