@@ -167,9 +167,11 @@ asio::awaitable<Result<model::User>> TlsListener::identify(transport::TlsStream&
                                asio::redirect_error(asio::use_awaitable, error));
   if (error) co_return fail(ErrorKind::unauthenticated, "no TLS handshake: " + error.message());
   SKEP_CO_TRY_ASSIGN(const std::string digest, transport::peer_digest(tls));
-  SKEP_CO_TRY(co_await catch_up());
+  const Status caught_up = co_await catch_up();
   const store::Row<model::Cluster> row = cluster();
-  if (const model::User* user = user_with(row, digest)) co_return *user;
+  const model::User* user = user_with(row, digest);
+  if (user && (caught_up || user->role == model::Role::admin)) co_return *user;
+  SKEP_CO_TRY(caught_up);
   co_return fail(ErrorKind::unauthenticated, "the user of this certificate was removed");
 }
 
@@ -195,12 +197,13 @@ asio::awaitable<void> TlsListener::close_unwanted() {
     co_await async::sleep_for(kUserCheckPeriod);
     if (clients_.empty() || !acceptor_.is_open()) continue;
     const base::MonoTime now = base::mono_time();
-    const store::Row<model::Cluster> row = now - caught_up_at_ <= kBehindMax ? cluster() : nullptr;
+    const store::Row<model::Cluster> row = cluster();
     for (const auto& [stream, client] : clients_) {
       const std::string& digest = client.certificate_digest;
-      if (digest.empty() ? now - client.since > kStrangerMax : !user_with(row, digest)) {
-        stream->close();
-      }
+      const model::User* user = user_with(row, digest);
+      const bool wanted =
+          user && (now - caught_up_at_ <= kBehindMax || user->role == model::Role::admin);
+      if (digest.empty() ? now - client.since > kStrangerMax : !wanted) stream->close();
     }
   }
 }

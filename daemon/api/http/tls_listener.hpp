@@ -2,8 +2,9 @@
 //
 // A client is served if the users' root signed its certificate, and the cluster still lists that
 // very certificate. The list is checked after catching up with the leader, and again and again
-// while the connection lasts. A manager that is cut off would miss a removal, so it ends all of
-// these connections. Only managers know the users: any other node closes each connection at once.
+// while the connection lasts. A manager that is cut off would miss a removal, so it serves only
+// administrators, who may have to repair the quorum.
+// Only managers know the users: any other node closes each connection at once.
 //
 // Runs on the loop. After stop(), stop the loop before the listener is destroyed.
 // SPDX-License-Identifier: Apache-2.0
