@@ -14,7 +14,7 @@ constexpr int64_t kLatestPercent = 80;
 
 model::WallTime renewal_time(const CertificateLife& life, uint64_t draw) {
   model::WallTime issued = life.not_before + kBackdate;
-  if (issued >= life.not_after) issued = life.not_before;  // its root is about to expire
+  if (issued >= life.not_after) issued = life.not_before;
   const int64_t length = std::max<int64_t>((life.not_after - issued).count(), 0);
   const int64_t window = length / 100 * (kLatestPercent - kEarliestPercent);
   const int64_t into = window > 0 ? static_cast<int64_t>(draw % static_cast<uint64_t>(window)) : 0;

@@ -270,8 +270,9 @@ struct ManagerStatus {
 
 // The trust state that a node reports. The strings are empty until its first report.
 struct NodeTrust {
-  std::string roots_pem;  // the roots it trusts, as concatenated PEM
-  Issuer issuer;          // of its own certificate
+  std::string roots_pem;     // the roots it trusts, as concatenated PEM
+  Issuer issuer;             // of its own certificate
+  std::string key_digest{};  // of the public key in that certificate
   bool operator==(const NodeTrust&) const = default;
 };
 
@@ -292,6 +293,8 @@ struct Node {
   // For encrypted networks (core/planner/node_keys.hpp). Both are unset until it reports a key.
   std::string public_key{};
   Ipv4 inner_address{};
+  // Of the key of its last renewal. `trust` has it too, once the node has stored that certificate.
+  std::string issued_key_digest{};
   bool operator==(const Node&) const = default;
 };
 

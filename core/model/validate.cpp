@@ -25,6 +25,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
+#include "core/model/renewal_label.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
@@ -505,7 +506,11 @@ Status validate_cluster_networking(const Cluster& cluster) {
 
 Status validate_node_spec(const NodeSpec& spec) {
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
-  return validate_labels("Labels", spec.labels, false);
+  Labels labels = spec.labels;
+  const auto approval = labels.extract(kRenewalLabel);
+  if (approval && approval.mapped() != "true")
+    return refuse("Labels", "skep.renew can only be true");
+  return validate_labels("Labels", labels, false);
 }
 
 Status validate_cluster_spec(const ClusterSpec& spec) {

@@ -85,8 +85,8 @@ std::string cut(std::string text) {
 }
 
 Status trust_fits(const model::NodeTrust& trust) {
-  const size_t size =
-      trust.roots_pem.size() + trust.issuer.subject_der.size() + trust.issuer.public_key_der.size();
+  const size_t size = trust.roots_pem.size() + trust.issuer.subject_der.size() +
+                      trust.issuer.public_key_der.size() + trust.key_digest.size();
   if (size <= kTrustBytesMax) return {};
   return fail(ErrorKind::too_large, "the TLS information that a node reports is over 64 KiB");
 }
@@ -375,7 +375,7 @@ Status update_cluster(store::Draft& draft, uint64_t version, model::ClusterSpec 
 
 void admit_node(store::Draft& draft, model::NodeId id, NodeRole role,
                 model::NodeAvailability availability, model::WallTime certificate_expires_at,
-                model::Issuer issuer) {
+                model::Issuer issuer, std::string key_digest) {
   model::Node node;
   node.id = id;
   node.role = role;
@@ -383,6 +383,7 @@ void admit_node(store::Draft& draft, model::NodeId id, NodeRole role,
   node.spec.availability = availability;
   node.certificate_expires_at = certificate_expires_at;
   node.trust.issuer = std::move(issuer);
+  node.trust.key_digest = std::move(key_digest);
   draft.put(node);
 }
 
@@ -422,10 +423,12 @@ Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust
   return {};
 }
 
-Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at) {
+Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
+                    std::string key_digest) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
   model::Node updated = *node;
+  updated.issued_key_digest = std::move(key_digest);
   // The previous certificate may expire later if the configured lifetime was shortened.
   updated.certificate_expires_at = std::max(node->certificate_expires_at, certificate_expires_at);
   draft.put(updated);

@@ -78,7 +78,7 @@ inline constexpr size_t kTrustBytesMax = 64 * 1024;
 // Adds a node that got its certificate from `issuer`. Its state is UNKNOWN until its session opens.
 void admit_node(store::Draft& draft, model::NodeId id, model::NodeRole role,
                 model::NodeAvailability availability, model::WallTime certificate_expires_at,
-                model::Issuer issuer = {});
+                model::Issuer issuer = {}, std::string key_digest = {});
 // Marks the node READY when its session opens, and stores its description. A `trust` without roots
 // counts as not reported and leaves the stored one unchanged. not_found for a removed node.
 Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescription& description,
@@ -88,9 +88,10 @@ Status node_describes(store::Draft& draft, model::NodeId id,
                       const model::NodeDescription& description);
 // Records a change in the node's trusted roots or certificate issuer.
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust);
-// Records a new certificate's expiry, which determines how long the node is blocked if it is
+// Records a new certificate's key, and its expiry, which determines how long the node is blocked if it is
 // removed. not_found if the node was removed (and its old certificate blocked) in the meantime.
-Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at);
+Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
+                    std::string key_digest = {});
 // Records a clean daemon shutdown: any leader keeps the node's lease until `until`. No-op for an
 // unknown node.
 void node_away(store::Draft& draft, model::NodeId id, model::WallTime until);

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "core/identity/expiry.hpp"
 #include "core/model/limits.hpp"
 #include "core/model/time_text.hpp"
 #include "core/status/services.hpp"
@@ -183,7 +184,7 @@ class Assessment {
       if (!first || end < first) first = end;
       if (end <= facts_.now) {
         add(Check::certificates, *node, "has an expired certificate",
-            "it must leave the cluster and join again", Level::critical);
+            identity::expiry_advice(*node, facts_.now - end), Level::critical);
       } else if (end - facts_.now < std::min(cluster->spec.node_cert_expiry / kCertificateLastPart,
                                              kCertificateNoticeMax)) {
         add(Check::certificates, *node, "hasn't renewed its certificate",

@@ -3,6 +3,7 @@
 #include "daemon/manager/certificate_authority.hpp"
 
 #include "core/dispatcher/timing.hpp"
+#include "core/identity/expiry.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
@@ -10,6 +11,7 @@
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -17,6 +19,7 @@ namespace {
 
 // Maximum number of certificates issued to joining nodes but not yet fetched.
 constexpr size_t kIssuedMax = 1024;
+constexpr std::chrono::seconds kRelayDeadline{4};  // the node waits for five
 
 model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
   switch (wanted) {
@@ -60,7 +63,7 @@ Result<std::string> CertificateAuthority::sign(std::string_view csr, model::Node
   const transport::KeyAndCertificate root{signer.key_pem, signer.certificate_pem};
   const transport::CertificateOrder order{node, cluster->id, role, cluster->spec.node_cert_expiry};
   SKEP_TRY_ASSIGN(std::string certificate,
-                  transport::sign_request(root, csr, order, base::wall_now()));
+                  transport::sign_request(root, csr, order, queue_.date()));
   return certificate + signer.chain_pem;
 }
 
@@ -99,7 +102,9 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
   SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
   SKEP_CO_TRY_ASSIGN(const model::Issuer issuer,
                      transport::issuer_info(identity::wanted_root(*cluster)));
-  AdmitNode admit{node, *role, availability_of(request.availability()), fresh.expires_at, issuer};
+  AdmitNode admit{
+      node,   *role,           availability_of(request.availability()), fresh.expires_at,
+      issuer, fresh.key_digest};
   SKEP_CO_TRY(co_await leader_.write(std::move(admit)));
   if (alive.expired()) co_return manager_stopping();
   issued_[node] = std::move(certificate);
@@ -130,19 +135,73 @@ asio::awaitable<Result<std::string>> CertificateAuthority::certificate_status(tr
 
 asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
     transport::Caller caller, std::string payload) {
-  SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::RenewCertificateRequest>(payload));
-  const store::Row<model::Node> node = queue_.store().node(caller.identity->node);
-  if (!node) co_return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
-  SKEP_CO_TRY(limits_.admit(node->id, NodeLimits::Call::renewal));
-  SKEP_CO_TRY_ASSIGN(std::string certificate, sign(request.csr_pem(), node->id, node->role));
+  SKEP_CO_TRY_ASSIGN(auto request, parse_request<rpc::RenewCertificateRequest>(payload));
+  transport::PeerIdentity& shown = *caller.identity;
+  if (request.has_relayed()) {
+    if (!shown.is_authority) co_return fail(ErrorKind::denied, "only a manager relays a renewal");
+    SKEP_CO_TRY_ASSIGN(shown.node,
+                       codec::decode_id<model::NodeId>(request.relayed().node(), "node"));
+    shown.key_digest = request.relayed().key_digest();
+    shown.expires_at.unix_ns = request.relayed().expired_at_ns();
+    shown.is_authority = request.relayed().is_authority();
+    caller.expired = !shown.is_authority;
+  } else if (!queue_.leading() && (caller.expired || shown.is_authority)) {
+    rpc::ExpiredCertificate& relayed = *request.mutable_relayed();
+    relayed.set_node(codec::encode_id(shown.node));
+    relayed.set_key_digest(shown.key_digest);
+    relayed.set_expired_at_ns(shown.expires_at.unix_ns);
+    relayed.set_is_authority(shown.is_authority);
+    payload = request.SerializeAsString();
+    co_return co_await leader_.forward(identity::Method::renew_certificate, std::move(payload),
+                                       kRelayDeadline);
+  }
+  co_return co_await renew_here(std::move(caller), request.csr_pem());
+}
+
+Result<model::Node> CertificateAuthority::row_to_renew(const store::View& view,
+                                                       const transport::Caller& caller) const {
+  const store::Row<model::Node> node = view.node(caller.identity->node);
+  if (!node) return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
+  if (!caller.expired) return *node;
+  const model::Nanoseconds expired_for = queue_.date() - caller.identity->expires_at;
+  if (expired_for.count() < 0) {
+    return fail(ErrorKind::unavailable,
+                "the certificate is valid by the leader's clock: set the managers' clocks");
+  }
+  const std::shared_ptr<Session> session = dispatcher_.find_session(node->id);
+  return identity::readmit(
+      *node, {caller.identity->key_digest, expired_for, session && !session->row_stream.expired()});
+}
+
+void CertificateAuthority::audit_late_renewal(const model::Node& node) {
+  const std::string user = "node:" + node.id.str();
+  base::log_unfiltered(base::LogLevel::info, "[audit] " + user + " renews its expired certificate");
+  audit_({"audit",
+          Control::ClusterEvent::Action::update,
+          node.id.str(),
+          node.description.hostname,
+          {{"user", user}, {"certificate", "expired"}},
+          queue_.date()});
+}
+
+asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport::Caller caller,
+                                                                      std::string csr) {
+  if (!queue_.leading()) co_return fail(ErrorKind::unavailable, "this manager is not the leader");
+  // Comes first, so that an old key can't use up the node's permits.
+  SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller));
+  SKEP_CO_TRY(limits_.admit(node.id, NodeLimits::Call::renewal));
+  SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));
   SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
   const Alive alive = alive_;
   // If the node is removed later, it stays blocked until this certificate expires.
-  Queue::Request note = [fresh](store::Draft& draft) {
-    return planner::node_renewed(draft, fresh.node, fresh.expires_at);
+  Queue::Request note = [this, caller, fresh](store::Draft& draft) -> Status {
+    SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller));
+    draft.put(std::move(row));
+    return planner::node_renewed(draft, fresh.node, fresh.expires_at, fresh.key_digest);
   };
   SKEP_CO_TRY(co_await queue_.submit(std::move(note)));
   if (alive.expired()) co_return manager_stopping();
+  if (caller.expired || caller.identity->is_authority) audit_late_renewal(node);
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   if (!cluster) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
   rpc::RenewCertificateReply reply;

@@ -3,6 +3,7 @@
 // The role in a certificate comes from the join token or from the node's row, never from the request.
 // A certificate is handed out only after its expiry is committed, so a removed node stays blocked for
 // as long as any of its certificates is valid. Any manager admits a joiner; only the leader renews.
+// A node with an expired certificate can't be redirected, so a follower relays its request.
 //
 // The public coroutines are the RPC methods of node_rpc.proto. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -13,6 +14,8 @@
 #include <string>
 
 #include "daemon/manager/calls.hpp"
+#include "daemon/manager/control.hpp"
+#include "daemon/manager/dispatch/dispatcher.hpp"
 #include "daemon/manager/dispatch/node_limits.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/transport/rate_limit.hpp"
@@ -21,10 +24,18 @@ namespace skep::manager {
 
 class CertificateAuthority {
  public:
+  using AuditSink = std::function<void(const Control::ClusterEvent&)>;
+
   // The references must stay valid until `alive` expires.
-  CertificateAuthority(Queue& queue, LeaderClient& leader, NodeLimits& limits, model::IdSource& ids,
-                       Alive alive)
-      : queue_(queue), leader_(leader), limits_(limits), ids_(ids), alive_(std::move(alive)) {}
+  CertificateAuthority(Queue& queue, LeaderClient& leader, const Dispatcher& dispatcher,
+                       NodeLimits& limits, model::IdSource& ids, AuditSink audit, Alive alive)
+      : queue_(queue),
+        leader_(leader),
+        dispatcher_(dispatcher),
+        limits_(limits),
+        ids_(ids),
+        audit_(std::move(audit)),
+        alive_(std::move(alive)) {}
 
   // The root certificate, which a joiner checks against its token.
   asio::awaitable<Result<std::string>> get_root(transport::Caller caller, std::string payload);
@@ -34,7 +45,7 @@ class CertificateAuthority {
   // Hands out the certificate that issue_certificate() signed on this manager.
   asio::awaitable<Result<std::string>> certificate_status(transport::Caller caller,
                                                           std::string payload);
-  // Signs a new key for the calling node.
+  // Signs a new key for the calling node. core/identity/expiry.hpp has the rules after an expiry.
   asio::awaitable<Result<std::string>> renew_certificate(transport::Caller caller,
                                                          std::string payload);
 
@@ -45,11 +56,17 @@ class CertificateAuthority {
 
   Status take_join_permit(const std::string& token);
   Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
+  asio::awaitable<Result<std::string>> renew_here(transport::Caller caller, std::string csr);
+  // The caller's row as a renewal leaves it, or the reason for a refusal.
+  Result<model::Node> row_to_renew(const store::View& view, const transport::Caller& caller) const;
+  void audit_late_renewal(const model::Node& node);
 
   Queue& queue_;
   LeaderClient& leader_;
+  const Dispatcher& dispatcher_;
   NodeLimits& limits_;
   model::IdSource& ids_;
+  AuditSink audit_;
   // Certificates that joining nodes haven't fetched yet. Bounded; the oldest is evicted first.
   std::map<model::NodeId, std::string> issued_;
   std::deque<model::NodeId> issued_order_;

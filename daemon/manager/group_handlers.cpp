@@ -52,7 +52,7 @@ std::string reply_with(std::string result) {
 }  // namespace
 
 // RaftRequest and SnapshotRequest have the same wire format. A message's sender id is trusted
-// unless the rows assign that id to a different node.
+// unless the rows assign that id to a different node. A sender without a row must have the root key.
 Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller,
                                                  const std::string& payload) {
   SKEP_TRY_ASSIGN(const auto request, parse_request<rpc::RaftRequest>(payload));
@@ -63,6 +63,10 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
     if (known && known != caller.identity->node) {
       return fail(ErrorKind::denied,
                   "raft member " + std::to_string(message.from.value) + " is another node");
+    }
+    if (!known && !caller.identity->is_authority) {
+      return fail(ErrorKind::denied,
+                  "node " + caller.identity->node.str() + " is not a manager of this group");
     }
     if (check_raft_sender(message.from, queue_.member().raft(), queue_.store())) {
       peers_.learn(message.from, request.address());

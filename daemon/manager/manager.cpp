@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/identity/rotation.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
@@ -17,6 +18,7 @@
 #include "daemon/manager/dispatch/tunnels.hpp"
 #include "daemon/manager/group_handlers.hpp"
 #include "daemon/manager/routes.hpp"
+#include "daemon/manager/trust.hpp"
 #include "daemon/manager/writes/leader_client.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 
@@ -110,6 +112,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   queue_events.reloaded = [self] {
     self->dispatcher_->on_reloaded();
     self->note_members();
+    self->note_root();
     if (self->options_.lock_changed) self->options_.lock_changed();
     if (self->options_.images_changed) self->options_.images_changed();
   };
@@ -128,6 +131,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   }
   manager->queue_ = std::move(*queue);
   manager->build_components(loop);
+  manager->note_root();
   manager->queue_->start();
   SKEP_TRY(manager->server_->listen(manager->options_.listen_address));
   return manager;
@@ -140,6 +144,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   server.removed = [this](model::NodeId node) {
     return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
+  server.clock = [this] { return queue_->date(); };
   server.on_crowded = [this] { dispatcher_->detector().note_crowd(); };
   server.is_manager_address = [this](const std::string& address) {
     // A listener on all IPv6 addresses sees IPv4 ones with this prefix.
@@ -171,8 +176,9 @@ void Manager::build_components(asio::io_context& loop) {
   members_ = std::make_unique<Members>(loop, *queue_, std::move(reach));
   leader_ = std::make_unique<LeaderClient>(loop, *queue_, *roster_, *peers_, ids_,
                                            options_.credentials, alive_);
-  authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, limits_, ids_, alive_);
   dispatcher_ = std::make_unique<Dispatcher>(loop, *queue_, *roster_, limits_, ids_, local, alive_);
+  authority_ = std::make_unique<CertificateAuthority>(*queue_, *leader_, *dispatcher_, limits_,
+                                                      ids_, events_, alive_);
   tunnels_ = std::make_unique<Tunnels>(loop.get_executor(), *queue_, *dispatcher_, *leader_, ids_,
                                        local.id);
   group_ =
@@ -259,10 +265,32 @@ bool Manager::alone() const {
 }
 
 Status Manager::set_credentials(transport::NodeCredentials credentials) {
-  SKEP_TRY(server_->set_credentials(credentials));
-  peers_->set_credentials(credentials);
-  leader_->set_credentials(credentials);
+  const bool same_roots = credentials.root_pem == shown_.root_pem;
   options_.credentials = std::move(credentials);
+  return same_roots && shown_.identity.is_authority ? Status() : choose_credentials();
+}
+
+void Manager::note_root() {
+  const store::Row<model::Cluster> cluster = queue_->store().cluster();
+  if (!cluster || identity::wanted_root(*cluster) == signing_root_) return;
+  signing_root_ = identity::wanted_root(*cluster);
+  const Status chosen = choose_credentials();
+  if (!chosen) base::log_error("manager", "changing its certificate: " + chosen.error().message);
+}
+
+// A store that is catching up has no root, or one that is no longer trusted. The other managers
+// accept the node's certificate meanwhile, since their rows name this node.
+Status Manager::choose_credentials() {
+  transport::NodeCredentials chosen = options_.credentials;
+  if (const store::Row<model::Cluster> cluster = queue_->store().cluster()) {
+    Result<transport::NodeCredentials> made = authority_credentials(*cluster, chosen);
+    if (!made && made.error().kind != ErrorKind::invalid) return fail(made.error());
+    if (made) chosen = std::move(*made);
+  }
+  SKEP_TRY(server_->set_credentials(chosen));
+  peers_->set_credentials(chosen);
+  leader_->set_credentials(chosen);
+  shown_ = std::move(chosen);
   return {};
 }
 
@@ -311,6 +339,7 @@ void Manager::on_applied(const store::Applied& applied) {
   bool members_changed = false;
   for (const store::RowChange& change : applied.changes) {
     if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
+      note_root();
       const bool relocked = !cluster->before || !cluster->after ||
                             cluster->before->unlock_key != cluster->after->unlock_key;
       if (relocked && options_.lock_changed) options_.lock_changed();

@@ -131,8 +131,10 @@ class Manager {
   raft::Generation generation() const { return queue_->member().identity().generation; }
   // Transfers leadership to the best candidate. Does nothing on a non-leader.
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
-  // Applies to the listener and to connections to other managers: see RpcServer::set_credentials.
+  // Takes the node's new certificate or roots. See RpcServer::set_credentials.
   Status set_credentials(transport::NodeCredentials credentials);
+  // What this manager shows to others: its authority certificate, or the node's until it has the root key.
+  const transport::NodeCredentials& credentials() const { return shown_; }
   // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
   // Whether the node has an established session.
@@ -146,12 +148,16 @@ class Manager {
 
   void build_components(asio::io_context& loop);
   void note_members();
+  void note_root();
+  Status choose_credentials();
   void note_generation(raft::Generation seen);
   void on_following();
   void on_applied(const store::Applied& applied);
   void on_leading();
 
   ManagerOptions options_;
+  transport::NodeCredentials shown_ = options_.credentials;
+  std::string signing_root_;  // the store's, when shown_ was chosen
   EventSink events_;
   base::RandomIds ids_;
   NodeLimits limits_;
@@ -161,8 +167,8 @@ class Manager {
   std::unique_ptr<Roster> roster_;
   std::unique_ptr<Members> members_;
   std::unique_ptr<LeaderClient> leader_;
-  std::unique_ptr<CertificateAuthority> authority_;
   std::unique_ptr<Dispatcher> dispatcher_;
+  std::unique_ptr<CertificateAuthority> authority_;
   std::unique_ptr<Tunnels> tunnels_;
   std::unique_ptr<GroupHandlers> group_;
   Queue::Request founding_;

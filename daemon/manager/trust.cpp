@@ -2,9 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/trust.hpp"
 
+#include "core/identity/rotation.hpp"
 #include "core/identity/token.hpp"
 #include "daemon/storage/key_file.hpp"
-#include "daemon/transport/pki.hpp"
 
 namespace skep::manager {
 namespace {
@@ -15,13 +15,12 @@ Result<std::string> new_token(const identity::Digest& root) {
 }
 
 Result<model::RootRotation> rotation_to(const transport::KeyAndCertificate& root,
-                                        const model::Cluster& cluster, model::WallTime now) {
+                                        const model::Cluster& cluster) {
   model::RootRotation rotation;
   rotation.certificate_pem = root.certificate_pem;
   rotation.key_pem = root.key_pem;
   const transport::KeyAndCertificate present{cluster.ca_key_pem, cluster.ca_certificate_pem};
-  SKEP_TRY_ASSIGN(rotation.cross_signed_pem,
-                  transport::cross_sign(present, root.certificate_pem, now));
+  SKEP_TRY_ASSIGN(rotation.cross_signed_pem, transport::cross_sign(present, root.certificate_pem));
   SKEP_TRY_ASSIGN(rotation.issuer, transport::issuer_info(root.certificate_pem));
   SKEP_TRY_ASSIGN(const identity::Digest digest,
                   transport::certificate_digest(root.certificate_pem));
@@ -31,6 +30,17 @@ Result<model::RootRotation> rotation_to(const transport::KeyAndCertificate& root
 }
 
 }  // namespace
+
+Result<transport::NodeCredentials> authority_credentials(const model::Cluster& cluster,
+                                                         const transport::NodeCredentials& node) {
+  const identity::SigningRoot signer = identity::signing_root(cluster);
+  const transport::CertificateOrder order{
+      .node = node.identity.node, .cluster = cluster.id, .is_authority = true};
+  SKEP_TRY_ASSIGN(const transport::NodeCredentials made,
+                  transport::make_credentials({signer.key_pem, signer.certificate_pem}, order, {}));
+  return transport::check_credentials(node.root_pem, made.certificate_pem + signer.chain_pem,
+                                      made.key_pem);
+}
 
 Result<planner::TrustChange> prepare_trust_change(const model::Cluster& cluster,
                                                   const model::ClusterSpec& spec,
@@ -60,11 +70,11 @@ Result<planner::TrustChange> prepare_trust_change(const model::Cluster& cluster,
   } else if (!rotate.signing_key_pem.empty()) {
     return fail(ErrorKind::invalid, "SigningCACert: the certificate of SigningCAKey is missing");
   } else if (spec.force_rotate != cluster.spec.force_rotate) {
-    SKEP_TRY_ASSIGN(root, transport::make_root(now));
+    SKEP_TRY_ASSIGN(root, transport::make_root());
   } else {
     return change;
   }
-  SKEP_TRY_ASSIGN(change.rotation, rotation_to(root, cluster, now));
+  SKEP_TRY_ASSIGN(change.rotation, rotation_to(root, cluster));
   change.cross_signed_by = cluster.ca_certificate_pem;
   return change;
 }

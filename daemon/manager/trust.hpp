@@ -13,8 +13,14 @@
 #include "core/model/result.hpp"
 #include "core/planner/requests.hpp"
 #include "daemon/manager/control.hpp"
+#include "daemon/transport/pki.hpp"
 
 namespace skep::manager {
+
+// Makes a key and an authority certificate (pki.hpp) for this node, which trust the same roots as it.
+// Errors: invalid if the row's root is not among those.
+Result<transport::NodeCredentials> authority_credentials(const model::Cluster& cluster,
+                                                         const transport::NodeCredentials& node);
 
 // Changing spec.force_rotate or supplying a root requests a new root. Errors (invalid): the
 // supplied root is invalid or has no key.

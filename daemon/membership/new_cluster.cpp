@@ -15,7 +15,7 @@ Result<NewCluster> make_cluster(manager::InitRequest request,
                                 const std::string& advertise_address) {
   base::RandomIds ids;
   const model::WallTime now = base::wall_now();
-  SKEP_TRY_ASSIGN(const transport::KeyAndCertificate root, transport::make_root(now));
+  SKEP_TRY_ASSIGN(const transport::KeyAndCertificate root, transport::make_root());
   const transport::CertificateOrder order{model::NodeId{ids.next()}, model::ClusterId{ids.next()},
                                           model::NodeRole::manager, request.spec.node_cert_expiry};
   SKEP_TRY_ASSIGN(transport::NodeCredentials credentials,

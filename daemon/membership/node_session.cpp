@@ -51,6 +51,9 @@ void NodeSession::start(transport::NodeCredentials credentials,
                             {state_.identity().node, options.own_address});
   }
   options.description = description();
+  options.renewal_credentials = [this] {
+    return manager_.running() ? manager_->credentials() : state_.credentials();
+  };
   base::RandomIds ids;
   options.seed = ids.next().low;
   session_ = std::make_unique<agent::AgentSession>(loop_, std::move(options), session_events());

@@ -11,6 +11,6 @@ skep_library(skep_frames SOURCES bounded_message.cpp frame_reader.cpp LINK skep_
 skep_library(skep_rpc
   SOURCES address.cpp connection.cpp connection_slots.cpp rpc_client.cpp rpc_server.cpp server_peer.cpp tls.cpp
     tls_socket.cpp
-  LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads
+  LINK skep_pki skep_frames skep_codec Boost::headers OpenSSL::SSL Threads::Threads skep_base
   PRIVATE_LINK skep_async)
 skep_library(skep_transport SOURCES join.cpp topic_pages.cpp tunnel.cpp LINK skep_rpc PRIVATE_LINK skep_async)

@@ -31,6 +31,7 @@ struct Caller {
   std::string remote_address;                 // without the port
   std::optional<model::NodeId> forwarded_by;  // the manager that forwarded the call
   uint64_t request_id = 0;                    // the same across retries
+  bool expired = false;                       // its certificate had expired when it connected
 };
 
 // Receives the items from a stream's handler.

@@ -47,7 +47,10 @@ using Extension = std::unique_ptr<X509_EXTENSION, Freed<X509_EXTENSION_free>>;
 constexpr std::string_view kRootName = "skep-ca";
 constexpr std::string_view kWorkerUnit = "skep-worker";
 constexpr std::string_view kManagerUnit = "skep-manager";
-constexpr std::chrono::hours kRootLifetime{24 * 365 * 20 + 24 * 5};  // 20 years and their leap days
+constexpr std::string_view kAuthorityUnit = "skep-authority";
+// In the year 2255. WallTime ends in 2262.
+constexpr int64_t kSecondsMax = 9'000'000'000;
+constexpr identity::CertificateLife kAlways{{0}, {kSecondsMax * 1'000'000'000}};
 using identity::kBackdate;
 constexpr std::chrono::hours kGivenRootLifeMin{24 * 365};
 constexpr int kRsaBitsMin = 2048;
@@ -185,12 +188,12 @@ Status set_serial(X509* certificate) {
   return {};
 }
 
-Status set_validity(X509* certificate, model::WallTime from, model::WallTime until) {
+Status set_validity(X509* certificate, const identity::CertificateLife& life) {
   const auto seconds = [](model::WallTime t) {
     return static_cast<time_t>(t.unix_ns / 1'000'000'000);
   };
-  if (ASN1_TIME_set(X509_getm_notBefore(certificate), seconds(from)) == nullptr ||
-      ASN1_TIME_set(X509_getm_notAfter(certificate), seconds(until)) == nullptr) {
+  if (ASN1_TIME_set(X509_getm_notBefore(certificate), seconds(life.not_before)) == nullptr ||
+      ASN1_TIME_set(X509_getm_notAfter(certificate), seconds(life.not_after)) == nullptr) {
     return openssl_error("set a certificate's life");
   }
   return {};
@@ -199,8 +202,7 @@ Status set_validity(X509* certificate, model::WallTime from, model::WallTime unt
 Result<model::WallTime> time_of(const ASN1_TIME* time) {
   std::tm utc{};
   if (ASN1_TIME_to_tm(time, &utc) != 1) return openssl_error("read a certificate's life");
-  // WallTime ends in 2262, but a certificate that never expires says 9999 (RFC 5280, 4.1.2.5).
-  constexpr int64_t kSecondsMax = 9'000'000'000;
+  // A given root that never expires says 9999 (RFC 5280, 4.1.2.5).
   return model::WallTime{std::clamp<int64_t>(timegm(&utc), 0, kSecondsMax) * 1'000'000'000};
 }
 
@@ -211,9 +213,12 @@ Result<identity::CertificateLife> life_of(X509* certificate) {
   return life;
 }
 
-Result<model::WallTime> expiry_of(X509* certificate) {
-  SKEP_TRY_ASSIGN(const identity::CertificateLife life, life_of(certificate));
-  return life.not_after;
+Result<std::string> key_digest_of(X509* certificate) {
+  unsigned char digest[EVP_MAX_MD_SIZE];
+  unsigned int size = 0;
+  if (X509_pubkey_digest(certificate, EVP_sha256(), digest, &size) != 1)
+    return openssl_error("digest a public key");
+  return std::string(digest, digest + size);
 }
 
 Result<std::string> name_field(X509* certificate, int nid, std::string_view what) {
@@ -252,16 +257,14 @@ Status check_request(X509_REQ* request) {
 // What a certificate says that can't sign others.
 struct Leaf {
   std::vector<std::pair<const char*, std::string>> subject;
-  std::string usage;               // in OpenSSL's notation
-  std::string alternative_names;   // likewise; empty: none
-  model::Nanoseconds lifetime{0};  // cut to the root's
+  std::string usage;              // in OpenSSL's notation
+  std::string alternative_names;  // likewise; empty: none
+  identity::CertificateLife life = kAlways;
 };
 
-Result<std::string> sign_leaf(const KeyAndCertificate& root, EVP_PKEY* key, const Leaf& leaf,
-                              model::WallTime now) {
+Result<std::string> sign_leaf(const KeyAndCertificate& root, EVP_PKEY* key, const Leaf& leaf) {
   SKEP_TRY_ASSIGN(Certificate issuer, read_certificate(root.certificate_pem));
   SKEP_TRY_ASSIGN(Key issuer_key, read_key(root.key_pem));
-  SKEP_TRY_ASSIGN(const model::WallTime root_expiry, expiry_of(issuer.get()));
   const Certificate owned(X509_new());
   X509* const certificate = owned.get();
   if (!certificate || X509_set_version(certificate, X509_VERSION_3) != 1 ||
@@ -270,8 +273,7 @@ Result<std::string> sign_leaf(const KeyAndCertificate& root, EVP_PKEY* key, cons
     return openssl_error("make a certificate");
   }
   SKEP_TRY(set_serial(certificate));
-  SKEP_TRY(set_validity(certificate, now + (-kBackdate),
-                        now + std::min(leaf.lifetime, root_expiry - now)));
+  SKEP_TRY(set_validity(certificate, leaf.life));
   for (const auto& [field, value] : leaf.subject) {
     SKEP_TRY(add_name(X509_get_subject_name(certificate), field, value));
   }
@@ -366,14 +368,14 @@ Status check_signing_key(EVP_PKEY* key) {
 
 }  // namespace
 
-Result<KeyAndCertificate> make_root(model::WallTime now) {
+Result<KeyAndCertificate> make_root() {
   SKEP_TRY_ASSIGN(Key key, new_key());
   Certificate root(X509_new());
   if (!root || X509_set_version(root.get(), X509_VERSION_3) != 1) {
     return openssl_error("make a certificate");
   }
   SKEP_TRY(set_serial(root.get()));
-  SKEP_TRY(set_validity(root.get(), now + (-kBackdate), now + kRootLifetime));
+  SKEP_TRY(set_validity(root.get(), kAlways));
   SKEP_TRY(add_name(X509_get_subject_name(root.get()), "CN", kRootName));
   if (X509_set_issuer_name(root.get(), X509_get_subject_name(root.get())) != 1 ||
       X509_set_pubkey(root.get(), key.get()) != 1) {
@@ -412,23 +414,23 @@ Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view
                                  const CertificateOrder& order, model::WallTime now) {
   SKEP_TRY_ASSIGN(Request request, read_request(csr_pem));
   SKEP_TRY(check_request(request.get()));
-  const std::string unit(unit_of(order.role));
+  const std::string unit(order.is_authority ? kAuthorityUnit : unit_of(order.role));
   Leaf leaf;
   leaf.subject = {{"O", order.cluster.str()}, {"OU", unit}, {"CN", order.node.str()}};
   leaf.usage = "serverAuth,clientAuth";
   leaf.alternative_names = "DNS:" + order.node.str() + ",DNS:" + unit;
-  leaf.lifetime = std::max<model::Nanoseconds>(order.lifetime, kNodeCertificateLifetimeMin);
-  return sign_leaf(root, X509_REQ_get0_pubkey(request.get()), leaf, now);
+  const auto lifetime = std::max<model::Nanoseconds>(order.lifetime, kNodeCertificateLifetimeMin);
+  if (!order.is_authority)
+    leaf.life = {now + (-kBackdate), now + std::min(lifetime, kAlways.not_after - now)};
+  return sign_leaf(root, X509_REQ_get0_pubkey(request.get()), leaf);
 }
 
 Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
                                                const std::string& name,
-                                               const std::vector<std::string>& hosts,
-                                               model::WallTime now) {
+                                               const std::vector<std::string>& hosts) {
   Leaf leaf;
   leaf.subject = {{"OU", "skep-api"}, {"CN", name}};
   leaf.usage = hosts.empty() ? "clientAuth" : "serverAuth";
-  leaf.lifetime = kRootLifetime;
   for (const std::string& host : hosts) {
     in6_addr parsed{};
     const bool is_address = inet_pton(AF_INET, host.c_str(), &parsed) == 1 ||
@@ -439,7 +441,7 @@ Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
   SKEP_TRY_ASSIGN(Key key, new_key());
   KeyAndCertificate made;
   SKEP_TRY_ASSIGN(made.key_pem, key_text(key.get()));
-  SKEP_TRY_ASSIGN(made.certificate_pem, sign_leaf(root, key.get(), leaf, now));
+  SKEP_TRY_ASSIGN(made.certificate_pem, sign_leaf(root, key.get(), leaf));
   return made;
 }
 
@@ -473,13 +475,10 @@ Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,
   return given;
 }
 
-Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view root_pem,
-                               model::WallTime now) {
+Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view root_pem) {
   SKEP_TRY_ASSIGN(Certificate issuer, read_certificate(by.certificate_pem));
   SKEP_TRY_ASSIGN(Key issuer_key, read_key(by.key_pem));
   SKEP_TRY_ASSIGN(Certificate root, read_certificate(root_pem));
-  SKEP_TRY_ASSIGN(const model::WallTime issuer_expiry, expiry_of(issuer.get()));
-  SKEP_TRY_ASSIGN(const model::WallTime root_expiry, expiry_of(root.get()));
   // Copy the root's key id, however it was computed, because certificates signed by the root use it
   // to identify their issuer.
   const int place = X509_get_ext_by_NID(root.get(), NID_subject_key_identifier, -1);
@@ -489,7 +488,7 @@ Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view roo
     return openssl_error("make a certificate");
   }
   SKEP_TRY(set_serial(crossed.get()));
-  SKEP_TRY(set_validity(crossed.get(), now + (-kBackdate), std::min(issuer_expiry, root_expiry)));
+  SKEP_TRY(set_validity(crossed.get(), kAlways));
   if (X509_set_issuer_name(crossed.get(), X509_get_subject_name(issuer.get())) != 1 ||
       X509_set_subject_name(crossed.get(), X509_get_subject_name(root.get())) != 1 ||
       X509_set_pubkey(crossed.get(), X509_get0_pubkey(root.get())) != 1 ||
@@ -602,14 +601,16 @@ Result<PeerIdentity> identity_of(X509* certificate) {
   PeerIdentity who;
   who.node = *node_id;
   who.cluster = *cluster_id;
-  if (unit == kManagerUnit) {
+  who.is_authority = unit == kAuthorityUnit;
+  if (unit == kManagerUnit || who.is_authority) {
     who.role = model::NodeRole::manager;
   } else if (unit == kWorkerUnit) {
     who.role = model::NodeRole::worker;
   } else {
     return fail(ErrorKind::invalid, "the certificate's OU is neither skep-worker nor skep-manager");
   }
-  SKEP_TRY_ASSIGN(who.expires_at, expiry_of(certificate));
+  SKEP_TRY_ASSIGN(who.expires_at, time_of(X509_get0_notAfter(certificate)));
+  SKEP_TRY_ASSIGN(who.key_digest, key_digest_of(certificate));
   return who;
 }
 

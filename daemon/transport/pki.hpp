@@ -1,9 +1,13 @@
 // The cluster's certificates, which prove each node's identity.
 //
-// One self-signed root per cluster (ECDSA P-256, 20 years) signs node certificates whose subject is
+// One self-signed root per cluster (ECDSA P-256) signs node certificates whose subject is
 // the identity: CN = node id, OU = role, O = cluster id. A node generates its own key and sends
 // only a signing request. The signer uses only the request's public key, so a node can't choose its
 // identity. Certificates are backdated by an hour to allow for clock skew.
+//
+// Only node certificates have dates that count. All others are valid from 1970 on without an end,
+// so a wrong clock leaves no mark on them. A running manager also signs itself an *authority
+// certificate*, which is never stored. It proves that the manager has the root key (decisions/0089).
 //
 // During a root rotation (core/identity/rotation.hpp), trust stores hold both roots and a
 // certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old
@@ -49,6 +53,8 @@ struct PeerIdentity {
   model::ClusterId cluster;
   model::NodeRole role = model::NodeRole::worker;
   model::WallTime expires_at;
+  std::string key_digest{};   // SHA-256 of its public key, as raw bytes
+  bool is_authority = false;  // an authority certificate; the role is then manager
   bool operator==(const PeerIdentity&) const = default;
 };
 
@@ -69,13 +75,13 @@ struct CertificateOrder {
   model::ClusterId cluster;
   model::NodeRole role = model::NodeRole::worker;
   model::Nanoseconds lifetime = kNodeCertificateLifetime;  // raised to at least 1 h
+  bool is_authority = false;  // if set, the role and the lifetime are ignored
 };
 
-Result<KeyAndCertificate> make_root(model::WallTime now);
+Result<KeyAndCertificate> make_root();
 Result<KeyAndRequest> make_request();
 
 // Errors (invalid): the request is malformed, isn't signed by its own key, or its key isn't P-256.
-// The certificate never outlives the root.
 Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view csr_pem,
                                  const CertificateOrder& order, model::WallTime now);
 
@@ -83,12 +89,11 @@ Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
                                          const CertificateOrder& order, model::WallTime now);
 
-// Generates a key and a certificate for the Engine API, valid as long as `root`. It is a server's
+// Generates a key and a certificate for the Engine API. It is a server's
 // for these host names and addresses, or a client's if there are none. It is never a node's.
 Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
                                                const std::string& name,
-                                               const std::vector<std::string>& hosts,
-                                               model::WallTime now);
+                                               const std::vector<std::string>& hosts);
 
 // Validates a root supplied by an administrator. It must be self-signed, be valid for at least a
 // year from `now`, allow intermediate CAs and match the key, which must be EC or RSA. Errors
@@ -97,12 +102,11 @@ Result<KeyAndCertificate> check_given_root(std::string_view certificate_pem,
                                            std::string_view key_pem, model::WallTime now);
 
 // Signs the name and key of `root_pem` with `by`. Given the result, a peer that trusts `by` accepts
-// certificates signed by `root_pem`. It expires no later than either root.
-Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view root_pem,
-                               model::WallTime now);
+// certificates signed by `root_pem`.
+Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view root_pem);
 
 // Checks that the key matches the certificate and that the certificate chains to a root in
-// `root_pem`, then parses it. Validity periods are left to the handshake.
+// `root_pem`, then parses it. Doesn't check dates.
 Result<NodeCredentials> check_credentials(std::string root_pem, std::string certificate_pem,
                                           std::string key_pem);
 

@@ -87,6 +87,10 @@ Status check_server(const std::optional<PeerIdentity>& server, const ClientOptio
   if (server->role != model::NodeRole::manager) {
     return fail(dial_error(where, "it is a worker", ErrorKind::precondition));
   }
+  if (!server->is_authority && server->node != options.known_manager) {
+    return fail(
+        dial_error(where, "it is not a manager yet, or no longer", ErrorKind::precondition));
+  }
   if (options.cluster && server->cluster != options.cluster) {
     return fail(dial_error(where, "it belongs to another cluster", ErrorKind::precondition));
   }

@@ -1,7 +1,7 @@
 // The RPC client: one connection to one manager, carrying any number of calls and streams.
 //
-// The peer is trusted if the pinned root signed its certificate and that certificate identifies a
-// "manager" of the expected cluster. Without a pinned root (the first step of a join) the peer is
+// The peer is trusted if the pinned root signed its certificate and that is an authority
+// certificate (pki.hpp) of the expected cluster. Without a pinned root (the first step of a join) the peer is
 // unauthenticated, and only GetRoot may be called.
 //
 // The client never reconnects. When the connection is lost, every call fails with the reason and
@@ -40,6 +40,8 @@ struct ClientOptions {
   std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
   // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one does.
   std::function<void()> on_turned_away{};
+  // Optional. This manager may show its node certificate: a new one has no root key yet.
+  model::NodeId known_manager{};
 };
 
 class RpcClient {

@@ -229,12 +229,15 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     log("connection from " + caller.remote_address + " refused: a certificate of another cluster");
     co_return;
   }
+  // A certificate from the future is accepted: one of two clocks was wrong, and its node renews it.
+  caller.expired = caller.identity && caller.identity->expires_at < context->options.clock();
   enter(std::move(secured), std::move(caller), source);
 }
 
 void RpcServer::State::enter(std::unique_ptr<TlsSocket> secured, Caller caller,
                              const std::string& source) {
-  const bool anonymous = !caller.identity;
+  // An old key must not use up the connections of its node.
+  const bool anonymous = !caller.identity || caller.expired;
   if (anonymous) {
     boost::system::error_code ignored;  // fails only on a closed socket, which the first read finds
     secured->tcp().set_option(tcp::socket::send_buffer_size(kAnonymousSendBufferBytes), ignored);

@@ -2,10 +2,10 @@
 //
 // Accepts TLS connections, identifies each peer by its certificate, and dispatches requests to
 // their handlers. It first checks, in this order: protocol version, cluster, method, removal,
-// access table, size. A handler therefore never sees an unauthorized caller. A method without a
+// expiry, access table, size. A handler therefore never sees an unauthorized caller. A method without a
 // handler returns "unimplemented".
 //
-// Handshakes, anonymous connections (no certificate) and members' connections are limited
+// Handshakes, anonymous connections (no certificate, or an expired one) and members' connections are limited
 // separately, so a flood of one kind doesn't use up the slots of another.
 //
 // Everything runs on the executor's loop; the server has no thread of its own.
@@ -19,6 +19,7 @@
 #include <memory>
 #include <string>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/connection_slots.hpp"
 #include "daemon/transport/rate_limit.hpp"
@@ -35,6 +36,8 @@ struct ServerOptions {
   std::function<bool(const std::string&)> is_manager_address;
   // Optional. Called for each connection that is refused because all handshake slots are taken.
   std::function<void()> on_crowded;
+  // Read when a node connects. If its certificate has expired by then, it may only renew that.
+  std::function<model::WallTime()> clock = base::wall_now;
   Log log;
   // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
   // members may share an address.

@@ -114,7 +114,8 @@ std::string ServerPeer::who() const {
 }
 
 void ServerPeer::log(const std::string& sentence) const {
-  (caller_.identity ? context_->member_log : context_->anonymous_log).write(sentence);
+  (caller_.identity && !caller_.expired ? context_->member_log : context_->anonymous_log)
+      .write(sentence);
 }
 
 void ServerPeer::on_frame(const rpc::Frame& frame) {
@@ -200,6 +201,11 @@ Status ServerPeer::admit(const rpc::Request& request) {
       return fail(ErrorKind::precondition, "this node belongs to another cluster");
     }
   }
+  if (caller_.expired && method->method != Method::renew_certificate) {
+    return fail(
+        ErrorKind::denied,
+        "this node's certificate has expired by the manager's clock, and must be renewed first");
+  }
   std::optional<model::NodeRole> role;
   if (caller_.identity) role = caller_.identity->role;
   if (!identity::may_call(identity::access_of(role), method->method)) {
@@ -213,7 +219,8 @@ Status ServerPeer::admit(const rpc::Request& request) {
                     " bytes is over the limit of " + std::to_string(method->request_max));
   }
   size_t calls_max = kAnonymousCallsMax;
-  if (role) calls_max = role == model::NodeRole::manager ? kManagerCallsMax : kCallsMax;
+  if (role && !caller_.expired)
+    calls_max = role == model::NodeRole::manager ? kManagerCallsMax : kCallsMax;
   if (calls_.size() >= calls_max) {
     return fail(ErrorKind::unavailable,
                 std::to_string(calls_max) + " calls run on this connection already");

@@ -4,6 +4,7 @@
 // Session tickets are disabled, because a resumed session would skip the certificate and thus the
 // check for node removal. Host names are not verified: a manager is identified by the role and
 // cluster in its certificate, not by its address.
+// Dates aren't checked here either: RpcServer lets a node with an expired certificate renew it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

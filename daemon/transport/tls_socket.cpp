@@ -112,24 +112,7 @@ asio::awaitable<Status> TlsSocket::handshake(BeforeStep before_step) {
   std::string unread(kReceiveBytes, 0);
   boost::system::error_code ignored;
   socket_.read_some(asio::buffer(unread), ignored);
-  co_return fail(handshake_error(code));
-}
-
-Error TlsSocket::handshake_error(const boost::system::error_code& code) const {
-  Error error = tls_error(code);
-  switch (SSL_get_verify_result(session_)) {
-    case X509_V_ERR_CERT_HAS_EXPIRED:
-      error.message = "the peer's certificate has expired according to this machine's clock";
-      break;
-    case X509_V_ERR_CERT_NOT_YET_VALID:
-      error.message =
-          "the peer's certificate isn't valid yet according to this machine's clock, which may be "
-          "behind";
-      break;
-    default:
-      break;
-  }
-  return error;
+  co_return fail(tls_error(code));
 }
 
 Result<std::optional<PeerIdentity>> TlsSocket::peer_identity() const {

@@ -29,7 +29,7 @@ class TlsSocket {
   // Fails a handshake in progress, and all waits on the socket.
   void close();
 
-  // Requires a connected socket. Errors: as tls_error(), or what is wrong with the peer's certificate.
+  // Requires a connected socket. Errors: as tls_error().
   asio::awaitable<Status> handshake(BeforeStep before_step = nullptr);
   // The peer's verified identity after the handshake, or nullopt if it presented no certificate.
   Result<std::optional<PeerIdentity>> peer_identity() const;
@@ -43,7 +43,6 @@ class TlsSocket {
  private:
   BIO* new_bio();
   boost::system::error_code error_of(int result) const;
-  Error handshake_error(const boost::system::error_code& code) const;
 
   asio::ip::tcp::socket socket_;
   SSL* session_;

@@ -224,6 +224,7 @@ void fields(auto& visit, Is<model::ManagerStatus> auto& value) {
 
 void fields(auto& visit, Is<model::NodeTrust> auto& value) {
   SKEP_FIELD(roots_pem);
+  SKEP_FIELD(key_digest);
   SKEP_FIELD(issuer);
 }
 
@@ -246,6 +247,7 @@ void fields(auto& visit, Is<model::Node> auto& value) {
   SKEP_FIELD(manager);
   SKEP_FIELD_AS(certificate_expires_at, certificate_expires_at_unix_ns);
   SKEP_FIELD(trust);
+  SKEP_FIELD(issued_key_digest);
   SKEP_FIELD(guests);
   SKEP_FIELD(data_path);
   SKEP_FIELD(public_key);

@@ -23,6 +23,7 @@
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
+#include "daemon/agent/session/renewal_plan.hpp"
 #include "daemon/agent/session/status_queue.hpp"
 #include "daemon/agent/session/tunnel_dialer.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -52,28 +53,7 @@ constexpr milliseconds kStableSession{2'000};  // a session this long was health
 constexpr uint32_t kBeatMinMs = 50;
 constexpr uint32_t kBeatMaxMs = 60'000;
 constexpr std::chrono::seconds kClockCheckPeriod{30};  // the wall clock may be adjusted
-// Retry delay after a renewal that didn't return the wanted certificate. The managers' rows may
-// still be propagating.
-constexpr std::chrono::seconds kRenewalRetryDelay{10};
 constexpr size_t kBatchMax = 2'000;  // reports; a few hundred bytes each, far below 4 MiB
-
-std::string hours_text(model::Nanoseconds time) {
-  return std::to_string(std::chrono::duration_cast<std::chrono::hours>(time).count()) + " hours";
-}
-
-// Why the certificate is outside its validity period by the local clock, or nullopt if it isn't.
-std::optional<std::string> validity_error(const identity::CertificateLife& life,
-                                          model::WallTime now) {
-  if (now > life.not_after) {
-    return "this node's certificate expired " + hours_text(now - life.not_after) +
-           " ago; it has to leave the swarm and join it again, unless its clock is wrong";
-  }
-  if (now < life.not_before) {
-    return "this node's certificate becomes valid in " + hours_text(life.not_before - now) +
-           ": this machine's clock is behind the managers'";
-  }
-  return std::nullopt;
-}
 
 }  // namespace
 
@@ -124,7 +104,6 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
         options(std::move(with)),
         events(std::move(to)),
         random(options.seed),
-        renewal(options.credentials.life, options.credentials.draw),
         pause(options.pause_min),
         pause_wake(loop),
         tunnels(std::make_shared<TunnelDialer>(loop, events.on_tunnel, events.warn)) {}
@@ -159,16 +138,16 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> statuses(LinkPtr link);
   asio::awaitable<void> send_description(LinkPtr link);
   asio::awaitable<void> renewals(LinkPtr link);
-  asio::awaitable<Status> renew(LinkPtr link);
+  asio::awaitable<Status> renew(RpcClient& client);
+  asio::awaitable<Status> renew_expired(std::string address);
   transport::ClientOptions client_options() const;
   void open_tunnel(const rpc::TunnelOrder& order);
   Status adopt(transport::NodeCredentials fresh);
   void take_trust(const LinkPtr& link, const rpc::SessionItem& item);
-  void compare_with_wanted(std::chrono::milliseconds delay);
   model::NodeTrust trust() const {
-    return {options.credentials.root_pem, options.credentials.issuer};
+    return {options.credentials.root_pem, options.credentials.issuer,
+            options.credentials.identity.key_digest};
   }
-  Error explain(Error reason) const;
   Status take_session_item(const LinkPtr& link, const std::string& payload);
   Status check_generation(const LinkPtr& link, raft::Generation generation);
   Status follow_redirect(const LinkPtr& link, const rpc::SessionItem& item);
@@ -191,9 +170,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   SessionOptions options;
   SessionEvents events;
   std::mt19937_64 random;
-  identity::Renewal renewal;
-  std::optional<model::NodeRole> wanted_role;
-  std::optional<model::Issuer> wanted_issuer;
+  RenewalPlan plan{options};
   milliseconds pause;
   async::Signal pause_wake;
   std::shared_ptr<TunnelDialer> tunnels;
@@ -210,6 +187,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   int leader_retries = 0;                // left, if it takes no connection
   base::MonoTime next_dial;
   bool started = false;
+  bool renewing = false;  // an expired certificate
   bool stopped = false;
   bool hurry = false;       // dial next without a delay
   bool redirected = false;  // the last dial followed a redirect without a delay
@@ -272,6 +250,7 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
         base::mono_time() + spread * spreads_per_pause;  // end_attempt() draws an earlier time
   };
   const model::NodeRole role = options.credentials.identity.role;
+  const std::string key = options.credentials.identity.key_digest;
   Result<std::unique_ptr<RpcClient>> client =
       co_await async::catching(RpcClient::connect(loop, address, std::move(dial)));
   LinkPtr link;
@@ -280,6 +259,17 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
   } else if (!stopped && !current && role == options.credentials.identity.role) {
     link = attempts[address] = std::make_shared<Link>(loop, std::move(*client), address);
     Error reason = co_await serve(link);
+    if (reason.kind == ErrorKind::denied && !stopped && !current &&
+        key == options.credentials.identity.key_digest && !std::exchange(renewing, true)) {
+      const Status renewed = co_await async::catching(renew_expired(address));
+      renewing = false;
+      if (!renewed) reason = renewed.error();
+      if (reason.kind == ErrorKind::exhausted)
+        reason = {ErrorKind::unauthenticated,
+                  "free some disk space, so that the expired certificate can be renewed: " +
+                      reason.message};
+      if (renewed) pause = options.pause_min;
+    }
     announce_failure(address, link, std::move(reason));
   }
   end_attempt(address, link);
@@ -289,7 +279,6 @@ asio::awaitable<void> AgentSession::State::attempt(std::string address) {
 void AgentSession::State::announce_failure(const std::string& address, const LinkPtr& link,
                                            Error reason) {
   if (stopped || (current && current != link)) return;
-  reason = explain(std::move(reason));
   log("no session with the manager at " + address + ": " + reason.message);
   if (current && events.on_connected) events.on_connected(false, reason.message);
   const bool lasting =
@@ -379,7 +368,8 @@ Status AgentSession::State::take_session_item(const LinkPtr& link, const std::st
     link->session = item.session();
     mark_established(link);
   }
-  if (node) wanted_role = node->role;
+  plan.take_time({item.time_ns()});
+  if (node) plan.wanted_role = node->role;
   take_trust(link, item);
   for (const rpc::TunnelOrder& order : item.tunnels()) open_tunnel(order);
   if (node && events.on_node && !stopped) events.on_node(*node);
@@ -400,7 +390,7 @@ Status AgentSession::State::check_generation(const LinkPtr& link, raft::Generati
 }
 
 void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem& item) {
-  if (item.has_wanted_issuer()) wanted_issuer = codec::decode(item.wanted_issuer()).value();
+  if (item.has_wanted_issuer()) plan.wanted_issuer = codec::decode(item.wanted_issuer()).value();
   const transport::NodeCredentials& mine = options.credentials;
   if (!item.roots_pem().empty() && item.roots_pem() != mine.root_pem) {
     Result<transport::NodeCredentials> fresh =
@@ -408,62 +398,56 @@ void AgentSession::State::take_trust(const LinkPtr& link, const rpc::SessionItem
     const Status taken = fresh ? adopt(std::move(*fresh)) : fail(fresh.error());
     if (!taken) {
       warn("can't adopt the cluster's current root certificates: " + taken.error().message);
-      renewal.want("the cluster's root certificates have changed",
-                   options.clock());  // renewal fetches them
+      plan.renewal.want("the cluster's root certificates have changed",
+                        plan.now());  // renewal fetches them
     }
   }
   std::uniform_int_distribution<uint32_t> draw(0, item.renew_within_ms());
-  compare_with_wanted(milliseconds(draw(random)));
+  plan.compare_with_wanted(milliseconds(draw(random)));
   link->renewal_wake.notify();
-}
-
-// An issuer change can wait, since it reaches all nodes at once. A role change is urgent.
-void AgentSession::State::compare_with_wanted(milliseconds delay) {
-  const transport::NodeCredentials& mine = options.credentials;
-  if (wanted_role && *wanted_role != mine.identity.role) {
-    renewal.want(*wanted_role == model::NodeRole::manager ? "this node is being promoted to manager"
-                                                          : "this node is being demoted to worker",
-                 options.clock() + std::min(delay, milliseconds(kRenewalRetryDelay)));
-  } else if (wanted_issuer && *wanted_issuer != mine.issuer) {
-    renewal.want("the cluster is rotating its root certificate", options.clock() + delay);
-  }
 }
 
 asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
   while (link->open()) {
-    const model::Nanoseconds left = renewal.due() - options.clock();
+    const model::Nanoseconds left = plan.renewal.due() - plan.now();
     if (left.count() > 0) {
       co_await link->renewal_wake.changed_within(
           std::min<model::Nanoseconds>(left, kClockCheckPeriod));
       continue;
     }
-    const std::string why = renewal.why();
-    const Status renewed = co_await renew(link);
+    const std::string why = plan.renewal.why();
+    const Status renewed = co_await renew(*link->client);
     if (stopped) co_return;
     if (renewed) {
       log("this node has a new certificate: " + why);
       continue;
     }
     if (!link->open()) co_return;  // the next connection tries at once
-    const model::WallTime now = options.clock();
-    renewal.failed(now);
-    const auto seconds_left = std::chrono::ceil<std::chrono::seconds>(renewal.due() - now);
+    const model::WallTime now = plan.now();
+    plan.renewal.failed(now);
+    const auto seconds_left = std::chrono::ceil<std::chrono::seconds>(plan.renewal.due() - now);
     warn("can't renew this node's certificate (" + why + "): " + renewed.error().message +
          "; next try in " + std::to_string(seconds_left.count()) + " s");
   }
 }
 
-asio::awaitable<Status> AgentSession::State::renew(LinkPtr link) {
+asio::awaitable<Status> AgentSession::State::renew_expired(std::string address) {
+  transport::ClientOptions dial = client_options();
+  if (options.renewal_credentials) dial.credentials = options.renewal_credentials();
+  dial.tls = nullptr;
+  SKEP_CO_TRY_ASSIGN(const auto client,
+                     co_await RpcClient::connect(loop, address, std::move(dial)));
+  co_return co_await renew(*client);
+}
+
+asio::awaitable<Status> AgentSession::State::renew(RpcClient& client) {
   Result<transport::NodeCredentials> fresh =
-      co_await transport::renew_certificate(*link->client, kCallDeadline);
+      co_await transport::renew_certificate(client, kCallDeadline);
   if (!fresh) co_return fail(fresh.error());
   if (stopped) co_return fail(ErrorKind::cancelled, "this agent is stopping");
   if (fresh->identity.node != options.credentials.identity.node ||
       fresh->identity.cluster != options.credentials.identity.cluster) {
     co_return fail(ErrorKind::invalid, "the manager signed a certificate of another node");
-  }
-  if (const std::optional<std::string> wrong = validity_error(fresh->life, options.clock())) {
-    co_return fail(ErrorKind::precondition, *wrong);
   }
   co_return adopt(std::move(*fresh));
 }
@@ -475,23 +459,13 @@ Status AgentSession::State::adopt(transport::NodeCredentials fresh) {
   tls = std::make_shared<transport::TlsCache>();
   if (stopped) return {};
   const transport::NodeCredentials& mine = options.credentials;
-  if (mine.certificate_pem != before.certificate_pem) {
-    renewal = identity::Renewal(mine.life, mine.draw);
-    compare_with_wanted(kRenewalRetryDelay);
-  }
+  if (mine.certificate_pem != before.certificate_pem) plan.start_over();
   if (mine.identity.role != before.identity.role) {
     reconnect("this node's role has changed");
   } else if (current) {
     current->beat_wake.notify();  // notifies the manager
   }
   return {};
-}
-
-Error AgentSession::State::explain(Error reason) const {
-  if (reason.kind != ErrorKind::unauthenticated) return reason;
-  const auto wrong = validity_error(options.credentials.life, options.clock());
-  if (wrong) reason.message = *wrong + " (" + reason.message + ")";
-  return reason;
 }
 
 // Redirects to the first listed manager immediately. If none is listed there is no leader yet, so
@@ -606,6 +580,7 @@ asio::awaitable<void> AgentSession::State::beats(LinkPtr link) {
       co_return;
     }
     link->renewed = sent;
+    if (plan.take_time({reply.time_ns()})) link->renewal_wake.notify();
     take_timing(*link, reply.heartbeat_ms(), reply.spread_ms());
     const base::MonoTime next = sent + link->beat;
     const base::MonoTime now = base::mono_time();

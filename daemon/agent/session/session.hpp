@@ -17,7 +17,7 @@
 // immediately when the managers want a different role or root (see core/identity/renewal.hpp), and
 // adopts the trusted roots they announce. Existing connections stay open, and new ones use the new
 // credentials. Only a role change forces a reconnect, because a manager learns a connection's role
-// from the handshake.
+// from the handshake. If a manager denies the session, the certificate has expired, and is renewed first.
 //
 // It doesn't store anything or interpret assignments. Losing the session doesn't affect the tasks.
 //
@@ -74,6 +74,8 @@ struct SessionOptions {
   std::chrono::milliseconds pause_max{1'000};
   std::chrono::milliseconds connect_timeout{1'500};
   std::function<model::WallTime()> clock = base::wall_now;
+  // Optional. The credentials with which an expired certificate is renewed; by default, with itself.
+  std::function<transport::NodeCredentials()> renewal_credentials;
 };
 
 struct SessionEvents {

@@ -44,11 +44,11 @@ Result<std::string> issue_user(const Context& context, const Request& request,
   const store::Row<model::Cluster> cluster = store->cluster();
   transport::KeyAndCertificate root{cluster->user_root_key_pem, cluster->user_root_pem};
   if (cluster->users.empty()) {
-    SKEP_TRY_ASSIGN(root, transport::make_root(now));
+    SKEP_TRY_ASSIGN(root, transport::make_root());
     added.root_key_pem = root.key_pem;
   }
   added.root_pem = root.certificate_pem;
-  SKEP_TRY_ASSIGN(const auto made, transport::make_api_certificate(root, name, {}, now));
+  SKEP_TRY_ASSIGN(const auto made, transport::make_api_certificate(root, name, {}));
   SKEP_TRY_ASSIGN(const auto digest, transport::certificate_digest(made.certificate_pem));
   added.user = {name, *role, std::string(digest.begin(), digest.end()), now};
   nlohmann::json json;

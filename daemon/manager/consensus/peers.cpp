@@ -170,6 +170,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
   options.credentials = shared_->options.credentials;
   options.cluster = shared_->options.credentials.identity.cluster;
   options.connect_timeout = kConnectTimeout;
+  options.known_manager = place_.node;
   std::string address = place_.address;
   client_.reset();  // late responses on it are ignored
   asking_ = false;

@@ -205,6 +205,7 @@ asio::awaitable<Result<std::string>> Dispatcher::heartbeat(transport::Caller cal
     if (alive.expired()) co_return manager_stopping();
   }
   rpc::HeartbeatReply reply;
+  reply.set_time_ns(queue_.date().unix_ns);
   const dispatcher::Timing timing = timing_of(queue_.store());
   reply.set_heartbeat_ms(static_cast<uint32_t>(timing.beat / std::chrono::milliseconds(1)));
   reply.set_spread_ms(static_cast<uint32_t>(timing.spread.count()));

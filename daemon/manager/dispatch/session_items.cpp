@@ -24,6 +24,7 @@ std::string SessionItems::next(Session& session, size_t session_count) {
   session.row_dirty = false;
   rpc::SessionItem item;
   item.set_session(session.id);
+  item.set_time_ns(queue_.date().unix_ns);
   for (const std::string& order : std::exchange(session.tunnel_orders, {})) {
     const bool parsed = item.add_tunnels()->ParseFromString(order);
     SKEP_ASSERT(parsed, "the dispatcher has serialised the order");

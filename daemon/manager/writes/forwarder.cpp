@@ -83,7 +83,6 @@ void Forwarder::abandon(const std::string& why) {
 
 void Forwarder::set_credentials(transport::NodeCredentials credentials) {
   credentials_ = std::move(credentials);
-  dial_.reset();
 }
 
 }  // namespace skep::manager

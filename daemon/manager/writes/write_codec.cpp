@@ -115,6 +115,7 @@ struct Encoder {
     row.spec.role = from.role;
     row.spec.availability = from.availability;
     row.certificate_expires_at = from.certificate_expires_at;
+    row.trust.key_digest = from.key_digest;
     row.trust.issuer = from.issuer;
     codec::encode(row, to->mutable_admit_node()->mutable_node());
   }
@@ -174,8 +175,9 @@ Result<Write> decode_file(const rpc::RemoveFileWrite& from) {
 
 Result<Write> decode_admitted(const rpc::AdmitNodeWrite& from) {
   SKEP_TRY_ASSIGN(const model::Node row, codec::decode(from.node()));
-  return AdmitNode{row.id, row.spec.role, row.spec.availability, row.certificate_expires_at,
-                   row.trust.issuer};
+  return AdmitNode{
+      row.id,           row.spec.role,       row.spec.availability, row.certificate_expires_at,
+      row.trust.issuer, row.trust.key_digest};
 }
 
 Result<model::NodeId> node_id(const std::string& bytes) {

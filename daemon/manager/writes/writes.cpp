@@ -192,7 +192,7 @@ struct Performer {
   }
   Result<std::string> operator()(const AdmitNode& write) {
     planner::admit_node(draft, write.node, write.role, write.availability,
-                        write.certificate_expires_at, write.issuer);
+                        write.certificate_expires_at, write.issuer, write.key_digest);
     return std::string();
   }
   Result<std::string> operator()(const JoinGroup& write);

@@ -118,7 +118,8 @@ struct AdmitNode {
   model::NodeRole role = model::NodeRole::worker;
   model::NodeAvailability availability = model::NodeAvailability::active;
   model::WallTime certificate_expires_at;
-  model::Issuer issuer;  // of its certificate
+  model::Issuer issuer;      // of its certificate
+  std::string key_digest{};  // of the public key in its certificate
 };
 // A node with a manager certificate asks to join the group.
 struct JoinGroup {

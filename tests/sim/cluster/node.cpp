@@ -37,6 +37,7 @@ transport::NodeCredentials Node::credentials() const {
   credentials.identity = {node_id(host_), kClusterId,
                           host_ < managers_ ? model::NodeRole::manager : model::NodeRole::worker,
                           credentials.life.not_after};
+  credentials.identity.is_authority = host_ < managers_;
   return credentials;
 }
 

@@ -75,7 +75,8 @@ inline model::Node node() {
   n.role = model::NodeRole::manager;
   n.manager = model::ManagerStatus{42, "10.0.0.7:2377", model::Reachability::reachable};
   n.certificate_expires_at = {123};
-  n.trust = {"roots", {"subject", "key"}};
+  n.trust = {"roots", {"subject", "key"}, "stored"};
+  n.issued_key_digest = "issued";
   n.description.public_key = "new";
   n.public_key = "old";
   n.inner_address = {0xf1000001};

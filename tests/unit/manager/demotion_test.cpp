@@ -46,6 +46,17 @@ TEST_CASE_METHOD(ManagerFixture, "a manager can't send raft messages in another 
   CHECK(failed_with(ErrorKind::denied, call(client, Method::raft, request)));
 }
 
+TEST_CASE_METHOD(ManagerFixture,
+                 "a manager without a leader follows no stranger that lacks the root key") {
+  restart_as_empty_follower();
+  rpc::RaftRequest request;
+  request.add_messages(raft::encode(
+      raft::Message{cluster, {7}, {101}, {2}, {1}, {9}, raft::AppendRequest{{}, {}, {}, {}, 1}}));
+  CHECK(failed_with(ErrorKind::denied,
+                    call(connect(issued(2, Role::manager)), Method::raft, request)));
+  CHECK(call(connect(node(2, Role::manager)), Method::raft, request));
+}
+
 TEST_CASE_METHOD(ManagerFixture, "a manager that repeats its own demotion gets the first answer") {
   const Client client = add_node(2, Role::manager);
   const auto leave = numbered_write(1, LeaveGroup{id(2)});

@@ -127,7 +127,7 @@ TEST_CASE("an archive becomes the log of the same cluster's new and only member"
   fill(old);
   store::Store rows = played(reloaded(old));
   model::Cluster cluster = *rows.cluster();
-  const auto root = transport::make_root(kNow);
+  const auto root = transport::make_root();
   REQUIRE(root);
   cluster.ca_certificate_pem = root->certificate_pem;
   cluster.ca_key_pem = root->key_pem;

@@ -16,7 +16,7 @@ using namespace skep::manager;
 namespace {
 
 model::Cluster cluster() {
-  const transport::KeyAndCertificate root = *transport::make_root(base::wall_now());
+  const transport::KeyAndCertificate root = *transport::make_root();
   model::Cluster made;
   made.id = {{1, 1}};
   made.ca_certificate_pem = root.certificate_pem;

@@ -139,7 +139,7 @@ namespace {
 struct TwoRoots {
   World a;
   World b;
-  std::string crossed = *cross_sign(a.root, b.root.certificate_pem, wall_now());
+  std::string crossed = *cross_sign(a.root, b.root.certificate_pem);
 
   // A certificate issued by B, followed by the cross-signed certificate.
   NodeCredentials of_b(uint64_t id, model::NodeRole role) const {
@@ -244,10 +244,9 @@ TEST_CASE("an invalid supplied root is refused with the reason") {
   CHECK(why(check_given_root(two.both(), root.key_pem, wall_now())) ==
         "SigningCACert: more than one certificate");
   CHECK(why(check_given_root(root.certificate_pem, root.key_pem,
-                             wall_now() + std::chrono::hours(24 * 365 * 19 + 24 * 100))) ==
+                             model::WallTime() + std::chrono::years(285))) ==
         "SigningCACert: it must be valid for at least another year");
-  CHECK(why(check_given_root(root.certificate_pem, root.key_pem,
-                             wall_now() + (-std::chrono::hours(2)))) ==
+  CHECK(why(check_given_root(root.certificate_pem, root.key_pem, model::WallTime{-1})) ==
         "SigningCACert: it is not valid yet");
   const NodeCredentials leaf = two.a.node(5, model::NodeRole::worker);
   CHECK(why(check_given_root(leaf.certificate_pem, leaf.key_pem, wall_now())) ==
@@ -284,13 +283,12 @@ TEST_CASE("a certificate is valid even if its lifetime or its root lasts for cen
 }
 
 TEST_CASE("a certificate for the API is no node's, even if the nodes' root signs it") {
-  const model::WallTime now{1'700'000'000'000'000'000};
-  const Result<KeyAndCertificate> root = make_root(now);
+  const Result<KeyAndCertificate> root = make_root();
   REQUIRE(root);
   const std::string name = model::NodeId{{1, 5}}.str();
   for (const auto& hosts :
        {std::vector<std::string>(), std::vector<std::string>{"a.example", "192.0.2.1", "::1"}}) {
-    const Result<KeyAndCertificate> made = make_api_certificate(*root, name, hosts, now);
+    const Result<KeyAndCertificate> made = make_api_certificate(*root, name, hosts);
     REQUIRE(made);
     CHECK_FALSE(identity_of(made->certificate_pem));
     CHECK_FALSE(check_credentials(root->certificate_pem, made->certificate_pem, made->key_pem));

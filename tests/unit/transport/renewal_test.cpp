@@ -106,6 +106,7 @@ struct RenewalStage {
     row.role = role;
     codec::encode(row, item.mutable_node());
     item.set_heartbeat_ms(50);
+    if (signs_ahead.count() != 0) item.set_time_ns((now + signs_ahead).unix_ns);
     item.set_roots_pem(roots);
     codec::encode(*issuer_info(signer.certificate_pem), item.mutable_wanted_issuer());
     return item.SerializeAsString();
@@ -193,9 +194,9 @@ TEST_CASE("a node trusts a new root, renews under it, and drops the old one, on 
   RenewalStage stage;
   stage.start();
   CHECK(stage.told_first.issuer == stage.mine.issuer);
-  const KeyAndCertificate next = *make_root(wall_now());
+  const KeyAndCertificate next = *make_root();
   const std::string old_root = stage.roots;
-  stage.chain = *cross_sign(stage.signer, next.certificate_pem, wall_now());
+  stage.chain = *cross_sign(stage.signer, next.certificate_pem);
   stage.signer = next;
   stage.roots = old_root + next.certificate_pem;
   stage.notify();
@@ -241,7 +242,7 @@ TEST_CASE("a failed renewal is reported and retried, and stores nothing partial"
 TEST_CASE("an untrusted certificate is rejected and not requested in a loop") {
   RenewalStage stage;
   stage.start();
-  stage.signer = *make_root(wall_now());  // an untrusted signer
+  stage.signer = *make_root();  // an untrusted signer
   stage.notify();
   stage.world.until([&] { return stage.warnings.size() == 1; });
   stage.idle();
@@ -250,32 +251,21 @@ TEST_CASE("an untrusted certificate is rejected and not requested in a loop") {
   CHECK(stage.session->connected());
 }
 
-TEST_CASE("a node reports that its certificate has expired") {
+TEST_CASE("a node renews an expired certificate before its session") {
   RenewalStage stage;
-  CertificateOrder order{model::NodeId{{1, 9}}, stage.world.cluster, model::NodeRole::worker};
-  order.lifetime = std::chrono::hours(1);
-  // Use the session's clock: one second of difference would make it four hours.
-  stage.mine = *make_credentials(stage.world.root, order, stage.now + (-std::chrono::hours(6)));
+  stage.mine = stage.world.issued(9, model::NodeRole::worker, std::chrono::days(100));
   stage.start();
-  REQUIRE(stage.refusals.size() == 1);
-  CHECK(stage.refusals[0].kind == ErrorKind::unauthenticated);
-  CHECK(stage.refusals[0].message.find("this node's certificate expired 5 hours ago; it has to "
-                                       "leave the swarm and join it again") == 0);
+  CHECK(stage.refusals.empty());
+  REQUIRE(stage.stored.size() == 1);
+  CHECK(stage.told_first.key_digest == stage.stored[0].identity.key_digest);
 }
 
-TEST_CASE("a new certificate that isn't valid yet by the node's clock is rejected") {
+TEST_CASE("a node renews once when the leader's clock is set, whatever its own clock says") {
   RenewalStage stage;
-  stage.signs_ahead = std::chrono::hours(2);
   stage.start();
-  stage.role = model::NodeRole::manager;
-  stage.notify();
-  stage.world.until([&] { return stage.warnings.size() == 1; });
-  CHECK(stage.warnings[0].find("this machine's clock is behind the managers'") !=
-        std::string::npos);
-  CHECK(stage.stored.empty());
-  // Backdating covers half an hour of clock skew.
-  stage.signs_ahead = std::chrono::minutes(30);
-  stage.now = stage.now + std::chrono::seconds(3);
+  stage.signs_ahead = std::chrono::days(GENERATE(-80, 80));
   stage.notify();
   stage.world.until([&] { return stage.stored.size() == 1; });
+  stage.idle();
+  CHECK(stage.signed_count == 1);
 }

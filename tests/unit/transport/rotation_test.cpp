@@ -17,8 +17,8 @@ asio::awaitable<Result<std::string>> echo_over(Caller, std::string payload) {
 // Root A, its replacement B, and a server that follows the rotation.
 struct Change {
   World world;
-  KeyAndCertificate next = *make_root(wall_now());
-  std::string crossed = *cross_sign(world.root, next.certificate_pem, wall_now());
+  KeyAndCertificate next = *make_root();
+  std::string crossed = *cross_sign(world.root, next.certificate_pem);
   std::string both = world.root.certificate_pem + next.certificate_pem;
   RpcServer server{world.loop.get_executor(), world.server_options()};
 
@@ -36,7 +36,8 @@ struct Change {
     return *check_credentials(roots, made.certificate_pem, made.key_pem);
   }
   NodeCredentials of_b(uint64_t id, model::NodeRole role, const std::string& roots) const {
-    const CertificateOrder order{model::NodeId{{1, id}}, world.cluster, role};
+    CertificateOrder order{model::NodeId{{1, id}}, world.cluster, role};
+    order.is_authority = role == model::NodeRole::manager;
     NodeCredentials made = *make_credentials(next, order, wall_now());
     return *check_credentials(roots, made.certificate_pem + crossed, made.key_pem);
   }
@@ -134,21 +135,14 @@ TEST_CASE("a removed node is disconnected at once, with that reason") {
   CHECK(change.call_on(**kept).empty());
 }
 
-TEST_CASE("an expired or not yet valid certificate is distinguished from a foreign one") {
+TEST_CASE("a manager's stored certificate serves only a client that knows it as a manager") {
   Change change;
   World& world = change.world;
-  const auto server_of = [&](model::WallTime when) {
-    CertificateOrder order{model::NodeId{{1, 1}}, world.cluster, model::NodeRole::manager};
-    order.lifetime = std::chrono::hours(2);
-    REQUIRE(change.server.set_credentials(*make_credentials(world.root, order, when)));
-  };
-  const NodeCredentials worker = world.node(9, model::NodeRole::worker);
-  server_of(wall_now() + (-std::chrono::hours(3)));
-  CHECK(change.call_of(worker).find("has expired according to this machine's clock") !=
-        std::string::npos);
-  server_of(wall_now() + std::chrono::hours(2));
-  CHECK(change.call_of(worker).find("isn't valid yet") != std::string::npos);
-  // Half an hour of clock skew is tolerated.
-  server_of(wall_now() + std::chrono::minutes(30));
-  CHECK(change.call_of(worker).empty());
+  REQUIRE(change.server.set_credentials(world.issued(1, model::NodeRole::manager)));
+  CHECK_THAT(change.call_of(world.node(9, model::NodeRole::worker)),
+             Catch::Contains("not a manager yet, or no longer"));
+  ClientOptions leader = world.client_options(world.node(2, model::NodeRole::manager));
+  leader.known_manager = model::NodeId{{1, 1}};
+  CHECK(world.run(
+      RpcClient::connect(world.loop.get_executor(), world.address(change.server), leader)));
 }

@@ -27,16 +27,22 @@ inline model::WallTime wall_now() {
 
 struct World {
   asio::io_context loop{1};
-  KeyAndCertificate root = *make_root(wall_now());
+  KeyAndCertificate root = *make_root();
   model::ClusterId cluster{{7, 7}};
   std::vector<std::string> logged;
 
+  // A manager gets its authority certificate.
   NodeCredentials node(uint64_t id, model::NodeRole role) const {
     CertificateOrder order;
     order.node = model::NodeId{{1, id}};
     order.cluster = cluster;
     order.role = role;
+    order.is_authority = role == model::NodeRole::manager;
     return *make_credentials(root, order, wall_now());
+  }
+  // A node certificate for 90 days, which was issued `age` ago.
+  NodeCredentials issued(uint64_t id, model::NodeRole role, std::chrono::days age = {}) const {
+    return *make_credentials(root, {model::NodeId{{1, id}}, cluster, role}, wall_now() + (-age));
   }
   ServerOptions server_options() {
     ServerOptions options;

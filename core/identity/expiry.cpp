@@ -1,0 +1,46 @@
+// An approval is a label of the node, so every client can give it, and only the role `admin`.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/identity/expiry.hpp"
+
+#include "core/model/renewal_label.hpp"
+
+namespace skep::identity {
+namespace {
+
+constexpr std::chrono::days kUnapprovedExpiryMax{365};
+
+bool lacks_approval(const model::Node& node, model::Nanoseconds expired_for) {
+  return expired_for > kUnapprovedExpiryMax && !node.spec.labels.contains(model::kRenewalLabel);
+}
+
+}  // namespace
+
+Result<model::Node> readmit(model::Node node, const ExpiredCaller& caller) {
+  if (caller.key_digest != node.issued_key_digest && caller.key_digest != node.trust.key_digest) {
+    return fail(
+        ErrorKind::unauthenticated,
+        "this node's certificate has expired, and is not the last one that was issued to it: "
+        "run `skep swarm leave --force`, and join again");
+  }
+  if (caller.node_has_session) {
+    return fail(
+        ErrorKind::unavailable,
+        "this node's certificate has expired, and is renewed once its other session has ended");
+  }
+  if (lacks_approval(node, caller.expired_for)) {
+    return fail(ErrorKind::unauthenticated, "this node's certificate expired over a year ago: " +
+                                                expiry_advice(node, caller.expired_for));
+  }
+  node.spec.labels.erase(model::kRenewalLabel);
+  node.trust.key_digest = caller.key_digest;
+  return node;
+}
+
+std::string expiry_advice(const model::Node& node, model::Nanoseconds expired_for) {
+  if (!lacks_approval(node, expired_for)) return "it gets a new one when it reaches the leader";
+  return "if the leader's clock is right, approve a new one on a manager with `skep node update "
+         "--label-add " +
+         std::string(model::kRenewalLabel) + "=true " + node.id.str() + "`";
+}
+
+}  // namespace skep::identity
