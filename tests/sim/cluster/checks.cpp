@@ -70,9 +70,13 @@ void Checks::excuse(size_t host, Time until) {
 void Checks::observe(const store::Store& store) {
   if (store.applied_index() <= index_) return;
   const std::shared_ptr<const store::View> after = store.snapshot();
-  note_changes(*after);
+  time_ = store.time();
+  // An entry that only moves the cluster's time is no decision: the planner runs after it.
+  const bool erased = std::exchange(task_count_, store.task_count()) > store.task_count();
+  const bool is_decision = note_changes(*after) || erased;
   check_evictions(*after);
   after->each_service([&](const store::Row<model::Service>& service) {
+    if (!is_decision) return;
     const Status good = services_[service->id].check({*rows_, *after, *service, time_});
     if (!good) fail(service->name + ": " + good.error().message);
   });
@@ -80,9 +84,10 @@ void Checks::observe(const store::Store& store) {
   index_ = store.applied_index();
 }
 
-void Checks::note_changes(const store::View& after) {
+bool Checks::note_changes(const store::View& after) {
+  bool any = false;
   const auto changed = [&](const model::Meta& meta) {
-    time_ = std::max(time_, meta.updated_at);
+    any |= meta.version > index_;
     return meta.version > index_;
   };
   after.each_node([&](const store::Row<model::Node>& node) {
@@ -100,6 +105,7 @@ void Checks::note_changes(const store::View& after) {
     machines_.note(What::task, {}, task_text(*task));
     if (task->node) nodes_[host_of(task->node)].placed.insert(task->id);
   });
+  return any;
 }
 
 void Checks::check_evictions(const store::View& after) {
@@ -183,7 +189,12 @@ void Checks::assigned(size_t host, const agent::AssignmentSet& set) {
   check_secrets(host, set);
 }
 
+bool Checks::is_dated_ahead() const {
+  return Time(time_.unix_ns) > machines_.wall_clock(0) + std::chrono::seconds(10);
+}
+
 std::optional<std::string> Checks::unfinished() const {
+  if (is_dated_ahead()) return "its writes are dated in the future";
   std::optional<std::string> what;
   rows_->each_service([&](const store::Row<model::Service>& service) {
     const Status rests = check_at_rest(*rows_, *service);

@@ -46,6 +46,8 @@ class Checks {
   void follows(size_t host, std::set<endpoints::Topic> topics);
   void assigned(size_t host, const agent::AssignmentSet& set);
 
+  // Whether the last write has the date of a clock that was ahead. Requires: the clocks are right.
+  bool is_dated_ahead() const;
   // What the cluster or this node still has to do, or nullopt if it is at rest.
   std::optional<std::string> unfinished() const;
   std::optional<std::string> unfinished(size_t host, const Tasks& tasks) const;
@@ -60,7 +62,8 @@ class Checks {
     std::set<std::string> secrets;  // ids: sent, and not taken back
   };
 
-  void note_changes(const store::View& after);
+  // Returns whether there are any.
+  bool note_changes(const store::View& after);
   void check_evictions(const store::View& after);
   void check_item(size_t host, const std::string& payload);
   void check_secrets(size_t host, const agent::AssignmentSet& set);
@@ -72,7 +75,8 @@ class Checks {
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
   Time last_worker_until_{};
   uint64_t index_ = 0;
-  model::WallTime time_;  // the leader's, when it last changed a row
+  model::WallTime time_;  // the leader's, at the last entry
+  size_t task_count_ = 0;
   std::optional<std::string> failure_;
 };
 

@@ -34,6 +34,7 @@ Faults::Faults(Machines& machines, Nodes& nodes, Checks& checks, size_t managers
                            {"slow link", &Faults::slow_link, false},
                            {"stuck disk", &Faults::stick_disk, false},
                            {"full disk", &Faults::fill_disk, false},
+                           {"wrong clock", &Faults::set_clock, false},
                            {"containers die", &Faults::kill_containers, false},
                            {"no registry", &Faults::lose_registry, false}};
   for (const Kind& kind : kAll) {
@@ -256,6 +257,16 @@ void Faults::fill_disk(size_t host, Time until) {
   if (managers_ > 1) hit_managers(host, until);
   Time& full = machines_.host(host).disk_full_until;
   full = std::max(full, until);
+}
+
+// It excuses no node. The checks measure waits in the cluster's time.
+void Faults::set_clock(size_t host, Time until) {
+  constexpr Time kLargest[] = {20s, 2h, std::chrono::years(1)};
+  const Time largest = kLargest[random_.below(std::size(kLargest))];
+  const Time error = machines_.draw(-largest, largest);
+  machines_.note(What::fault, host, "by " + std::to_string(error / 1s) + " s");
+  machines_.host(host).clock_ahead += error;
+  at(until, [this, host, error] { machines_.host(host).clock_ahead -= error; });
 }
 
 void Faults::hand_over(size_t host, Time) {

@@ -51,6 +51,7 @@ class Faults {
   void slow_link(size_t host, Time until);
   void stick_disk(size_t host, Time until);
   void fill_disk(size_t host, Time until);
+  void set_clock(size_t host, Time until);
   void hand_over(size_t host, Time until);
   void kill_containers(size_t host, Time until);
   void lose_registry(size_t host, Time until);

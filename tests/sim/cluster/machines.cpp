@@ -41,6 +41,10 @@ Machines& Machines::get() {
   return *only_machines;
 }
 
+Time Machines::wall_clock(size_t host) const {
+  return kFirstWall + now_ + hosts_[host].clock_ahead;
+}
+
 Time Machines::draw(Time low, Time high) {
   return low + Time(random_.below(static_cast<uint64_t>((high - low).count()) + 1));
 }
@@ -138,9 +142,8 @@ extern "C" int clock_gettime(clockid_t clock, timespec* into) noexcept {
   // The runner measures real time between runs.
   if (only_machines == nullptr) return static_cast<int>(syscall(SYS_clock_gettime, clock, into));
   Machines& machines = *only_machines;
-  Time time = machines.read_clock();
-  time += clock == CLOCK_REALTIME ? kFirstWall + machines.host(machines.running()->host).clock_ahead
-                                  : kFirstMonotonic;
+  Time time = kFirstMonotonic + machines.read_clock();
+  if (clock == CLOCK_REALTIME) time = machines.wall_clock(machines.running()->host);
   *into = {time / 1s, (time % 1s).count()};
   return 0;
 }

@@ -70,6 +70,8 @@ class Machines {
 
   Time now() const { return now_; }
   Time read_clock() { return now_ += Time(1); }
+  // What the host's wall clock shows, as Unix time.
+  Time wall_clock(size_t host) const;
   Random& random() { return random_; }
   Time draw(Time low, Time high);
   void note(What what, std::optional<size_t> host, std::string_view text);

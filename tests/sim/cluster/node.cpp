@@ -33,7 +33,7 @@ Node::Node(Machines& machines, Checks& checks, size_t host, size_t managers)
 
 transport::NodeCredentials Node::credentials() const {
   transport::NodeCredentials credentials;
-  credentials.life = {base::wall_now(), base::wall_now() + transport::kNodeCertificateLifetime};
+  credentials.life = {{}, model::WallTime() + std::chrono::years(280)};  // never due
   credentials.identity = {node_id(host_), kClusterId,
                           host_ < managers_ ? model::NodeRole::manager : model::NodeRole::worker,
                           credentials.life.not_after};

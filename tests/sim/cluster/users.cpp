@@ -327,6 +327,7 @@ void Users::repair() {
   const std::optional<size_t> leader = leader_of(nodes_);
   if (!leader) return;
   const store::View& view = checks_.rows();
+  if (checks_.is_dated_ahead()) submit(*leader, change_secret(view));  // any write will do
   view.each_node([&](const store::Row<model::Node>& node) {
     model::NodeSpec spec = node->spec;
     spec.availability = model::NodeAvailability::active;
@@ -378,6 +379,8 @@ asio::awaitable<void> Users::write(size_t host, Change change) {
   machines_.note(What::user, host, change.what + ": " + (done ? "done" : done.error().message));
   if (done) co_return;
   const ErrorKind kind = done.error().kind;
+  if (kind == ErrorKind::exhausted && std::holds_alternative<manager::RemoveService>(change.write))
+    checks_.fail("a full disk forbids removing a service");
   // A secret may be in use, or gone.
   const bool about_a_secret = done.error().message.find("secret") != std::string::npos;
   if ((kind == ErrorKind::invalid && !about_a_secret) || kind == ErrorKind::internal) {
