@@ -1,0 +1,53 @@
+"""What the certificates of a former manager and of users are still good for.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import shutil
+
+import pytest
+
+from harness import DOCKER, eventually, run
+
+# Listens as a manager would, and prints how many bytes the first node sends after the handshake.
+IMPOSTOR = """
+import socket, ssl, sys
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.num_tickets = 0
+tls.load_cert_chain(sys.argv[1])
+connection, _ = socket.create_server(("", 2377)).accept()
+print(len(tls.wrap_socket(connection, server_side=True).recv(4096)))
+"""
+
+
+@pytest.fixture
+def two_managers(new_cluster):
+    """The first one also listens for users."""
+    first, second = new_cluster(2)
+    config = first.folder / "skepd.toml"
+    config.write_text(config.read_text().replace("[api]\n", '[api]\nlisten = "0.0.0.0:2376"\n'))
+    first.stop_skepd()
+    first.playground("start")
+    first.docker("node promote", second.name)
+    eventually(lambda: "Reachable" in first.docker("node ls"))
+    return first, second
+
+
+def test_a_worker_tells_nothing_to_the_certificate_of_a_demoted_manager(two_managers):
+    first, second = two_managers
+    stolen = shutil.copy(second.folder / "data/pki/node.pem", first.folder)
+    first.docker("node demote", second.name)
+    eventually(lambda: second.get("/info")["Swarm"]["ControlAvailable"], False)
+    first.playground("kill")
+    assert first.shell(f"/usr/bin/python3 - {stolen}", input=IMPOSTOR) == "0"
+
+
+def test_an_administrator_repairs_a_lost_quorum_over_tls(two_managers, tmp_path):
+    first, second = two_managers
+    client = ("ip", "netns", "exec", "skep-net", DOCKER, "--config", tmp_path)
+    for role in ("admin", "deploy"):
+        first.skep(f"user add {role} --role {role} -o", tmp_path / role)
+        run(*client, "context", "import", role, tmp_path / role)
+    second.playground("kill")
+    run(*client, "--context", "deploy", "ps", fails="does not have a leader")
+    run(*client, "--context", "admin", "swarm", "init", "--force-new-cluster")
+    assert "Leader" in run(*client, "--context", "deploy", "node", "ls")
