@@ -6,10 +6,12 @@
 
 #include "core/model/docker_paths.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/image_reference.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
+#include "daemon/agent/images/task_images.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 
 namespace skep::api {
@@ -35,6 +37,16 @@ Status login_is_usable(const std::string& registry_auth) {
   const auto login = docker_json::parse_registry_login(registry_auth);
   if (!login && login.error().kind == ErrorKind::unimplemented) return fail(login.error());
   return {};
+}
+
+std::string inherited_login(const model::TaskSpec& stored, const std::string& image) {
+  const auto registry_of = [](const std::string& name) {
+    return model::parse_image_reference(name).value_or(model::ImageReference()).registry;
+  };
+  // Nodes send a login that names its registry to no other.
+  const std::optional<agent::RegistryAuth> login = agent::registry_auth(stored.registry_auth);
+  if (login && !login->server_address.empty()) return stored.registry_auth;
+  return registry_of(stored.container.image) == registry_of(image) ? stored.registry_auth : "";
 }
 
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

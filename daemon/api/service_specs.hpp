@@ -16,6 +16,10 @@ namespace skep::api {
 // because some clients send arbitrary data.
 Status login_is_usable(const std::string& registry_auth);
 
+// The login that a service keeps when an update to `image` brings none. A login that names no registry
+// was given for the registry of the `stored` image, so the result is empty for any other registry.
+std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
+
 // The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
 // service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

@@ -105,7 +105,7 @@ asio::awaitable<Result<Response>> inspect_service(Context& context, const Reques
 // Returns the request's credentials (empty ones clear them), or else those of the spec that the
 // client names.
 Result<std::string> credentials(const store::View& store, const model::Service& service,
-                                const Request& request) {
+                                const Request& request, const std::string& image) {
   if (request.registry_auth) return *request.registry_auth;
   const std::string_view from = request.query_value("registryAuthFrom");
   if (!from.empty() && from != "spec" && from != "previous-spec") {
@@ -115,7 +115,7 @@ Result<std::string> credentials(const store::View& store, const model::Service& 
   const uint64_t version =
       from == "previous-spec" ? service.previous_spec_version : service.spec_version;
   const auto spec = store.spec({service.id, version});
-  return spec ? spec->task.registry_auth : std::string();
+  return spec ? inherited_login(spec->task, image) : std::string();
 }
 
 Status may_roll_back(const store::View& store, const model::Service& service, uint64_t version,
@@ -150,7 +150,8 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   if (after.name != before->name) {
     co_return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
-  SKEP_CO_TRY_ASSIGN(after.task.registry_auth, credentials(*store, *service, request));
+  SKEP_CO_TRY_ASSIGN(after.task.registry_auth,
+                     credentials(*store, *service, request, after.task.container.image));
   // Stored specs hold ids: a network that is given by name must not look like a change.
   for (model::NetworkAttachment& attachment : after.task.networks) {
     if (model::is_node_network(attachment.target)) continue;

@@ -65,7 +65,8 @@ asio::awaitable<Result<std::vector<std::string>>> pin_images(Context& context,
     const store::Row<model::Service> service = store->service_by_name(spec.name);
     const store::Row<model::ServiceSpec> before = service ? store->spec_of(*service) : nullptr;
     SKEP_CO_TRY(login_is_usable(task.registry_auth));
-    if (before && task.registry_auth.empty()) task.registry_auth = before->task.registry_auth;
+    if (before && task.registry_auth.empty())
+      task.registry_auth = inherited_login(before->task, image);
     const bool fixed = image.find('@') != std::string::npos || model::is_image_id(image);
     if (before && (fixed || deploy.resolve_image != "always") &&
         (keep_digest(&before->task, task) || before->task.container.image == image))
