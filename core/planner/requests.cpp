@@ -23,6 +23,7 @@
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
+#include "core/planner/node_claims.hpp"
 #include "core/planner/stack_requests.hpp"
 #include "core/store/files.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -306,11 +307,10 @@ Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, mode
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
   if (!node->meta.has_spec_of(version)) return out_of_sequence();
-  SKEP_TRY(model::validate_node_spec(spec));
   const NodeRole wanted = spec.role;
   if (wanted == NodeRole::worker) SKEP_TRY(may_be_worker(draft, *node));
   model::Node updated = *node;
-  updated.spec = std::move(spec);
+  SKEP_TRY(accept_node_spec(draft, updated, std::move(spec)));
   // Promotion changes the certificate before the group membership; demotion does the reverse.
   if (wanted == NodeRole::manager || !updated.manager) updated.role = wanted;
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node"));
@@ -343,6 +343,7 @@ Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::Wal
   }
   block_certificate(draft, *node, now);
   draft.erase(id);
+  pass_on_hostname(draft, *node);
   return {};
 }
 
@@ -393,8 +394,8 @@ Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescri
   if (!node) return no_node(id);
   SKEP_TRY(trust_fits(trust));
   model::Node updated = *node;
-  updated.description = description;
-  updated.status = {NodeState::ready, description.trouble, std::move(address), {}};
+  updated.status = {NodeState::ready, "", std::move(address), {}};
+  accept_description(draft, updated, description);
   if (!trust.roots_pem.empty()) updated.trust = trust;
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
   draft.put(updated);
@@ -406,8 +407,7 @@ Status node_describes(store::Draft& draft, model::NodeId id,
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
   model::Node updated = *node;
-  updated.description = description;
-  if (updated.status.state == NodeState::ready) updated.status.message = description.trouble;
+  accept_description(draft, updated, description);
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
   draft.put(updated);
   return {};

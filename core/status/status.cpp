@@ -114,10 +114,10 @@ class Assessment {
         ++drained;
       } else if (node->status.state == model::NodeState::down) {
         add(Check::nodes, *node, "is down", why_down(node->status, facts_.now));
-      } else if (!node->description.trouble.empty()) {
+      } else if (!node->status.message.empty()) {
         add(Check::nodes, *node,
             node->description.takes_no_tasks ? "takes no new tasks" : "needs attention",
-            node->description.trouble);
+            node->status.message);
       } else if (const Vitals* vitals = vitals_of(*node);
                  vitals && !vitals->driver_trouble.empty()) {
         add(Check::nodes, *node, "has a driver that doesn't work", vitals->driver_trouble);

@@ -2,7 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/tags.hpp"
 
+#include "core/model/constraint.hpp"
 #include "core/model/networks.hpp"
+#include "core/store/node_tags.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {
@@ -19,6 +21,22 @@ std::string port_tag(model::Port port) {
   return "port " + model::port_text(port);
 }
 
+std::string hostname_suffix(model::NodeId id) {
+  return "-" + id.str().substr(0, 6);
+}
+
+std::string suffixed_tag(std::string_view hostname) {
+  return "suffixed " + lower_case(hostname);
+}
+
+std::string constrained_host_tag(std::string_view hostname) {
+  return "host " + lower_case(hostname);
+}
+
+std::string storage_name_tag(std::string_view name) {
+  return "storage " + lower_case(name);
+}
+
 Tags tags_of(const View& view, const model::Service& service) {
   Tags tags = {name_tag(service.name)};
   for (const model::PortConfig& port : service.ports) tags.push_back(port_tag(port.on_node()));
@@ -28,13 +46,26 @@ Tags tags_of(const View& view, const model::Service& service) {
     tags.push_back(port.published ? port_tag(port.on_node()) : std::string(kNodeChoosesPortTag));
   const std::string stack = model::stack_name(spec->labels);
   if (!stack.empty()) tags.push_back(stack_tag(stack));
+  if (!spec->task.placement) return tags;
+  for (const std::string& text : spec->task.placement->constraints) {
+    const Result<model::Constraint> constraint = model::parse_constraint(text);
+    if (constraint && constraint->key == "node.hostname")
+      tags.push_back(constrained_host_tag(constraint->value));
+  }
   return tags;
 }
 
 Tags tags_of(const View&, const model::Node& node) {
   Tags tags;
   if (!node.spec.name.empty()) tags.push_back(name_tag(node.spec.name));
-  if (!node.description.hostname.empty()) tags.push_back(name_tag(node.description.hostname));
+  const std::string_view hostname = node.description.hostname;
+  if (!hostname.empty()) tags.push_back(name_tag(hostname));
+  if (hostname.ends_with(hostname_suffix(node.id)))
+    tags.push_back(suffixed_tag(hostname.substr(0, hostname.rfind('-'))));
+  if (!node.status.address.empty()) tags.push_back(storage_name_tag(node.status.address));
+  for (const model::ClusterDriver& driver : node.description.cluster_drivers) {
+    if (!driver.storage_node.empty()) tags.push_back(storage_name_tag(driver.storage_node));
+  }
   if (node.manager) tags.emplace_back(kManagerTag);
   if (node.description.clear_tunnel == model::TunnelState::cut_off ||
       node.description.encrypted_tunnel == model::TunnelState::cut_off)

@@ -25,9 +25,10 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
   const NodeState was = before ? before->status.state : NodeState::unknown;
   if (node.status.state == NodeState::ready && was != NodeState::ready) {
     const std::string role = node.role == model::NodeRole::manager ? "manager" : "worker";
-    return LogLine{LogLevel::info,
+    const bool has_refusal = node.status.message != node.description.trouble;
+    return LogLine{has_refusal ? LogLevel::warning : LogLevel::info,
                    name + (was == NodeState::down ? " is back" : " joined as a " + role) + ", at " +
-                       node.status.address};
+                       node.status.address + (has_refusal ? ": " + node.status.message : "")};
   }
   if (node.status.state == NodeState::down && was != NodeState::down) {
     uint64_t kept = 0;

@@ -53,6 +53,8 @@ std::string address_of(const std::string& client) {
 
 std::string clients_at(const std::string& address) {
   const std::string text = canonical(address);
+  // Managers compare the nodes' names as text, so another spelling could fence another node.
+  if (text != address) throw Failure(SKEP_E_INVALID, "the node must be named " + text);
   return (text.find(':') == text.npos ? text : "[" + text + "]") + ":0/0";
 }
 

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
-#include "core/model/validate.hpp"
 #include "core/scheduler/homes.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
@@ -61,7 +60,6 @@ asio::awaitable<Result<Response>> update_node(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const uint64_t version, need_version(request));
   SKEP_CO_TRY_ASSIGN(const model::NodeSpec spec, docker_json::parse_node_spec(request.body));
-  SKEP_CO_TRY(model::validate_node_spec(spec));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Node> node,
                      find_node(*store, request.parameter("id")));
   const bool drains = spec.availability == model::NodeAvailability::drain;

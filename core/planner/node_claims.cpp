@@ -1,0 +1,159 @@
+// Every check is a lookup by tag or id, because a hostile node may repeat its claims at will.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/planner/node_claims.hpp"
+
+#include <algorithm>
+
+#include "core/model/validate.hpp"
+#include "core/model/words.hpp"
+#include "core/store/node_tags.hpp"
+
+namespace skep::planner {
+namespace {
+
+constexpr const char* kHostnameLabel = "skep.hostname";
+// Shorter host names are too often the start of some id by chance.
+constexpr size_t kProtectedIdPrefixMin = 4;
+
+bool left_the_cluster(const model::Node& node) {
+  return node.status.state == model::NodeState::down && !node.status.down_since;
+}
+
+// Another node that a command would mean by this name; null if there is none.
+store::Row<model::Node> hostname_holder(const store::View& view, const model::Node& node,
+                                        const std::string& name) {
+  for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
+    // The same machine has joined again, or has restored a snapshot.
+    const bool is_former_self = other->status.address == node.status.address &&
+                                (left_the_cluster(*other) || node.role == model::NodeRole::manager);
+    if (other->id != node.id && !is_former_self) return other;
+  }
+  store::Row<model::Node> holder;
+  const std::string prefix = store::lower_case(name);
+  const std::optional<model::IdBits> first = model::first_with_prefix(prefix);
+  if (!first || prefix.size() < kProtectedIdPrefixMin) return holder;
+  view.walk_nodes({*first}, [&](const store::Row<model::Node>& other) {
+    if (other->id != node.id && other->id.str().starts_with(prefix)) holder = other;
+    return other->id == node.id;
+  });
+  return holder;
+}
+
+bool is_in_a_constraint(const store::View& view, const std::string& hostname) {
+  return !view.tagged<model::Service>(store::constrained_host_tag(hostname)).empty();
+}
+
+// Why the node can't take this new host name by itself; empty if it can.
+std::string hostname_refusal(const store::View& view, const model::Node& node,
+                             const std::string& name) {
+  if (const store::Row<model::Node> holder = hostname_holder(view, node, name))
+    return "node " + holder->id.str() + " has it; remove that node if this one replaces it, or";
+  if (name.ends_with(store::hostname_suffix(node.id))) return "its ending is reserved;";
+  const std::string& present = node.description.hostname;
+  if (present.empty() || node.role == model::NodeRole::manager) return {};
+  if (is_in_a_constraint(view, name) || is_in_a_constraint(view, present))
+    return "a service's constraint has the old or the new name;";
+  return {};
+}
+
+std::string granted_hostname(const store::View& view, const model::Node& node,
+                             const std::string& name, std::vector<std::string>& messages) {
+  const std::string& present = node.description.hostname;
+  if (name == present || name.empty() || node.spec.labels.contains(kHostnameLabel)) return present;
+  const std::string refusal = hostname_refusal(view, node, name);
+  if (refusal.empty()) return name;
+  messages.push_back("this node doesn't get the host name " + name + ", because " + refusal +
+                     " name it with `docker node update --label-add skep.hostname=NAME " +
+                     node.id.str() + "`");
+  if (!present.empty()) return present;
+  const std::string suffixed = name + store::hostname_suffix(node.id);
+  return hostname_holder(view, node, suffixed) ? node.id.str() : suffixed;
+}
+
+// Another node that a fence of this name would hit; null if there is none, or if the name is the node's own.
+store::Row<model::Node> storage_name_holder(const store::View& view, const model::Node& node,
+                                            const std::string& name) {
+  if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
+  if (const auto id = model::NodeId::parse(name)) return view.node(*id);
+  const bool has_it = std::ranges::count(node.description.cluster_drivers, name,
+                                         &model::ClusterDriver::storage_node) > 0;
+  for (const auto& other : view.tagged<model::Node>(store::storage_name_tag(name))) {
+    if (other->id == node.id || left_the_cluster(*other)) continue;
+    const bool is_down = other->status.state == model::NodeState::down;
+    if (is_down && other->status.address == node.status.address) continue;  // it was reinstalled
+    if (!has_it || (!is_down && other->status.address == name)) return other;
+  }
+  return nullptr;
+}
+
+// The node's next description brings back any other refusal.
+void give_hostname(model::Node& node, const std::string& name) {
+  node.description.hostname = name;
+  if (node.status.state == model::NodeState::ready) node.status.message = node.description.trouble;
+}
+
+}  // namespace
+
+void accept_description(const store::View& view, model::Node& node,
+                        model::NodeDescription claimed) {
+  std::vector<std::string> messages;
+  if (!claimed.trouble.empty()) messages.push_back(claimed.trouble);
+  claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
+  std::string driver_refusal;
+  std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
+    const store::Row<model::Node> holder = storage_name_holder(view, node, driver.storage_node);
+    if (!holder) return false;
+    driver_refusal = "the driver " + driver.name + " gets no cluster volumes, because node " +
+                     holder->id.str() +
+                     " has its name at the storage; change that name or remove that node, then "
+                     "restart this skepd";
+    return true;
+  });
+  if (!driver_refusal.empty()) messages.push_back(driver_refusal);
+  // The scheduler subtracts from these.
+  for (int64_t* amount : {&claimed.resources.nano_cpus, &claimed.resources.memory_bytes})
+    *amount = std::max<int64_t>(*amount, 0);
+  node.description = std::move(claimed);
+  if (node.status.state == model::NodeState::ready)
+    node.status.message = model::join(messages, "; ");
+}
+
+Status accept_node_spec(const store::View& view, model::Node& node, model::NodeSpec spec) {
+  auto label = spec.labels.extract(kHostnameLabel);
+  SKEP_TRY(model::validate_node_spec(spec));
+  if (label) {
+    const std::string name = label.mapped();
+    SKEP_TRY(model::validate_name("Labels: skep.hostname", name));
+    const store::Row<model::Node> holder = hostname_holder(view, node, name);
+    if (holder && name != node.description.hostname) {
+      return fail(ErrorKind::conflict, "node " + holder->id.str() + " has the name " + name +
+                                           "; remove that node, or choose another name");
+    }
+    spec.labels.insert(std::move(label));
+    if (spec.labels != node.spec.labels) give_hostname(node, name);
+  }
+  node.spec = std::move(spec);
+  return {};
+}
+
+// A worker that joined while the old node was alive is another machine.
+void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
+  const std::string& name = removed.description.hostname;
+  const model::WallTime gone_at =
+      removed.status.down_since ? removed.status.down_since : removed.meta.updated_at;
+  std::vector<store::Row<model::Node>> candidates =
+      draft.tagged<model::Node>(store::suffixed_tag(name));
+  std::erase_if(candidates, [&](const store::Row<model::Node>& node) {
+    const bool came_later =
+        removed.status.state == model::NodeState::down && node->meta.created_at >= gone_at;
+    return (!came_later && node->role != model::NodeRole::manager) || left_the_cluster(*node) ||
+           node->spec.labels.contains(kHostnameLabel) ||
+           is_in_a_constraint(draft, node->description.hostname);
+  });
+  if (candidates.size() != 1 || hostname_holder(draft, *candidates.front(), name)) return;
+  model::Node replacement = *candidates.front();
+  give_hostname(replacement, name);
+  draft.put(std::move(replacement));
+}
+
+}  // namespace skep::planner
