@@ -19,6 +19,7 @@ struct UsedRange {
   Cidr range;
   std::string user;  // "network backend"
   bool is_route = false;
+  bool is_workers_route = false;  // a worker may lie, so this range never causes a refusal
 };
 
 std::vector<UsedRange> used_ranges(const store::View& view) {
@@ -32,7 +33,10 @@ std::vector<UsedRange> used_ranges(const store::View& view) {
     const std::string& name = node->description.hostname;
     for (const Cidr route : node->description.routes) {
       if (route.prefix < kRoutePrefixMin) continue;
-      used.push_back({.range = route, .user = "a route of node " + name, .is_route = true});
+      used.push_back({.range = route,
+                      .user = "a route of node " + name,
+                      .is_route = true,
+                      .is_workers_route = node->role == model::NodeRole::worker});
     }
     if (const auto address = model::Ipv4::parse(node->status.address)) {
       used.push_back({{*address, 32}, "the address of node " + name});
@@ -74,13 +78,15 @@ Result<Cidr> choose_subnet(const store::View& view, const model::Cluster& cluste
     });
   }
   if (const auto subnet = next_subnet(cluster, used)) return *subnet;
+  std::erase_if(used, [](const UsedRange& one) { return one.is_workers_route; });
+  if (const auto subnet = next_subnet(cluster, used)) return *subnet;
   return fail(ErrorKind::exhausted,
               "no subnet left in the cluster's address pools; remove a network or give a subnet");
 }
 
 Status subnet_is_free(const std::vector<UsedRange>& used, Cidr subnet) {
   for (const UsedRange& one : used) {
-    if (!one.range.overlaps(subnet)) continue;
+    if (one.is_workers_route || !one.range.overlaps(subnet)) continue;
     return fail(ErrorKind::invalid,
                 "subnet " + subnet.str() + " overlaps " + one.user + " (" + one.range.str() + ")");
   }

@@ -36,6 +36,16 @@ std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& n
   return all;
 }
 
+// A worker asks for its containers' addresses itself. Beyond a few, it must leave as many free as it has.
+bool has_its_share(const model::Node& node, model::NetworkId network,
+                   const allocator::NumberPool& free) {
+  constexpr uint64_t kAlwaysGranted = 16;
+  const auto held = static_cast<uint64_t>(std::ranges::count_if(
+      node.guests,
+      [&](const model::OverlayGuest& guest) { return guest.network == network && guest.address; }));
+  return node.role == model::NodeRole::worker && held >= kAlwaysGranted && held >= free.size();
+}
+
 std::string why_no_address(const store::View& view, model::NetworkId id) {
   const store::Row<model::Network> network = view.network(id);
   if (!network) return "network " + id.str() + " was removed";
@@ -232,6 +242,7 @@ void Addresses::serve_guests(store::Draft& draft, model::Node node) {
   for (model::OverlayGuest& guest : guests) {
     Pool* pool = pool_of(guest.network);
     if (guest.address || pool == nullptr || pool->free.empty()) continue;
+    if (has_its_share(node, guest.network, pool->free)) continue;
     if (!guest.asked) {
       guest.address = take(draft, guest.network).address;
     } else if (pool->free.next_after(guest.asked.bits - 1) == guest.asked.bits) {

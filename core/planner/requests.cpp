@@ -155,6 +155,25 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   return reported;
 }
 
+// A node that never releases the addresses of its failed tasks would use up the subnet. So beside
+// `reported`, only the slot's two newest ended tasks on that node keep theirs.
+void limit_held_addresses(store::Draft& draft, const model::Task& reported) {
+  constexpr size_t kOtherHoldersMax = 2;
+  std::vector<store::Row<model::Task>> holders;
+  draft.each_task_of_slot(reported.service, reported.slot,
+                          [&](const store::Row<model::Task>& task) {
+                            if (task->id != reported.id && task->node == reported.node &&
+                                task->ended() && task->status.holds_addresses)
+                              holders.push_back(task);
+                          });
+  std::ranges::stable_sort(holders, {}, [](const auto& task) { return task->status.applied_at; });
+  for (size_t at = 0; at + kOtherHoldersMax < holders.size(); ++at) {
+    model::Task released = *holders[at];
+    released.status.holds_addresses = false;
+    draft.put(std::move(released));
+  }
+}
+
 }  // namespace
 
 void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node first_manager,
@@ -498,6 +517,7 @@ void report_status(store::Draft& draft, model::NodeId node,
     model::Task updated = *task;
     updated.status = std::move(status);
     draft.put(updated);
+    if (updated.ended() && updated.status.holds_addresses) limit_held_addresses(draft, updated);
   }
 }
 

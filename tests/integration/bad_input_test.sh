@@ -153,7 +153,7 @@ ports_and_networks() {
   bad 1 400 "8080.* already in use by service 'shop'" POST /services/create "$(publishing other '{PublishMode: "host", PublishedPort: 8080}')"
 
   bad 1 400 'overlaps.*front' POST /networks/create "$(overlay other 10.9.0.128/25)"
-  bad 1 400 'overlaps.*route' POST /networks/create "$(overlay other 10.77.0.0/25)"
+  bad 1 400 'overlaps (a route|the address) of node' POST /networks/create "$(overlay other 10.77.0.0/25)"
   bad 1 409 'front already exists' POST /networks/create "$(overlay front)"
   bad 1 403 'pre-defined' POST /networks/create "$(overlay bridge)"
   bad 2 503 'not a swarm manager' POST /networks/create "$(overlay other)"

@@ -91,7 +91,8 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
   }
   if (!stored_as(wanted_.at(key)))
     co_return fail(ErrorKind::not_found, "it was removed, or isn't attachable");
-  if (!guest.asked) co_return fail(ErrorKind::exhausted, "no address is left");
+  if (!guest.asked)
+    co_return fail(ErrorKind::exhausted, "no address is left for this node; use a larger subnet");
   co_return fail(ErrorKind::conflict, "address " + guest.asked.str() + " is not free");
 }
 

@@ -64,8 +64,10 @@ TEST_CASE("ingress avoids the first node's routes, unless they cover every subne
   const auto ingress_beside = [](std::vector<model::Cidr> routes) {
     const store::Store empty;
     store::Draft draft(empty);
-    planner::bootstrap_cluster(draft, {.id = {{1, 1}}},
-                               {.id = {{1, 2}}, .description = {.routes = routes}}, {{1, 3}});
+    planner::bootstrap_cluster(
+        draft, {.id = {{1, 1}}},
+        {.id = {{1, 2}}, .description = {.routes = routes}, .role = model::NodeRole::manager},
+        {{1, 3}});
     return draft.network_by_name("ingress")->subnet.str();
   };
   CHECK(ingress_beside({}) == "10.0.0.0/24");
