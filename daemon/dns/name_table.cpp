@@ -61,7 +61,7 @@ std::vector<const Record*> NameTable::Zone::find(const NameIndex& index,
   };
   collect(lower_name);
   const std::string suffix = "." + lower_case(name);
-  if (found.empty() && lower_name.ends_with(suffix)) {
+  if (std::ranges::all_of(found, &Record::guest) && lower_name.ends_with(suffix)) {
     collect(lower_name.substr(0, lower_name.size() - suffix.size()));
   }
   return found;
@@ -118,8 +118,8 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
                                                                     const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::vector<model::Ipv4>> found;
-  // The lowest wins: of another stack, only reserved, idle, a host name, the zone's place.
-  std::tuple<bool, bool, bool, bool, size_t> best;
+  // The lowest wins: a guest, of another stack, only reserved, idle, a host name, the zone's place.
+  std::tuple<bool, bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
     const auto known = zones_.find(client.zones[place]);
     if (known == zones_.end()) continue;
@@ -130,7 +130,8 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
         const std::string host = lower_case(record->hostname);
         const bool by_host =
             !host.empty() && (wanted == host || wanted == host + "." + lower_case(zone.name));
-        const auto rank = std::tuple(foreign, reserved, record->idle, by_host, place);
+        const auto rank =
+            std::tuple(record->guest, foreign, reserved, record->idle, by_host, place);
         if (!found || rank < best) {
           found.emplace();
           best = rank;

@@ -24,6 +24,8 @@ struct Record {
   std::vector<std::string> reserved = {};
   // The one of `names` that is only a container's host name. Other records of that name come first.
   std::string hostname = {};
+  // It is a plain container on an overlay. Its node chose the names, so all other records come first.
+  bool guest = false;
 };
 
 // A change of one network's names.
