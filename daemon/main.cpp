@@ -93,6 +93,7 @@ api::Options api_options(const base::Config& config, const std::string& hostname
   options.hostname = hostname;
   options.now = base::wall_now;
   options.listen = config.api_listen;
+  options.bridge_pools = config.bridge_pools;
   options.names = config.api_names;
   return options;
 }

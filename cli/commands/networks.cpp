@@ -87,6 +87,8 @@ Result<int> create(const NetworkCreateOptions& options, const std::string& name,
   if (options.config_from) request["ConfigFrom"]["Network"] = *options.config_from;
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/networks/create", request));
+  const std::string warning = text_at(made, "/Warning");
+  if (!warning.empty()) std::fprintf(stderr, "WARNING: %s\n", warning.c_str());
   std::printf("%s\n", text_at(made, "/Id").c_str());
   return 0;
 }

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "core/images/removal.hpp"
+#include "core/model/bridge_pools.hpp"
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
@@ -39,6 +40,8 @@ struct AgentOptions {
   std::string local_volumes;
   std::string archive_program;      // the path of skep-archive
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
+  // The ranges for the subnets of user-defined bridges.
+  std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::function<model::WallTime()> clock;
   // Called on the loop when Agent::description() changes. May be empty.
   std::function<void()> description_changed;

@@ -18,7 +18,7 @@ skep_library(skep_api
     http/stream.cpp http/tcp_listener.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
     http/stream_exchange.cpp http/websocket.cpp page/logins.cpp page/page.cpp page/routes.cpp remote/audit_feed.cpp
     engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
-    status/picture.cpp status/vitals.cpp status/watch.cpp service_specs.cpp
+    status/picture.cpp status/vitals.cpp status/watch.cpp service_specs.cpp subnet_rights.cpp
     skep/compose.cpp skep/rollouts.cpp skep/stack_preview.cpp skep/stacks.cpp
     remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp

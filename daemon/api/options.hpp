@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "core/model/bridge_pools.hpp"
 #include "core/model/time.hpp"
 
 namespace skep::api {
@@ -15,10 +16,12 @@ inline constexpr char kApiVersion[] = "1.47";
 inline constexpr char kMinApiVersion[] = "1.24";
 
 struct Options {
-  std::string version;                   // of skep, "1.0.0"
-  std::string git_commit;                // may be empty
-  std::string data_dir;                  // shown as the docker root directory
-  std::string hostname;                  // empty: the machine's
+  std::string version;     // of skep, "1.0.0"
+  std::string git_commit;  // may be empty
+  std::string data_dir;    // shown as the docker root directory
+  std::string hostname;    // empty: the machine's
+  // The ranges for the subnets of user-defined bridges.
+  std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::function<model::WallTime()> now;  // the daemon clock; required
   std::string listen;                    // of the TLS listener; empty: none
   std::vector<std::string> names;        // further hosts for its certificate

@@ -15,6 +15,7 @@
 
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/networks.hpp"
 #include "sdk/host/limits.hpp"
 
 namespace skep::base {
@@ -293,6 +294,22 @@ Status name_balancers(const std::vector<std::string>& words, Config& config) {
   return {};
 }
 
+Status read_bridge_pools(Section& top, const toml::table& root, std::string_view origin,
+                         Config& config) {
+  std::vector<std::string> pools;
+  SKEP_TRY(top.texts("bridge_pools", pools));
+  if (root.contains("bridge_pools")) config.bridge_pools.clear();
+  for (const std::string& text : pools) {
+    const Result<model::Cidr> pool = model::parse_pool(text, /*subnet_size=*/24);
+    if (!pool) {
+      return complain(origin, *root.get("bridge_pools"),
+                      "'bridge_pools': '" + text + "' is not a usable IPv4 subnet of /24 or wider");
+    }
+    config.bridge_pools.push_back(*pool);
+  }
+  return {};
+}
+
 Status read(const toml::table& root, std::string_view origin, Config& config) {
   Section top(root, "", origin);
   SKEP_TRY(top.text("data_dir", config.data_dir));
@@ -309,6 +326,7 @@ Status read(const toml::table& root, std::string_view origin, Config& config) {
     return complain(origin, *root.get("services_may_use"),
                     "'services_may_use': '" + grant + "' is not devices, privileged or host-pid");
   }
+  SKEP_TRY(read_bridge_pools(top, root, origin, config));
   std::vector<std::string> balancers;
   SKEP_TRY(top.texts("balancers", balancers));
   SKEP_TRY_ASSIGN(const toml::table* api, top.table("api"));
@@ -423,6 +441,10 @@ generic_resources = []
 # What services may have on this node: any of "devices", "privileged" and "host-pid". They ask for it
 # with the labels skep.device, skep.privileged and skep.pid.
 services_may_use = []
+
+# Bridge networks get their subnets from these ranges, and the role deploy can choose no others.
+# Leave out all addresses that this node must reach.
+bridge_pools = ["172.20.0.0/14", "172.24.0.0/14", "172.28.0.0/15", "192.168.128.0/17"]
 
 # The first of these that works on this kernel serves published ports and virtual IPs. These two need
 # no section below. `skep plugin reload` takes up a change.

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "core/images/removal.hpp"
+#include "core/model/bridge_pools.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::base {
@@ -51,8 +52,10 @@ struct Config {
   std::string metrics_listen;          // "0.0.0.0:9323"; empty: no port for metrics
   std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
-  std::vector<std::string> generic_resources;    // valid for model::parse_node_resources()
-  std::vector<std::string> services_may_use;     // some of model::kHostGrants
+  std::vector<std::string> generic_resources;  // valid for model::parse_node_resources()
+  std::vector<std::string> services_may_use;   // some of model::kHostGrants
+  // The ranges for the subnets of user-defined bridges.
+  std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::map<std::string, PluginSection> plugins;  // by name
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",

@@ -181,6 +181,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
   options.archive_program = sibling_program("skep-archive");
+  options.bridge_pools = config_.bridge_pools;
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;
   options.pull_from_managers = events_.pull_from_managers;

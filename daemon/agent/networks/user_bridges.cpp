@@ -20,8 +20,6 @@ namespace {
 
 constexpr const char* kBridgesLock = "bridges";
 constexpr uint8_t kChosenBridgePrefix = 20;
-// dockerd begins at 172.17.0.0, and home networks at 192.168.0.0.
-constexpr model::Cidr kBridgePools[] = {{{0xac140000}, 14}, {{0xac180000}, 13}, {{0xc0a88000}, 17}};
 
 Status validate_bridge(const model::NetworkSpec& spec) {
   SKEP_TRY(model::validate_network_spec(spec));
@@ -60,7 +58,8 @@ tl::unexpected<Error> no_such_bridge(const std::string& id) {
 
 }  // namespace
 
-Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used) {
+Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
+                                         const std::vector<model::Cidr>& pools) {
   if (asked) {
     std::vector<model::Cidr> taken = used.routes;
     std::erase_if(taken, [&](model::Cidr route) { return route.prefix < asked.prefix; });
@@ -72,8 +71,8 @@ Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& 
     }
     return asked;
   }
-  for (const model::Cidr pool : kBridgePools) {
-    model::Cidr next{pool.address, kChosenBridgePrefix};
+  for (const model::Cidr pool : pools) {
+    model::Cidr next{pool.address, std::max(pool.prefix, kChosenBridgePrefix)};
     const auto overlaps = [&next](model::Cidr other) { return other.overlaps(next); };
     for (; pool.contains(next.address); next.address.bits = next.last().bits + 1) {
       if (std::ranges::none_of(used.networks, overlaps) &&
@@ -111,7 +110,8 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
       co_return fail(ErrorKind::conflict, "network with name " + spec.name + " already exists");
     if (const auto theirs = model::Cidr::parse(other.subnet)) used.networks.push_back(*theirs);
   }
-  SKEP_CO_TRY_ASSIGN(const model::Cidr subnet, choose_bridge_subnet(spec.subnet, used));
+  SKEP_CO_TRY_ASSIGN(const model::Cidr subnet,
+                     choose_bridge_subnet(spec.subnet, used, options_.bridge_pools));
   StoredNetwork network;
   SKEP_CO_TRY_ASSIGN(network.id, random_hex_id());
   network.name = spec.name;

@@ -26,9 +26,10 @@ struct SubnetsInUse {
   std::vector<model::Cidr> routes;    // the machine's
 };
 
-// The first free /20 of 172.20.0.0 to 172.31.255.255, then of 192.168.128.0/17; or `asked`, which may
+// The first free /20 of the pools, or all of a smaller pool; or `asked`, which may
 // lie within a wider route. Pure. Errors: exhausted; denied for an overlap, as in Docker.
-Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used);
+Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
+                                         const std::vector<model::Cidr>& pools);
 
 class UserBridges {
  public:

@@ -198,7 +198,7 @@ struct NetworkConnect {
 };
 Result<NetworkConnect> parse_network_connect(std::string_view json);
 // Responses of POST /networks/create and POST /networks/prune.
-std::string created_network_to_json(std::string_view id);
+std::string created_network_to_json(std::string_view id, std::string_view warning);
 std::string pruned_networks_to_json(const std::vector<std::string>& names);
 
 // --- configs and secrets

@@ -213,8 +213,8 @@ Result<NetworkConnect> parse_network_connect(std::string_view text) {
   return request;
 }
 
-std::string created_network_to_json(std::string_view id) {
-  return document_text(Json{{"Id", id}, {"Warning", ""}});
+std::string created_network_to_json(std::string_view id, std::string_view warning) {
+  return document_text(Json{{"Id", id}, {"Warning", warning}});
 }
 std::string pruned_networks_to_json(const std::vector<std::string>& names) {
   return document_text(Json{{"NetworksDeleted", names}});

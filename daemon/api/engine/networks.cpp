@@ -10,12 +10,16 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/filters.hpp"
 #include "daemon/api/lookup.hpp"
+#include "daemon/api/subnet_rights.hpp"
 #include "daemon/api/time_query.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
@@ -197,17 +201,43 @@ void record_network_event(Context& context, const char* action, const NetworkVie
   context.events.record("network", action, network.id, std::move(attributes));
 }
 
+// See check_chosen_subnets().
+asio::awaitable<Result<std::string>> check_subnets(Context& context, const Request& request,
+                                                   const model::NetworkSpec& spec) {
+  std::string warning;
+  if (!spec.subnet) co_return warning;
+  LargeRead read = co_await LargeRead::begin(context);
+  SubnetBounds bounds{context.options.bridge_pools, agent::machine_routes()};
+  const store::View* const store = read.store().value_or(nullptr);
+  const auto check = [&]() -> Status {
+    if (store && spec.driver != model::kBridgeNetwork)
+      bounds = overlay_bounds(*store, bounds.pools);
+    SKEP_TRY_ASSIGN(warning, check_chosen_subnets(request.principal, spec, bounds));
+    return {};
+  };
+  SKEP_CO_TRY(co_await read.run(check));
+  co_return warning;
+}
+
+// The warning is logged too, because Docker's client doesn't show it.
+Response network_created(const std::string& id, const std::string& warning) {
+  if (!warning.empty()) base::log_warning("api", "network " + id + ": " + warning);
+  return Response::json(docker_json::created_network_to_json(id, warning), 201);
+}
+
 asio::awaitable<Result<Response>> create_network(Context& context, const Request& request,
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
+  SKEP_CO_TRY_ASSIGN(const std::string warning,
+                     co_await check_subnets(context, request, asked.spec));
   if (asked.spec.driver == model::kBridgeNetwork) {
     NetworkView made;
     made.name = asked.spec.name;
     made.driver = asked.spec.driver;
     SKEP_CO_TRY_ASSIGN(made.id, co_await context.networks.create_bridge(std::move(asked.spec)));
     record_network_event(context, "create", made);
-    co_return Response::json(docker_json::created_network_to_json(made.id), 201);
+    co_return network_created(made.id, warning);
   }
   SKEP_CO_TRY(need_store(context));
   for (const agent::Networks::Local& own : context.networks.local_networks()) {
@@ -216,7 +246,7 @@ asio::awaitable<Result<Response>> create_network(Context& context, const Request
   }
   manager::CreateNetwork create{std::move(asked.spec), asked.ingress};
   SKEP_CO_TRY_ASSIGN(const std::string id, co_await context.control.write(std::move(create)));
-  co_return Response::json(docker_json::created_network_to_json(id), 201);
+  co_return network_created(id, warning);
 }
 
 asio::awaitable<Status> remove_view(Context& context, const NetworkView& view) {

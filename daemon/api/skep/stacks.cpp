@@ -12,6 +12,7 @@
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/service_specs.hpp"
 #include "daemon/api/skep/stack_preview.hpp"
+#include "daemon/api/subnet_rights.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 
 namespace skep::api {
@@ -128,8 +129,15 @@ asio::awaitable<Result<Response>> deploy_stack(Context& context, const Request& 
     return planner::check_stack_bounds(deploy.change);
   };
   SKEP_CO_TRY(co_await read.run(parse));
-  SKEP_CO_TRY_ASSIGN(const std::vector<std::string> warnings, co_await pin_images(context, deploy));
-  const PlanStack plan = [&](const store::View& store) {
+  SKEP_CO_TRY_ASSIGN(std::vector<std::string> warnings, co_await pin_images(context, deploy));
+  const PlanStack plan = [&](const store::View& store) -> Result<StackPreview> {
+    const SubnetBounds bounds = overlay_bounds(store, context.options.bridge_pools);
+    for (const model::NetworkSpec& network : deploy.change.networks) {
+      if (store.network_by_name(network.name)) continue;
+      const Result<std::string> warning = check_chosen_subnets(request.principal, network, bounds);
+      if (!warning) return fail(warning.error().within("network " + network.name));
+      if (!warning->empty()) warnings.push_back(*warning);
+    }
     return preview_deploy(store, request.principal, std::move(deploy), warnings);
   };
   co_return co_await switch_stack(context, request, plan);

@@ -124,7 +124,8 @@ TEST_CASE(
   used.networks = {cidr("172.20.0.0/20")};
   used.routes = {cidr("172.20.16.0/24"), cidr("10.0.0.0/8")};
   const auto choose = [&](std::string_view asked) {
-    const Result<model::Cidr> subnet = agent::choose_bridge_subnet(cidr(asked), used);
+    const Result<model::Cidr> subnet =
+        agent::choose_bridge_subnet(cidr(asked), used, model::default_bridge_pools());
     return subnet ? subnet->str() : outcome(subnet).substr(0, 3);
   };
   CHECK(choose("") == "172.20.32.0/20");
@@ -134,7 +135,8 @@ TEST_CASE(
   used.routes.push_back(cidr("172.16.0.0/12"));
   CHECK(choose("") == "192.168.128.0/20");
   used.routes.push_back(cidr("192.168.0.0/16"));
-  CHECK_FALSE(agent::choose_bridge_subnet(model::Cidr(), used).has_value());
+  CHECK_FALSE(
+      agent::choose_bridge_subnet(model::Cidr(), used, model::default_bridge_pools()).has_value());
 }
 
 TEST_CASE("a plain container's interfaces keep their names while its other networks come and go") {

@@ -1,0 +1,61 @@
+// The network's owner, which is the leader or the agent, checks for overlaps with other networks.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/subnet_rights.hpp"
+
+#include <algorithm>
+#include <set>
+
+#include "core/model/networks.hpp"
+#include "core/model/roles.hpp"
+#include "core/model/words.hpp"
+
+namespace skep::api {
+
+SubnetBounds overlay_bounds(const store::View& store, std::vector<model::Cidr> bridge_pools) {
+  SubnetBounds bounds{std::move(bridge_pools), {}};
+  if (const store::Row<model::Cluster> cluster = store.cluster()) {
+    for (const std::string& text : cluster->address_pools) {
+      if (const auto pool = model::Cidr::parse(text)) bounds.pools.push_back(*pool);
+    }
+  }
+  std::set<model::Cidr> routes;
+  store.each_node([&](const store::Row<model::Node>& node) {
+    routes.insert(node->description.routes.begin(), node->description.routes.end());
+  });
+  bounds.routes.assign(routes.begin(), routes.end());
+  return bounds;
+}
+
+Result<std::string> check_chosen_subnets(const model::Principal& principal,
+                                         const model::NetworkSpec& spec,
+                                         const SubnetBounds& bounds) {
+  SKEP_TRY(model::validate_addressing(spec));
+  std::string warning;
+  if (!spec.subnet) return warning;
+  std::vector<model::Cidr> subnets = {spec.subnet};
+  for (const model::Subnet& one : spec.more_subnets) subnets.push_back(one.subnet);
+  for (const model::Cidr subnet : subnets) {
+    const auto overlaps = [&](model::Cidr other) { return other.overlaps(subnet); };
+    const auto holds = [&](model::Cidr pool) {
+      return overlaps(pool) && pool.prefix <= subnet.prefix;
+    };
+    std::string what = "the subnet " + subnet.str();
+    if (const auto route = std::ranges::find_if(bounds.routes, overlaps);
+        route != bounds.routes.end()) {
+      what += " over a node's route to " + route->str();
+      warning = what + " hides the machines that have its addresses";
+    } else if (std::ranges::any_of(bounds.pools, holds)) {
+      continue;
+    }
+    const Status may = model::admin_only(principal, what);
+    if (may) continue;
+    std::vector<std::string> pools;
+    for (const model::Cidr pool : bounds.pools) pools.push_back(pool.str());
+    return fail(may.error().kind, may.error().message +
+                                      "; give no subnet, or a free one in the pools (" +
+                                      model::join(pools, ", ") + ")");
+  }
+  return warning;
+}
+
+}  // namespace skep::api
