@@ -4,9 +4,12 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/anonymous_volumes.hpp"
+#include "core/model/dependencies.hpp"
+#include "core/model/encryption.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
@@ -27,7 +30,48 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kAddressLabel,
                                         kVolumesLabel,
                                         kAnonymousVolumesLabel,
-                                        std::string_view(kWrittenForLabel)};
+                                        std::string_view(kWrittenForLabel),
+                                        std::string_view(kDependsOnLabel)};
+
+// A server that listens first keeps its port, but not while it is stopped, or before a node's promotion.
+constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
+    {{22}, "the published port 22 (ssh)"},
+    {{53}, "the published port 53 (DNS)"},
+    {{53, PortProtocol::udp}, "the published port 53 (DNS)"},
+    {{2376}, "the published port 2376 (the API)"},
+    {{kManagerPortDefault}, "the published port 2377 (the managers)"},
+    {{4789, PortProtocol::udp}, "the published port 4789 (the tunnels)"},
+    {{4790, PortProtocol::udp}, "the published port 4790 (the tunnels)"},
+    {{kEncryptionPort, PortProtocol::udp}, "the published port 7946 (the tunnels)"},
+};
+
+// These belong to the container's namespaces. Some kernels share parts of net.netfilter with the node.
+constexpr std::array kHarmlessSysctlPrefixes = {"net.core.",  "net.ipv4.",  "net.ipv6.",
+                                                "net.unix.",  "fs.mqueue.", "kernel.msg",
+                                                "kernel.sem", "kernel.shm", "kernel.domainname"};
+
+std::string_view access_of_ports(const std::vector<PortConfig>& ports) {
+  for (const PortConfig& port : ports) {
+    const std::string_view access = host_access(port.on_node(), port.published);
+    if (!access.empty()) return access;
+  }
+  return "";
+}
+
+std::string_view access_of_kernel_settings(const ContainerSpec& container) {
+  for (const auto& sysctl : container.sysctls) {
+    const auto allows = [&](const char* prefix) { return sysctl.first.starts_with(prefix); };
+    if (std::ranges::none_of(kHarmlessSysctlPrefixes, allows))
+      return "a sysctl that may be the node's";
+  }
+  // These limits do what CAP_SYS_NICE does. The runtime also takes the spelling RLIMIT_NICE.
+  for (Ulimit limit : container.ulimits) {
+    for (char& c : limit.name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (limit.hard != 0 && (limit.name.ends_with("rtprio") || limit.name.ends_with("nice")))
+      return "the ulimit rtprio or nice";
+  }
+  return "";
+}
 
 }  // namespace
 
@@ -44,6 +88,14 @@ std::string_view host_access(const std::map<std::string, std::string>& volume_op
   return volume_options.empty() ? "" : "an option of a volume's driver";
 }
 
+std::string_view host_access(Port first, uint16_t last) {
+  for (const auto& [port, what] : kPortsOfTheNode) {
+    if (port.protocol == first.protocol && first.number <= port.number && port.number <= last)
+      return what;
+  }
+  return "";
+}
+
 std::string_view host_access(const ContainerSpec& container) {
   for (const Mount& mount : container.mounts) {
     if (!mount.is_volume() && mount.type != MountType::tmpfs) return "a bind";
@@ -57,6 +109,7 @@ std::string_view host_access(const ContainerSpec& container) {
   if (!container.devices.empty()) return "a device";
   if (!container.capability_add.empty()) return "an added capability";
   if (container.oom_score_adj < 0) return "a negative OomScoreAdj";
+  if (const auto access = access_of_kernel_settings(container); !access.empty()) return access;
   Privileges rest = container.privileges;
   rest.no_new_privileges = false;
   if (rest.seccomp == SeccompMode::builtin) rest.seccomp = SeccompMode::unset;
@@ -71,6 +124,7 @@ std::string_view host_access(const TaskSpec& task) {
     const Result<LogSettings> logs = log_settings(log_driver_of(task));
     if (!logs || logs->server) return "a log driver that sends to a server";
   }
+  if (const auto access = access_of_ports(task.host_ports); !access.empty()) return access;
   return host_access(task.container);
 }
 
@@ -82,7 +136,13 @@ std::string_view host_access(const ServiceSpec& service) {
       return "this skep label";
     }
   }
-  return "";
+  return service.endpoint ? access_of_ports(service.endpoint->ports) : "";
+}
+
+Status may_change(const Principal& principal, const ServiceSpec& present) {
+  const std::string_view access = host_access(present);
+  if (access.empty()) return {};
+  return admin_only(principal, "changing a service with " + std::string(access));
 }
 
 Status admin_only(const Principal& principal, std::string_view what) {

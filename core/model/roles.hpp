@@ -23,12 +23,18 @@ void hide_from(Role role, ContainerSpec& container);
 
 // The first setting that reaches beyond the container, as a noun: "a bind". Empty if there is none.
 std::string_view host_access(const ContainerSpec& container);
-// The same with its networks and its log driver.
+// The same with its networks, its host-mode ports and its log driver.
 std::string_view host_access(const TaskSpec& task);
 // The same for all of a service, including its labels.
 std::string_view host_access(const ServiceSpec& service);
 // The same for the options of a volume's driver.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options);
+// The same for publishing any port from `first` to the number `last`.
+std::string_view host_access(Port first, uint16_t last);
+
+// Whether the principal may change a service that has this spec now. A harmless new spec isn't enough,
+// because the old tasks go on running under its labels and ports. Errors: denied.
+Status may_change(const Principal& principal, const ServiceSpec& present);
 
 // Returns `denied`, naming `what`, unless `what` is empty or the principal is an administrator.
 Status admin_only(const Principal& principal, std::string_view what);

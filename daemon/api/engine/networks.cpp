@@ -229,6 +229,8 @@ asio::awaitable<Result<Response>> create_network(Context& context, const Request
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(docker_json::NetworkCreate asked,
                      docker_json::parse_network_create(request.body));
+  if (asked.ingress)
+    SKEP_CO_TRY(model::admin_only(request.principal, "creating the ingress network"));
   SKEP_CO_TRY_ASSIGN(const std::string warning,
                      co_await check_subnets(context, request, asked.spec));
   if (asked.spec.driver == model::kBridgeNetwork) {
@@ -270,6 +272,8 @@ asio::awaitable<Result<Response>> remove_network(Context& context, const Request
     co_return fail(ErrorKind::denied,
                    view.name + " is a pre-defined network and cannot be removed");
   }
+  if (view.ingress)
+    SKEP_CO_TRY(model::admin_only(request.principal, "removing the ingress network"));
   // Only a bridge can be removed without a leader.
   if (view.scope != "local") SKEP_CO_TRY(co_await context.control.fresh());
   SKEP_CO_TRY(co_await remove_view(context, view));

@@ -117,6 +117,10 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
   SKEP_CO_TRY(model::validate_plain_task(task));
   SKEP_CO_TRY(agent::check_log_patterns("LogConfig", model::log_driver_of(task)));
   SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(task)));
+  for (const auto& [place, range] : asked.spec.port_ranges) {
+    const model::Port first{range.first, task.host_ports.at(place).protocol};
+    SKEP_CO_TRY(model::admin_only(request.principal, model::host_access(first, range.second)));
+  }
   SKEP_CO_TRY(co_await check_platform(context, std::string(request.query_value("platform")),
                                       task.container.image));
   const std::string image = task.container.image;

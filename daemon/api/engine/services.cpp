@@ -133,6 +133,9 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   SKEP_CO_TRY(login_is_usable(request.registry_auth.value_or("")));
   SKEP_CO_TRY_ASSIGN(const store::Row<model::Service> service,
                      find_service(*store, request.parameter("id")));
+  const auto before = store->spec_of(*service);
+  if (!before) co_return fail(ErrorKind::internal, "the service's spec is missing");
+  SKEP_CO_TRY(model::may_change(request.principal, *before));
   const std::string_view rollback = request.query_value("rollback");
   if (rollback == "previous") {  // the body only echoes what the client saw
     SKEP_CO_TRY(may_roll_back(*store, *service, version, request.principal));
@@ -145,8 +148,6 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
                    "query rollback: '" + std::string(rollback) + "' is not 'previous'");
   }
   SKEP_CO_TRY_ASSIGN(model::ServiceSpec after, requested_spec(request));
-  const auto before = store->spec_of(*service);
-  if (!before) co_return fail(ErrorKind::internal, "the service's spec is missing");
   if (after.name != before->name) {
     co_return fail(ErrorKind::unimplemented, "renaming services is not supported");
   }
