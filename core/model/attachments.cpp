@@ -63,14 +63,29 @@ std::string chosen_interface_name(const NetworkAttachment& network) {
   return name == network.options.end() ? "" : name->second;
 }
 
+Status validate_chosen_mac(const std::string& mac) {
+  const auto is_byte = [](const std::string& text) {
+    return text.size() == 2 && text.find_first_not_of("0123456789abcdef") == text.npos;
+  };
+  const std::vector<std::string> bytes = split(mac, ':');
+  if (bytes.size() != 6 || !std::ranges::all_of(bytes, is_byte) ||
+      mac.find_first_of("13579bdf", 1) == 1 || mac == "00:00:00:00:00:00")
+    return fail(ErrorKind::invalid,
+                "MacAddress: expected a unicast address such as 02:00:00:00:00:01");
+  if (!mac.starts_with("02:43")) return {};
+  return fail(ErrorKind::invalid,
+              "MacAddress: 02:43 marks containers on internal networks; choose another prefix");
+}
+
 }  // namespace
 
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks) {
   std::set<std::string> taken = {"lo", "all", "default"};  // the kernel's
   for (const NetworkAttachment& network : networks) {
-    if (is_node_network(network.target) && !network.options.empty())
-      return wrong_attachment_option("the network " + network.target + " takes no options");
     for (const auto& [key, value] : network.options) {
+      if (!key.starts_with("com.docker.network.endpoint.") && !key.starts_with("skep.")) continue;
+      if (is_node_network(network.target))
+        return wrong_attachment_option("the network " + network.target + " takes no options");
       if (key == kInterfaceNameOption || key == kInterfaceSysctlsOption) continue;
       return wrong_attachment_option("'" + key.substr(0, 200) + "' is unknown; the options are " +
                                      kInterfaceNameOption + " and " + kInterfaceSysctlsOption);
@@ -119,6 +134,14 @@ std::vector<std::string> links_of(const NetworkAttachment& network) {
   return split(list->second, ',');
 }
 
+std::string chosen_mac(const TaskSpec& plain, const std::string& target) {
+  for (const NetworkAttachment& network : plain.networks) {
+    if (network.target == target && network.options.contains(kMacOption))
+      return network.options.at(kMacOption);
+  }
+  return "";
+}
+
 Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added) {
   TaskSpec next;
   next.networks = networks;
@@ -132,6 +155,7 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
     if (links->second.size() > kLinksBytesMax)
       return fail(ErrorKind::invalid, "Links: more than 16 KiB on one network");
   }
+  if (added.options.contains(kMacOption)) SKEP_TRY(validate_chosen_mac(added.options[kMacOption]));
   if (next.networks.empty()) next.networks.push_back({kBridgeNetwork});
   std::erase_if(next.networks, [&](const NetworkAttachment& one) {
     return one.target == kNoNetwork || one.target == added.target;
@@ -148,7 +172,10 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
   }
   next.networks.push_back(std::move(added));
   std::vector<NetworkAttachment> as_service = next.networks;
-  for (NetworkAttachment& one : as_service) one.options.erase(kLinksOption);
+  for (NetworkAttachment& one : as_service) {
+    one.options.erase(kLinksOption);
+    one.options.erase(kMacOption);
+  }
   if (const Status valid = validate_attachments(as_service); !valid) {
     const std::string& text = valid.error().message;  // without the field of a service
     return fail(valid.error().kind, text.substr(text.find(": ") + 2));

@@ -5,7 +5,7 @@
 //   com.docker.network.endpoint.ifname    the interface's name
 //   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
 //
-// Docker ignores all others. They are refused here.
+// All others are only stored, as in Docker. One with the same prefix is refused as a typing mistake.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,6 +47,11 @@ inline constexpr const char* kGatewayInterface = "gw0";
 inline constexpr const char* kLinksOption = "skep.links";
 // Each is "NAME:ALIAS".
 std::vector<std::string> links_of(const NetworkAttachment& network);
+
+// The option that holds `--mac-address`, in lower case.
+inline constexpr const char* kMacOption = "skep.mac";
+// The MAC that the user chose for the network `target`; empty if none was chosen.
+std::string chosen_mac(const TaskSpec& plain, const std::string& target);
 
 // Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
 // node's bridge. Then `networks` is unchanged.

@@ -424,12 +424,15 @@ Status validate_container_spec(const ContainerSpec& container) {
 
 Status validate_plain_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  TaskSpec as_service = task;  // which has no links; add_plain_network() has checked those
+  TaskSpec as_service = task;  // which has no links or MACs; add_plain_network() has checked those
   for (const std::string_view own : {kRouterLabel, kAllowLabel})  // a service has them itself
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
   Status valid = validate_container(as_service.container);
-  for (NetworkAttachment& network : as_service.networks) network.options.erase(kLinksOption);
+  for (NetworkAttachment& network : as_service.networks) {
+    network.options.erase(kLinksOption);
+    network.options.erase(kMacOption);
+  }
   if (valid) valid = validate_task(as_service);
   if (!valid) {
     // The request for a plain container has no such objects.
@@ -487,7 +490,10 @@ Status validate_service_spec(const ServiceSpec& spec) {
 }
 
 Status validate_network_spec(const NetworkSpec& spec) {
-  SKEP_TRY(validate_name("Name", spec.name));
+  std::string name = spec.name;
+  // As in Docker, only a bridge's name may have spaces inside.
+  if (spec.driver == kBridgeNetwork) std::ranges::replace(name, ' ', '_');
+  SKEP_TRY(validate_name("Name", name));
   SKEP_TRY(validate_labels("Labels", spec.labels, false));
   return validate_addressing(spec);
 }

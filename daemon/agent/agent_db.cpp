@@ -302,7 +302,9 @@ std::string more_of(const StoredNetwork& network) {
                      {"internal", network.internal},
                      {"attachable", network.attachable},
                      {"labels", network.labels},
-                     {"options", network.options}};
+                     {"options", network.options},
+                     {"ip_range", network.ip_range.str()},
+                     {"auxiliary", network.auxiliary}};
   return more.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -325,7 +327,9 @@ Result<StoredNetwork> read_network(const Statement& row) {
                        is_true("internal"),
                        is_true("attachable"),
                        texts(text, "labels"),
-                       texts(text, "options")};
+                       texts(text, "options"),
+                       model::Cidr::parse(member(text, "ip_range")).value_or(model::Cidr()),
+                       texts(text, "auxiliary")};
 }
 
 Result<std::string> read_first_column(const Statement& row) {

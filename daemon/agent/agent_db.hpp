@@ -77,6 +77,8 @@ struct StoredNetwork {
   bool attachable = false;
   model::Labels labels{};
   model::Labels options{};
+  model::Cidr ip_range{};     // as in model::NetworkSpec
+  model::Labels auxiliary{};  // likewise
 };
 
 // A volume's lifecycle stage. The row is written before each driver call, so the next start can

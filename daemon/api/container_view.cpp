@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <nlohmann/json.hpp>
 
+#include "core/model/attachments.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
@@ -70,6 +71,20 @@ Json list_or_null(const std::vector<std::string>& values) {
   return values.empty() ? Json(nullptr) : Json(values);
 }
 
+// The options that the user gave. skep adds its own, and an interface's default name.
+Json driver_options_json(const Container& container, const agent::ContainerNetwork& network) {
+  Json options;
+  if (!container.plain) return options;
+  for (const model::NetworkAttachment& one : container.plain->spec.task.networks) {
+    if (one.target != network.network_id && one.target != network.name) continue;
+    for (const auto& [key, value] : one.options) {
+      const bool is_default = key == model::kInterfaceNameOption && value.starts_with("eth");
+      if (!is_default && !key.starts_with("skep.")) options[key] = value;
+    }
+  }
+  return options;
+}
+
 Json networks_json(const Container& container) {
   Json networks = Json::object();
   for (const agent::ContainerNetwork& network : container.networks) {
@@ -79,6 +94,7 @@ Json networks_json(const Container& container) {
                                   {"Links", list_or_null(network.links)},
                                   {"Aliases", list_or_null(network.aliases)},
                                   {"MacAddress", network.mac},
+                                  {"DriverOpts", driver_options_json(container, network)},
                                   {"NetworkID", network.network_id},
                                   {"EndpointID", network.endpoint_id},
                                   {"Gateway", network.gateway},

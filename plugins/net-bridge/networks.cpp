@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "networks.hpp"
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -98,6 +99,16 @@ EndpointEntry Networks::add_endpoint(const std::string& network_id, const std::s
   }
   Rollback rollback([&] { network.pool.give_back(entry.address); }, [](std::string_view) {});
   if (entry.mac.empty()) entry.mac = mac_of(entry.address);
+  if (entry.mac != mac_of(entry.address)) {
+    // The bridge would send it another's frames. MACs in lower case sort as their addresses do.
+    const Subnet& subnet = network.entry.subnet;
+    const auto has_it = [&](const auto& other) { return other.second.mac == mac; };
+    if ((mac_of(subnet.first) <= mac && mac <= mac_of(subnet.last())) ||
+        std::ranges::any_of(network.endpoints, has_it)) {
+      throw Failure(SKEP_E_PRECONDITION, "MAC " + mac + " belongs to another address of subnet " +
+                                             to_text(subnet) + "; choose another");
+    }
+  }
   EndpointEntry made = entry;
   network.endpoints.emplace(id, std::move(entry));
   rollback.keep();

@@ -52,7 +52,7 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoi
                                                                     drivers::JoinRequest join,
                                                                     std::string address) {
   SKEP_CO_TRY(co_await ensure());
-  StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address)};
+  StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address), endpoint.mac};
   if (join.confined) {
     // The id is a hash in hex, so its first digits are as good as random ones.
     asked.mac = drivers::kConfinedMacPrefix;

@@ -38,7 +38,7 @@ class LocalNetwork {
   StoredEndpoint planned(model::TaskId task) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a namespace
-  // adds no interface. An empty `address` leaves the choice to the driver.
+  // adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the driver.
   boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
                                                         drivers::JoinRequest join,
                                                         std::string address);

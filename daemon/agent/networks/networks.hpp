@@ -31,6 +31,8 @@ class Networks {
     bool attachable = false;
     model::Labels labels{};
     model::Labels options{};
+    model::Cidr ip_range{};     // as in model::NetworkSpec
+    model::Labels auxiliary{};  // likewise
   };
   virtual std::vector<Local> local_networks() const = 0;
   // Returns the new network's id. Errors: those of UserBridges::create(); unavailable on a node that

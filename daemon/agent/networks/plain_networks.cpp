@@ -204,9 +204,16 @@ asio::awaitable<Status> TaskNetworks::join_user_bridge(Reservation& task, size_t
   const auto network = user_bridges_.all().find(endpoint.network);
   if (network == user_bridges_.all().end())
     co_return fail(ErrorKind::not_found, "network " + endpoint.network + " not found");
-  if (const model::Ipv4 fixed = attachment_to(*task.spec, endpoint.network).address) {
-    const model::Cidr subnet = model::Cidr::parse(network->second.subnet).value_or(model::Cidr());
-    endpoint.address = model::Cidr{fixed, subnet.prefix}.str();
+  if (endpoint.address.empty()) {
+    std::vector<model::Ipv4> taken;
+    for (const auto& [id, other] : tasks_) {
+      for (const StoredEndpoint& one : other.endpoints) {
+        if (one.network == endpoint.network) taken.push_back(cidr_of_endpoint(one).address);
+      }
+    }
+    const model::Ipv4 fixed = attachment_to(*task.spec, endpoint.network).address;
+    SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(network->second, fixed, taken));
+    endpoint.mac = model::chosen_mac(*task.spec, endpoint.network);
   }
   const drivers::JoinRequest join{.network = endpoint.network,
                                   .endpoint = endpoint.endpoint,
@@ -313,6 +320,7 @@ asio::awaitable<Status> TaskNetworks::reshape(model::TaskId id,
     // It keeps its address, to which its ports and its connections lead.
     StoredEndpoint& own = task.endpoints.front();
     SKEP_CO_TRY(co_await bridge_.detach(own, task.client.netns));
+    own.mac = model::chosen_mac(*task.spec, model::kBridgeNetwork);
     SKEP_CO_TRY_ASSIGN(own, co_await bridge_.attach(own, join, own.address));
   }
   co_return co_await attach_overlays(task);
@@ -388,6 +396,7 @@ std::vector<ContainerNetwork> TaskNetworks::shown_plain(const PlainName& plain,
       one.links = model::links_of(network);
       one.dns_names = names_of_plain(plain, spec, network.target);
     }
+    one.mac = model::chosen_mac(spec, network.target);
     one.fixed_address = network.address;
     const auto endpoint = std::ranges::find(endpoints, one.network_id, &StoredEndpoint::network);
     if (endpoint != endpoints.end() && !endpoint->address.empty()) {

@@ -200,6 +200,7 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::attach(model::Tas
       co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
   }
   const drivers::JoinRequest join = bridge_join(task);
+  task.endpoints.front().mac = model::chosen_mac(*task.spec, model::kBridgeNetwork);
   SKEP_CO_TRY_ASSIGN(task.endpoints.front(),
                      co_await bridge_.attach(task.endpoints.front(), join, ""));
   SKEP_CO_TRY(co_await attach_overlays(task));
@@ -478,7 +479,8 @@ std::vector<Networks::Local> TaskNetworks::local_networks() const {
   if (std::optional<Local> bridge = bridge_.description()) all.push_back(std::move(*bridge));
   for (const auto& [id, one] : user_bridges_.all()) {
     all.push_back({id, one.name, model::kBridgeNetwork, one.subnet, one.gateway, one.created_at,
-                   one.user_defined, one.internal, one.attachable, one.labels, one.options});
+                   one.user_defined, one.internal, one.attachable, one.labels, one.options,
+                   one.ip_range, one.auxiliary});
   }
   all.push_back({.id = sha256_hex("network none of " + options_.node_name),
                  .name = model::kNoNetwork,

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "core/allocator/networks.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -31,8 +32,6 @@ Status validate_bridge(const model::NetworkSpec& spec) {
     return fail(ErrorKind::unimplemented, "not implemented yet: " + what + " of a bridge network");
   };
   if (!spec.more_subnets.empty()) return lacks("a second subnet");
-  if (spec.ip_range && spec.ip_range != spec.subnet) return lacks("the IPRange");
-  if (!spec.auxiliary.empty()) return lacks("the AuxiliaryAddresses");
   for (const auto& [key, value] : spec.options) {
     if (key != model::kMtuOption) return lacks("the option " + key.substr(0, 200));
   }
@@ -85,6 +84,28 @@ Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& 
               "no subnet is left for a bridge network; remove unused networks, or give a subnet");
 }
 
+Result<std::string> choose_bridge_address(const StoredNetwork& network, model::Ipv4 fixed,
+                                          const std::vector<model::Ipv4>& taken) {
+  const model::Cidr subnet = model::Cidr::parse(network.subnet).value_or(model::Cidr());
+  for (const auto& [name, address] : network.auxiliary) {
+    if (address != fixed.str()) continue;
+    return fail(ErrorKind::conflict, address + " is an auxiliary address of network " +
+                                         network.name + "; choose another");
+  }
+  if (fixed) return model::Cidr{fixed, subnet.prefix}.str();
+  if (!network.ip_range && network.auxiliary.empty()) return std::string();
+  allocator::NumberPool free = allocator::host_addresses(
+      {.spec = {.ip_range = network.ip_range, .auxiliary = network.auxiliary},
+       .subnet = subnet,
+       .gateway = model::Ipv4::parse(network.gateway).value_or(model::Ipv4())});
+  for (const model::Ipv4 address : taken) {
+    if (address) free.remove(address.bits);
+  }
+  if (const auto next = free.next_after(0)) return model::Cidr{{*next}, subnet.prefix}.str();
+  return fail(ErrorKind::exhausted, "no address is left in the range of network " + network.name +
+                                        "; stop a container, or choose an address with --ip");
+}
+
 UserBridges::UserBridges(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
                          const AgentOptions& options)
     : driver_(driver), db_(db), options_(options), locks_(std::move(loop)) {}
@@ -121,6 +142,8 @@ asio::awaitable<Result<std::string>> UserBridges::create(model::NetworkSpec spec
   network.user_defined = true;
   network.internal = spec.internal;
   network.attachable = spec.attachable;
+  network.ip_range = spec.ip_range;
+  network.auxiliary = std::move(spec.auxiliary);
   network.labels = std::move(spec.labels);
   network.options = std::move(spec.options);
   const drivers::NetworkRequest request = bridge_request(network);

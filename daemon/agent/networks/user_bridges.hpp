@@ -31,6 +31,11 @@ struct SubnetsInUse {
 Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
                                          const std::vector<model::Cidr>& pools);
 
+// The address of a new endpoint, as a CIDR: `fixed` if it is set, or else the lowest of the network's range that is
+// neither auxiliary nor `taken`. Empty if the driver may choose any. Pure. Errors: conflict; exhausted.
+Result<std::string> choose_bridge_address(const StoredNetwork& network, model::Ipv4 fixed,
+                                          const std::vector<model::Ipv4>& taken);
+
 class UserBridges {
  public:
   static constexpr size_t kCountMax = 200;  // the audit checks each, every few seconds

@@ -5,6 +5,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <array>
+#include <cctype>
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
@@ -184,6 +185,16 @@ Status parse_links(const Json& object, model::NetworkAttachment& network, const 
   return {};
 }
 
+Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path) {
+  const Json* json = find_member(object, "MacAddress");
+  if (!json || is_empty_value(*json)) return {};
+  std::string& mac = network.options[model::kMacOption];
+  SKEP_TRY(Codec<std::string>::parse(*json, mac, Path{&path, "MacAddress"}));
+  for (char& c : mac)
+    c = c == '-' ? ':' : static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  return {};
+}
+
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network,
                              const Path& path) {
   if (json.is_null()) return {};
@@ -193,6 +204,7 @@ Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network
   SKEP_TRY(parse_fields<T>(json, network, path, rows));
   SKEP_TRY(refuse_unsupported("EndpointConfig", json));
   SKEP_TRY(parse_links(json, network, path));
+  SKEP_TRY(parse_mac(json, network, path));
   const Json* address = find_path(json, "IPAMConfig.IPv4Address");
   const Path inner{&path, "IPAMConfig.IPv4Address"};
   return address ? Codec<model::Ipv4>::parse(*address, network.address, inner) : Status();

@@ -458,6 +458,18 @@ Status apply_links(const Json& host, AskedContainer& asked, const Path& path) {
   return {};
 }
 
+// Older clients send the MAC for the first network beside the container's own settings.
+Status apply_mac(const Json& json, std::vector<model::NetworkAttachment>& networks) {
+  model::NetworkAttachment given{model::kBridgeNetwork};
+  SKEP_TRY(parse_mac(json, given, Path()));
+  if (networks.empty() && !given.options.empty()) networks.push_back(given);
+  for (model::NetworkAttachment& network : networks) {
+    if (network.target == networks.front().target)
+      network.options.insert(given.options.begin(), given.options.end());
+  }
+  return {};
+}
+
 // Refuses the settings that belong to the other container, as Docker does.
 Status apply_shared_network(AskedContainer& asked) {
   model::TaskSpec& task = asked.spec.task;
@@ -527,10 +539,8 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   const Path top;
   // Other members pass here: some clients copy their query and their own options into the body.
   SKEP_TRY(parse_fields<AskedContainer>(json, asked, top, asked_config_rows()));
-  for (const char* key : {"Domainname", "MacAddress"}) {
-    const Json* value = find_member(json, key);
-    if (value && !is_empty_value(*value)) return not_honoured(key);
-  }
+  const Json* domain = find_member(json, "Domainname");
+  if (domain && !is_empty_value(*domain)) return not_honoured("Domainname");
   // An empty list sets the image's entrypoint aside.
   if (find_member(json, "Entrypoint") && asked.spec.task.container.command.empty())
     asked.spec.task.container.command = {""};
@@ -545,6 +555,7 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   const bool shares = asked.network.starts_with(kSharedNetwork) && !asked.network_disabled;
   if (shares) SKEP_TRY(apply_shared_network(asked));
   SKEP_TRY(apply_links(host, asked, inner));
+  SKEP_TRY(apply_mac(json, asked.spec.task.networks));
   SKEP_TRY(apply_rest(asked));
   Json given = Json::object();
   given["Config"] = given_members(json, kGivenConfig);

@@ -161,6 +161,8 @@ Status refuse_unsupported(std::string_view noun, const Json& json);
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network, const Path& path);
 // Reads the member Links of `object`, if it has any, into the network's options.
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path);
+// Reads the object's MacAddress, if it has one, into the option kMacOption.
+Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path);
 // The same for each element of the list at `path` in `json`, if there is such a list.
 Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
 // The same for each of the mounts at `path`. Also checks their types.

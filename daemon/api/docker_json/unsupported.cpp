@@ -35,7 +35,6 @@ constexpr std::array kUnsupported = {
     Unsupported{"EndpointConfig", "GwPriority"},
     Unsupported{"EndpointConfig", "IPAMConfig.IPv6Address"},
     Unsupported{"EndpointConfig", "IPAMConfig.LinkLocalIPs"},
-    Unsupported{"EndpointConfig", "MacAddress"},
     Unsupported{"FileSpec", "Driver"},
     Unsupported{"Mount", "ImageOptions"},
     Unsupported{"Mount", "ClusterOptions"},

@@ -39,7 +39,7 @@ NetworkView network_view(const agent::Networks::Local& network) {
   view.options = network.options;
   if (const std::optional<model::Cidr> subnet = model::Cidr::parse(network.subnet)) {
     const model::Ipv4 gateway = model::Ipv4::parse(network.gateway).value_or(model::Ipv4());
-    view.subnets.push_back({.subnet = *subnet, .gateway = gateway});
+    view.subnets.push_back({*subnet, network.ip_range, gateway, network.auxiliary});
   }
   return view;
 }
@@ -338,6 +338,11 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
   if (target_of_view(network) == model::kNoNetwork) {
     return fail(ErrorKind::invalid,
                 "the network none takes no settings, and can't be combined with another");
+  }
+  if (network.scope != "local" && settings.options.contains(model::kMacOption)) {
+    return fail(
+        ErrorKind::unimplemented,
+        "not implemented yet: MacAddress on an overlay; there a fixed --ip gives a fixed MAC");
   }
   const auto holds = [&](const model::Subnet& one) {
     return one.subnet.contains(settings.address);

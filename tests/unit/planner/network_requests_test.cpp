@@ -206,7 +206,8 @@ TEST_CASE("only a task on internal networks alone is confined") {
   CHECK_FALSE(model::is_confined(stored("none", {}).task));
 }
 
-TEST_CASE("an attachment names its interface and sets its sysctls, and has no other options") {
+TEST_CASE(
+    "an attachment names its interface and sets its sysctls, and a misspelled option is refused") {
   const auto with = [](const std::string& key, const std::string& value) {
     return model::NetworkAttachment{.target = "a", .options = {{key, value}}};
   };
@@ -225,8 +226,8 @@ TEST_CASE("an attachment names its interface and sets its sysctls, and has no ot
         model::Labels{{"ipv4/conf/eth2/log_martians", "1"}, {"ipv4/neigh/eth2/locktime", "5"}});
   CHECK(interfaces[2].name == "eth0");
   for (const model::NetworkAttachment& bad :
-       {with("k", "v"), named("lo"), named("all"), named("a/b"), named("sixteen_letters_"),
-        sysctls(""), sysctls("net.ipv4.conf.eth0.forwarding=1"),
+       {with("com.docker.network.endpoint.name", "v"), named("lo"), named("all"), named("a/b"),
+        named("sixteen_letters_"), sysctls(""), sysctls("net.ipv4.conf.eth0.forwarding=1"),
         sysctls("net.ipv4.conf.IFNAME.forwarding"), sysctls("net.ipv4.conf.IFNAME.a/b=1")}) {
     CHECK(outcome(model::validate_attachments({bad}))
               .starts_with("400 TaskTemplate.Networks.Driver"));
