@@ -51,15 +51,16 @@ TEST_CASE_METHOD(ClaimsWorld, "a service that is created again finds its volume"
 TEST_CASE_METHOD(ClaimsWorld,
                  "a node that joins again gets its slot back, and an older namesake doesn't") {
   const model::ServiceId db = run("db");
-  describe(0, "node2");
   REQUIRE(set_availability(0, model::NodeAvailability::active));
   REQUIRE(ask([&](store::Draft& draft) {
     return planner::remove_node(draft, node(1), /*force=*/true, now());
   }));
+  describe(0, "node2");
   pass(std::chrono::minutes(1));
   join();
   agents_obey();
   CHECK(running(db) == 0);
+  describe(0, "node1");
   describe(2, "node2");
   CHECK(spread(db)[2] == 1);
 }

@@ -1,0 +1,139 @@
+"""The role deploy changes nothing that the node itself does, and gets no login of an administrator.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import base64
+import http.server
+import json
+import shlex
+import threading
+
+import pytest
+from harness import BUSYBOX, DOCKER, eventually, run
+from playground import pid_of
+from traffic import inside
+
+CREATE = "service create -d --no-resolve-image --replicas 0"
+
+
+@pytest.fixture
+def deploy(node):
+    """Like `node.docker`, for a user with the role deploy on another machine."""
+    client = [DOCKER, "--config", node.folder / "client"]
+    user = node.folder / "bob"
+    if not user.exists():
+        node.stop_skepd()
+        config = node.folder / "skepd.toml"
+        config.write_text('bridge_pools = ["172.20.0.0/14"]\n' + config.read_text().replace("[api]", '[api]\nlisten = "0.0.0.0:2376"'))
+        node.playground("start")
+        eventually(lambda: node.skep("user add bob --role deploy -o", user))
+        run(*client, "context", "import", "bob", user)
+
+    def docker(command, **options):
+        return run("ip", "netns", "exec", "skep-net", *client, "--context", "bob", *shlex.split(command), **options)
+    eventually(lambda: docker("node ls"))
+    return docker
+
+
+class Registry(http.server.BaseHTTPRequestHandler):
+    """Asks for a login, and notes at which address it got one."""
+
+    def do_GET(self):
+        if self.headers["Authorization"]:
+            self.server.logins.add(self.headers["Host"])
+        self.send_response(404 if self.headers["Authorization"] else 401)
+        self.send_header("WWW-Authenticate", 'Basic realm="test"')
+        self.end_headers()
+
+    do_HEAD = do_GET
+
+    def handle(self):
+        if self.rfile.peek(1)[:1] == b"\x16":  # a client tries TLS first, and waits for an answer
+            self.wfile.write(b"HTTP/1.0 400 Bad Request\r\n\r\n")
+        else:
+            super().handle()
+
+
+@pytest.fixture
+def registry(node):
+    """A Registry on the node's loopback interface."""
+    with inside(f"/proc/{pid_of(node.number, 'skepd')}/ns/net"):
+        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Registry)
+    server.logins = set()
+    threading.Thread(target=server.serve_forever).start()
+    with server:
+        yield server
+        server.shutdown()
+
+
+@pytest.mark.parametrize("way", ["update", "stack"])
+def test_a_login_stays_with_its_registry(node, deploy, registry, way):
+    own, other = (f"{host}:{registry.server_port}" for host in ("localhost", "127.0.0.1"))
+    service = f"{way}_app"
+
+    def deploy_stack(image, logins):
+        spec = {"Name": service, "TaskTemplate": {"ContainerSpec": {"Image": image}}}
+        status, answer = node.api.call("POST", f"/skep/v1/stacks/{way}/deploy", {"Services": [spec], "RegistryAuth": logins})
+        assert status == 200, answer
+
+    def change_image(image):
+        if way == "stack":
+            deploy_stack(image, {})
+        else:
+            deploy(f"service update -d --image {image} {service}")
+        eventually(lambda: image in [task["Spec"]["ContainerSpec"]["Image"] for task in node.tasks(service, "rejected")])
+
+    deploy_stack(f"{own}/app:1", {service: base64.b64encode(b'{"username":"u","password":"p"}').decode()})
+    eventually(lambda: node.tasks(service, "rejected"))
+    registry.logins.clear()
+    change_image(f"{own}/app:2")
+    change_image(f"{other}/app:3")
+    node.docker("service rm", service)
+    assert registry.logins == {own}
+
+
+def test_deploy_chooses_subnets_only_in_the_pools_and_off_the_routes(node, deploy):
+    node.shell("ip route add 172.22.0.0/16 dev lo")
+    for options in ("--subnet 10.77.0.0/29", "--subnet 172.22.5.0/24", "--subnet 172.28.0.0/24", "--subnet 10.1.0.0/24",
+                    "-d overlay --subnet 10.1.0.0/24 --subnet 8.8.8.0/24"):
+        deploy(f"network create {options} trap", fails="needs the role admin.*give no subnet")
+    deploy("network create --subnet 172.21.0.0/24 chosen")
+    deploy("network create -d overlay --subnet 10.1.0.0/24 wide")
+    status, answer = node.api.call("POST", "/networks/create", {"Name": "over", "IPAM": {"Config": [{"Subnet": "172.22.5.0/24"}]}})
+    assert status == 201 and "route to 172.22.0.0/16" in answer["Warning"]
+
+
+def test_a_stack_of_deploy_has_the_same_bounds(node, deploy):
+    run("tar", "-C", node.folder, "-xf", node.folder / "bob", "tls/docker")
+    keys = node.folder / "tls/docker"
+    stack = {"ResolveImage": "never", "Services": [{"Name": "s_a", "TaskTemplate": {"ContainerSpec": {"Image": BUSYBOX}}}]}
+
+    def answer_to(body):
+        return run("ip", "netns", "exec", "skep-net", "curl", "-sSk", "--cert", keys / "cert.pem", "--key", keys / "key.pem",
+                   "--json", json.dumps(body), f"https://{node.address}:2376/skep/v1/stacks/s/deploy")
+    network = {"Name": "s_n", "Driver": "overlay", "IPAM": {"Config": [{"Subnet": "8.8.4.0/24"}]}}
+    assert "8.8.4.0/24 needs the role admin" in answer_to({**stack, "Networks": [network]})
+    node.docker(f"{CREATE} --name s_a --label com.docker.stack.namespace=s --cap-add SYS_ADMIN {BUSYBOX}")
+    assert "changing a service with an added capability" in answer_to(stack)
+
+
+@pytest.mark.parametrize("command", [
+    f"{CREATE} -p 22:80", f"{CREATE} -p mode=host,published=53,target=53,protocol=udp", "create -p 2377:80", "create -p 21-23:80",
+    "create --ulimit rtprio=99", "create --sysctl net.netfilter.nf_conntrack_max=1"])
+def test_deploy_takes_no_port_or_setting_of_the_node(deploy, command):
+    deploy(f"{command} {BUSYBOX}", fails="needs the role admin")
+
+
+def test_deploy_keeps_ordinary_settings(deploy):
+    deploy(f"{CREATE} --name first -p 2222:22 --sysctl net.core.somaxconn=9 --ulimit memlock=-1 {BUSYBOX}")
+    deploy(f"{CREATE} --label skep.depends-on=first:started {BUSYBOX}")
+
+
+def test_deploy_changes_no_privileged_service(node, deploy):
+    node.docker(f"{CREATE} --name bound --mount type=bind,src=/,dst=/host {BUSYBOX}")
+    deploy("service update -d --mount-rm /host bound", fails="changing a service with a bind needs the role admin")
+
+
+def test_deploy_does_not_replace_the_ingress_network(deploy):
+    deploy("network rm ingress", input="y\n", fails="needs the role admin")
+    deploy("network create -d overlay --ingress second", fails="needs the role admin")

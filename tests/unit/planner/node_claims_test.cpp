@@ -1,0 +1,139 @@
+// Tests that what a worker says of itself takes nothing from other nodes and their services.
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "core/store/node_tags.hpp"
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+// The manager node1 and the worker node2, both at 10.77.0.1.
+struct LyingWorld : NetworkWorld {
+  LyingWorld() : NetworkWorld(2) {}
+
+  model::NodeId join_as(const std::string& hostname, const std::string& address = "10.77.0.9") {
+    const model::NodeId id{ids().next()};
+    pass(std::chrono::seconds(1));
+    REQUIRE(ask([&](store::Draft& draft) {
+      planner::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active,
+                          now());
+      return planner::node_ready(draft, id, {.hostname = hostname}, address);
+    }));
+    return id;
+  }
+  model::NodeDescription claim(model::NodeId id, const model::NodeDescription& description) {
+    REQUIRE(
+        ask([&](store::Draft& draft) { return planner::node_describes(draft, id, description); }));
+    return store().node(id)->description;
+  }
+  Status label(model::NodeId id, const std::string& hostname) {
+    return ask([&](store::Draft& draft) {
+      return planner::update_node(draft, id, draft.node(id)->meta.version,
+                                  {.labels = {{"skep.hostname", hostname}}});
+    });
+  }
+  std::string name_of(model::NodeId id) const { return store().node(id)->description.hostname; }
+};
+
+TEST_CASE_METHOD(LyingWorld, "a node gets no other node's name or id, at its join or later") {
+  for (const std::string& name : {std::string("NODE1"), node(0).str().substr(0, 8)}) {
+    const model::NodeId joined = join_as(name);
+    CHECK(name_of(joined) == name + store::hostname_suffix(joined));
+    CHECK(store().node(joined)->status.message.find(node(0).str()) != std::string::npos);
+    CHECK(claim(node(1), {""}).hostname == "node2");
+    CHECK(claim(node(1), {name}).hostname == "node2");
+    CHECK(outcome(label(joined, name)).starts_with("409"));
+  }
+  CHECK(claim(node(1), {"db" + store::hostname_suffix(node(1))}).hostname == "node2");
+  CHECK(claim(node(1), {"free"}).hostname == "free");
+  CHECK(store().node(node(1))->status.message.empty());
+}
+
+TEST_CASE_METHOD(LyingWorld, "only an administrator renames a worker into or out of a constraint") {
+  model::ServiceSpec pinned = spec("pinned", 0);
+  pinned.task.placement.emplace().constraints.emplace_back(
+      GENERATE("node.hostname==DB", "node.hostname!=node2"));
+  create(pinned);
+  CHECK(claim(node(1), {"db"}).hostname == "node2");
+  REQUIRE(label(node(1), "db"));
+  CHECK(claim(node(1), {"other"}).hostname == "db");
+}
+
+TEST_CASE_METHOD(LyingWorld,
+                 "a removed node's name goes to the machine that joined after its end") {
+  const bool joins_later = GENERATE(true, false);
+  if (joins_later) lose(1);
+  const model::NodeId joined = join_as("node2");
+  pass(std::chrono::seconds(1));
+  lose(1);
+  CHECK(name_of(joined) != "node2");
+  REQUIRE(ask([&](store::Draft& draft) {
+    return planner::remove_node(draft, node(1), /*force=*/false, now());
+  }));
+  CHECK((name_of(joined) == "node2") == joins_later);
+}
+
+TEST_CASE_METHOD(LyingWorld, "a machine that has left gets its name back only at its old address") {
+  ask([&](store::Draft& draft) {
+    planner::node_left(draft, node(1));
+    return 0;
+  });
+  CHECK(name_of(join_as("node2")) != "node2");
+  CHECK(name_of(join_as("node2", "10.77.0.1")) == "node2");
+}
+
+TEST_CASE_METHOD(LyingWorld, "a node can't pose as another at the storage") {
+  const auto gets = [&](model::NodeId id, const std::string& name) {
+    return !claim(id, {.cluster_drivers = {{.name = "rbd", .storage_node = name}}})
+                .cluster_drivers.empty();
+  };
+  const model::NodeId liar = join_as("liar");
+  CHECK(gets(node(1), "192.168.5.2"));
+  CHECK_FALSE(gets(liar, "192.168.5.2"));
+  CHECK_FALSE(gets(liar, "10.77.0.1"));
+  CHECK_FALSE(gets(liar, node(0).str()));
+  CHECK(gets(liar, "10.77.0.9"));
+  lose(1);
+  CHECK_FALSE(gets(liar, "192.168.5.2"));
+  CHECK(gets(join_as("reinstalled", "10.77.0.1"), "192.168.5.2"));
+}
+
+TEST_CASE_METHOD(LyingWorld, "a worker's routes are avoided, but prevent no network") {
+  claim(node(1), {.routes = {cidr("10.0.0.0/9")}});
+  CHECK(store().network(add_network("a").value())->subnet == cidr("10.128.0.0/24"));
+  claim(node(1), {.routes = {cidr("10.0.0.0/9"), cidr("10.128.0.0/9")}});
+  CHECK(outcome(add_network("b")) == "ok");
+  CHECK(outcome(add_network("c", "10.5.0.0/24")) == "ok");
+}
+
+TEST_CASE_METHOD(LyingWorld,
+                 "failed tasks that never release their addresses don't fill a subnet") {
+  REQUIRE(set_availability(0, model::NodeAvailability::drain));
+  REQUIRE(add_network("small", "10.9.0.0/28"));
+  const model::ServiceId web = create(attached("web", 1, {"small"}));
+  for (int failure = 0; failure < 20; ++failure) {
+    const auto all = tasks(web);
+    const auto next =
+        std::ranges::find_if(all, [](const auto& task) { return task->node && !task->ended(); });
+    REQUIRE(next != all.end());
+    report_holding(**next, model::TaskState::failed);
+    pass(std::chrono::minutes(10));
+  }
+}
+
+TEST_CASE_METHOD(LyingWorld, "a worker's containers leave half of an overlay to others") {
+  const model::NetworkId open = add_network({.name = "open", .attachable = true}).value();
+  std::vector<model::OverlayGuest> guests;
+  for (int number = 0; number < 256; ++number)
+    guests.push_back({std::to_string(number), open, {"c"}});
+  REQUIRE(
+      ask([&](store::Draft& draft) { return planner::set_guests(draft, node(1), guests, ids()); }));
+  const auto has_address = [](const model::OverlayGuest& guest) {
+    return static_cast<bool>(guest.address);
+  };
+  CHECK(std::ranges::count_if(store().node(node(1))->guests, has_address) == 127);
+}
+
+}  // namespace
+}  // namespace skep::test
