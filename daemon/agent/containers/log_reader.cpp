@@ -285,11 +285,9 @@ class Reader {
       count = unpacked_ ? gzread(unpacked_->get(), bytes, sizeof bytes)
                         : read(file_->get(), bytes, sizeof bytes);
     } while (count < 0 && errno == EINTR && !unpacked_);
-    if (count < 0) {
-      const std::string why = unpacked_ ? "a compressed file is damaged" : std::strerror(errno);
-      return fail(ErrorKind::internal, "can't read the log: " + why);
-    }
-    if (count == 0) return false;
+    if (count < 0 && !unpacked_)
+      return fail(ErrorKind::internal, std::string("can't read the log: ") + std::strerror(errno));
+    if (count <= 0) return false;  // the rest of a damaged compressed file is skipped
     if (!unpacked_) bytes_read_ += static_cast<uint64_t>(count);
     rest_.append(bytes, static_cast<size_t>(count));
     size_t from = 0;
@@ -348,7 +346,7 @@ class Reader {
   }
 
   std::string folder_;
-  // Set for a compressed file. If it holds null, reading fails.
+  // Set for a compressed file. If it holds null, the file is skipped.
   std::optional<std::unique_ptr<gzFile_s, int (*)(gzFile)>> unpacked_;
   std::shared_ptr<const Descriptor> file_;
   ino_t inode_ = 0;

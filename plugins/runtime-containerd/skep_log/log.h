@@ -26,6 +26,7 @@ struct sink {
   int max_files;     /* the current one included; at least 1 */
   int fd;            /* -1 while it could not be opened */
   int64_t size;
+  ino_t inode;
   int compress;      /* rotated files become NAME.gz */
   pid_t compressor;  /* the child that does that; 0: none */
   const char* attrs; /* a JSON object for each record; empty: none */
@@ -33,6 +34,8 @@ struct sink {
 
 /* Creates the directory and opens the file in it for appending. Returns 0, or -1 with errno. */
 int sink_open(struct sink* sink);
+/* If another program has truncated, renamed or removed the file, the next write opens it again. */
+void sink_check(struct sink* sink);
 /* Appends one record that is never split over two files. */
 void sink_write(struct sink* sink, const char* record, size_t length);
 /* Waits until the last rotated file is compressed. */

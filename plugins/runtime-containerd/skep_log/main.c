@@ -94,6 +94,7 @@ static int copy_output(struct sink* sink, int discard, struct forwarder* forward
     /* First, so that a client that connected before the process started misses nothing. */
     clients_update(clients, polled + 3);
     if (ready == 0 && timeout_ms == last_silence_ms) clients_close_ending(clients);
+    sink_check(sink);
     for (int i = 0; i < 2; ++i) {
       if (ready == 0) line_split(&lines[i], sink);
       if (polled[i].revents == 0) continue;

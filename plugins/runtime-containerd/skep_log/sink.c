@@ -32,14 +32,35 @@ static void path_of(const struct sink* sink, int number, const char* ending, cha
   }
 }
 
+/* A power loss can leave half a record and zero bytes. Without a newline after them, they would spoil
+ * the next record. */
+static void end_torn_record(struct sink* sink) {
+  char last = 0;
+  if (pread(sink->fd, &last, 1, (off_t)sink->size - 1) != 1 || last == '\n') return;
+  if (write(sink->fd, "\n", 1) == 1) ++sink->size;
+}
+
 static int open_current(struct sink* sink) {
   char path[path_max];
   path_of(sink, 0, "", path, sizeof path);
-  sink->fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
-  if (sink->fd < 0) return -1;
+  sink->fd = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0640);
   struct stat about;
-  sink->size = fstat(sink->fd, &about) == 0 ? (int64_t)about.st_size : 0;
+  if (sink->fd < 0 || fstat(sink->fd, &about) != 0) return -1;
+  sink->size = (int64_t)about.st_size;
+  sink->inode = about.st_ino;
+  end_torn_record(sink);
   return 0;
+}
+
+void sink_check(struct sink* sink) {
+  if (sink->fd < 0) return;
+  char path[path_max];
+  path_of(sink, 0, "", path, sizeof path);
+  struct stat about;
+  if (lstat(path, &about) == 0 && about.st_ino == sink->inode && about.st_size == sink->size)
+    return;
+  close(sink->fd);
+  sink->fd = -1;
 }
 
 int sink_open(struct sink* sink) {
@@ -64,15 +85,17 @@ static void compress_newest(const struct sink* sink) {
   struct stat about;
   const int in = open(plain, O_RDONLY | O_NOFOLLOW);
   if (in < 0 || fstat(in, &about) != 0) return;
-  gzFile out = gzdopen(sink_open_beside(sink, "compressing", O_WRONLY | O_CREAT | O_TRUNC), "wb1");
+  const int file = sink_open_beside(sink, "compressing", O_WRONLY | O_CREAT | O_TRUNC);
+  gzFile out = gzdopen(dup(file), "wb1");
   if (out == NULL) return;
   ssize_t got = 0;
   do {
     got = read(in, chunk, sizeof chunk);
   } while (got > 0 && gzwrite(out, chunk, (unsigned)got) == got);
   const struct timespec times[2] = {about.st_atim, about.st_mtim};
-  const int done = gzclose(out) == Z_OK && got == 0 && utimensat(AT_FDCWD, draft, times, 0) == 0 &&
-                   rename(draft, packed) == 0;
+  /* The copy must be on the disk before the original goes. */
+  const int done = gzclose(out) == Z_OK && got == 0 && fdatasync(file) == 0 &&
+                   utimensat(AT_FDCWD, draft, times, 0) == 0 && rename(draft, packed) == 0;
   unlink(done ? plain : draft);
 }
 
