@@ -30,6 +30,7 @@
 #include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/truncation.hpp"
 
 namespace skep::agent {
 
@@ -277,6 +278,15 @@ class Reader {
     joiner_ = {};
   }
 
+  // Goes back to the start of the open file if it was truncated, and returns whether it did.
+  bool rewind_if_truncated() {
+    const off_t used = lseek(file_->get(), 0, SEEK_CUR) - std::ssize(rest_);
+    if (unpacked_ || !truncation_.was_truncated(file_->get(), used)) return false;
+    lseek(file_->get(), 0, SEEK_SET);
+    rest_.clear();
+    return true;
+  }
+
   // Appends the next chunk's lines to `lines`. Returns false at the current end of the file.
   Result<bool> read_chunk(std::deque<LogLine>* lines) {
     char bytes[kLogChunk];
@@ -290,6 +300,7 @@ class Reader {
     if (count <= 0) return false;  // the rest of a damaged compressed file is skipped
     if (!unpacked_) bytes_read_ += static_cast<uint64_t>(count);
     rest_.append(bytes, static_cast<size_t>(count));
+    if (rewind_if_truncated()) return true;
     size_t from = 0;
     for (size_t end = rest_.find('\n'); end != std::string::npos; end = rest_.find('\n', from)) {
       std::optional<Record> record = parse_record(std::string_view(rest_).substr(from, end - from));
@@ -341,6 +352,7 @@ class Reader {
   void begin_file(bool compressed) {
     rest_.clear();
     unpacked_.reset();
+    truncation_ = {};
     if (compressed)
       unpacked_.emplace(gzdopen(fcntl(file_->get(), F_DUPFD_CLOEXEC, 0), "rb"), &gzclose);
   }
@@ -353,6 +365,7 @@ class Reader {
   uint64_t bytes_read_ = 0;
   std::string rest_;
   Joiner joiner_;
+  TruncationCheck truncation_;
 };
 
 bool matches(const LogLine& line, const LogQuery& query) {
@@ -400,6 +413,7 @@ template <class Take, class Between = decltype(kNothing)>
 asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between = kNothing) {
   std::deque<LogLine> lines;
   if (!reader.is_open() && !reader.open_next()) co_return true;
+  reader.rewind_if_truncated();
   const uint64_t end = reader.bytes_read() + reader.bytes_ahead();
   bool rotated = false;  // this file no longer grows
   while (true) {

@@ -5,7 +5,7 @@
 // a read. The next file is the one numbered just below the current inode's present number, or the
 // oldest file if that inode is gone. An unterminated last line is held back until it is complete.
 // A rotated file may be replaced by NAME.gz, which is known by having the same time of modification.
-// Following uses inotify and never polls.
+// A file that is truncated is read again from its start. Following uses inotify and never polls.
 //
 // A line too long for one object is stored in pieces, all but the last marked "partial": true. The
 // reader joins them into a single line with the first piece's timestamp. It buffers at most 1 MiB

@@ -21,6 +21,7 @@
 #include <string_view>
 
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/truncation.hpp"
 
 struct ssl_st;
 
@@ -58,11 +59,12 @@ class Tail {
   std::optional<std::string> next();
   // Notes that all up to `record` was sent. Requires: next() has just returned it.
   void mark(const std::string& record) const;
-  // Whether it ever fell so far behind that its file was deleted.
+  // Whether it ever fell so far behind that its file was deleted or truncated.
   bool was_overtaken() const { return overtaken_; }
 
  private:
-  void resume();
+  bool resume();  // false: no file has the marked record
+  void go_on_after_truncation();
   bool read_more();
   Descriptor open_next();
   std::string path(int number) const;
@@ -75,6 +77,8 @@ class Tail {
   ino_t inode_ = 0;
   std::string bytes_;
   size_t taken_ = 0;  // of bytes_
+  TruncationCheck truncation_;
+  bool at_end_ = false;  // the last next() found no record
   bool overtaken_ = false;
 };
 

@@ -43,7 +43,8 @@ Descriptor Tail::open_next() {
       Descriptor next = open_at(number - 1);
       return is_at(number) ? std::move(next) : Descriptor();
     }
-    return Descriptor();
+    // Unless it was deleted just now, another program has renamed it.
+    if (fstat(file_.get(), &about) == 0 && about.st_nlink > 0) return open_at(0);
   }
   overtaken_ = static_cast<bool>(file_);
   for (int number = kFilesMax - 1; number >= 0; --number) {
@@ -52,10 +53,24 @@ Descriptor Tail::open_next() {
   return Descriptor();
 }
 
+// logrotate may have copied the lines that weren't sent yet to the next older file.
+void Tail::go_on_after_truncation() {
+  bytes_.clear();
+  truncation_ = {};
+  if (resume()) return;
+  overtaken_ = overtaken_ || !at_end_;
+  lseek(file_.get(), 0, SEEK_SET);
+}
+
 bool Tail::read_more() {
   char chunk[16 << 10];
   while (true) {
+    const off_t used = lseek(file_.get(), 0, SEEK_CUR) - std::ssize(bytes_);
     ssize_t got = read(file_.get(), chunk, sizeof chunk);
+    if (truncation_.was_truncated(file_.get(), used)) {
+      go_on_after_truncation();
+      continue;
+    }
     if (got <= 0 && file_ && is_at(0)) return false;
     // It may have grown between that read and its rotation.
     if (got <= 0) got = read(file_.get(), chunk, sizeof chunk);
@@ -68,6 +83,7 @@ bool Tail::read_more() {
     if (!next || fstat(next.get(), &about) != 0) return false;
     file_ = std::move(next);
     inode_ = about.st_ino;
+    truncation_ = {};
     bytes_.clear();  // no record goes on in the next file
   }
 }
@@ -76,7 +92,8 @@ std::optional<std::string> Tail::next() {
   size_t end = bytes_.find('\n', taken_);
   while (end == std::string::npos) {
     bytes_.erase(0, std::exchange(taken_, 0));
-    if (!read_more()) {
+    at_end_ = !read_more();
+    if (at_end_) {
       // On a full disk, skep-log takes back a record that it has written in part.
       lseek(file_.get(), -static_cast<off_t>(bytes_.size()), SEEK_CUR);
       bytes_.clear();
@@ -97,24 +114,26 @@ void Tail::mark(const std::string& record) const {
   [[maybe_unused]] const ssize_t written = pwrite(mark_.get(), &sent, sizeof sent, 0);
 }
 
-void Tail::resume() {
+bool Tail::resume() {
   mark_ = Descriptor(open("sent", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
   Mark sent;
-  if (pread(mark_.get(), &sent, sizeof sent, 0) != static_cast<ssize_t>(sizeof sent)) return;
-  if (sent.size > kMarkedBytesMax) return;
+  if (pread(mark_.get(), &sent, sizeof sent, 0) != static_cast<ssize_t>(sizeof sent)) return false;
+  if (sent.size > kMarkedBytesMax) return false;
   std::string record(sent.size, ' ');
   for (int number = 0; number < kFilesMax; ++number) {
     Descriptor file = open_at(number);
     struct stat about {};
     if (pread(file.get(), record.data(), record.size(), sent.begin) != std::ssize(record) ||
-        std::hash<std::string>()(record) != sent.hash || fstat(file.get(), &about) != 0) {
+        std::hash<std::string>()(record) != sent.hash || fstat(file.get(), &about) != 0 ||
+        about.st_size <= sent.begin + std::ssize(record)) {
       continue;
     }
     lseek(file.get(), sent.begin + std::ssize(record) + 1, SEEK_SET);
     file_ = std::move(file);
     inode_ = about.st_ino;
-    return;
+    return true;
   }
+  return false;
 }
 
 }  // namespace skep::forward
