@@ -9,13 +9,12 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/asio/as_tuple.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
 #include <charconv>
+#include <csignal>
 #include <cstring>
 #include <deque>
 #include <filesystem>
@@ -27,6 +26,7 @@
 #include <vector>
 
 #include "core/model/time_text.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "sdk/os/json.hpp"
@@ -115,6 +115,8 @@ std::vector<LogFile> log_files(const std::string& folder) {
 
 // Also true if we can't tell, because another user owns the file or its file system has no leases.
 bool may_have_writer(int fd) {
+  // A writer that opens the file during the lease causes a signal. The default, SIGIO, would end skepd.
+  fcntl(fd, F_SETSIG, SIGURG);
   if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) return true;
   fcntl(fd, F_SETLEASE, F_UNLCK);
   return false;
@@ -321,7 +323,6 @@ class Reader {
 
   bool is_open() const { return file_ != nullptr; }
   bool is_compressed() const { return unpacked_.has_value(); }
-  bool written_to() const { return file_ && may_have_writer(file_->get()); }
 
  private:
   // The files that are newer than the open one. All files if none is open, or if it was deleted.
@@ -479,32 +480,31 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
   }
 }
 
+// The logger of a container that has just exited may still hold its last output.
+asio::awaitable<void> await_writer_end(std::string folder) {
+  const base::MonoTime limit = base::mono_time() + kWriterBehindMax;
+  while (base::mono_time() < limit) {
+    const Descriptor file(
+        open(current_log_file(folder).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+    if (!file || !may_have_writer(file.get())) break;
+    co_await async::sleep_for(kWriterPollPeriod);
+  }
+}
+
 // Like drain(), but continues until the container has exited.
 template <class Take>
-asio::awaitable<Result<bool>> follow(asio::any_io_executor loop, Reader& reader,
-                                     const LogSource& source, const LogQuery& query, Take take) {
+asio::awaitable<Result<bool>> follow(Reader& reader, const LogSource& source, const LogQuery& query,
+                                     Take take) {
   FolderWatch watch(source.watches, source.folder);
-  std::optional<base::MonoTime> ended_at;
-  if (!reader.is_open()) reader.open_next();  // needed to check for a writer
-  while (true) {
-    const bool ended = source.ended();
-    const bool written = reader.written_to();
-    // Checked before the read, so that everything written before the exit is read.
-    Result<bool> read = co_await drain(reader, take);
-    if (!read) co_return fail(std::move(read).error());
-    if (!*read) co_return false;
-    if (!ended) {
-      if (query.caught_up) query.caught_up();
-      // If the container exited while we delivered lines, no further notification will come.
-      if (!source.ended()) co_await (watch.changed() || source.change());
-      continue;
-    }
-    const auto now = base::mono_time();
-    if (!ended_at) ended_at = now;
-    if (!written || now - *ended_at > kWriterBehindMax) co_return true;
-    asio::steady_timer poll_timer(loop, kWriterPollPeriod);
-    co_await (watch.changed() || poll_timer.async_wait(asio::as_tuple(asio::use_awaitable)));
+  while (!source.ended()) {
+    SKEP_CO_TRY_ASSIGN(const bool go_on, co_await drain(reader, take));
+    if (!go_on) co_return false;
+    if (query.caught_up) query.caught_up();
+    // If the container exited while we delivered lines, no further notification will come.
+    if (!source.ended()) co_await (watch.changed() || source.change());
   }
+  co_await await_writer_end(source.folder);
+  co_return co_await drain(reader, take);
 }
 
 }  // namespace
@@ -513,8 +513,8 @@ std::string current_log_file(const std::string& folder) {
   return folder + folder.substr(folder.rfind('/')) + "-json.log";
 }
 
-asio::awaitable<Status> read_log(asio::any_io_executor loop, LogSource source, LogQuery query,
-                                 LogSink sink) {
+asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink) {
+  if (!query.follow && source.ended()) co_await await_writer_end(source.folder);
   Reader reader(source.folder);
   uint64_t passed_over = 0;
   if (query.tail) {
@@ -529,8 +529,8 @@ asio::awaitable<Status> read_log(asio::any_io_executor loop, LogSource source, L
     const bool go_on = co_await sink(line);
     co_return go_on;
   };
-  Result<bool> read = query.follow ? co_await follow(loop, reader, source, query, give)
-                                   : co_await drain(reader, give);
+  Result<bool> read =
+      query.follow ? co_await follow(reader, source, query, give) : co_await drain(reader, give);
   if (!read) co_return fail(std::move(read).error());
   if (!*read) co_return Status();
   for (const LogLine& line : reader.unfinished()) {

@@ -18,12 +18,11 @@
 // the log as of the request, plus at most one chunk.
 //
 // Note that the log can grow after the container exits, because the writer process lags slightly. A
-// follower therefore continues, for a limited time, until the file has no writer (detected with a
+// reader therefore waits, for a limited time, until the file has no writer (detected with a
 // read lease). The reader yields to the loop after each chunk.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <functional>
 #include <memory>
@@ -49,7 +48,6 @@ std::string current_log_file(const std::string& folder);
 using LogSink = std::function<boost::asio::awaitable<bool>(const LogLine&)>;
 
 // Errors: internal if an existing file can't be read. No files means an empty log.
-boost::asio::awaitable<Status> read_log(boost::asio::any_io_executor loop, LogSource source,
-                                        LogQuery query, LogSink sink);
+boost::asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink);
 
 }  // namespace skep::agent

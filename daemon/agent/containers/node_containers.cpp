@@ -120,7 +120,7 @@ asio::awaitable<Status> NodeContainers::logs(
   };
   source.change = [this, full] { return table_.changed(full); };
   source.watches = watches_;
-  co_return co_await read_log(loop_, std::move(source), query, std::move(sink));
+  co_return co_await read_log(std::move(source), query, std::move(sink));
 }
 
 }  // namespace skep::agent

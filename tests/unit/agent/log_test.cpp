@@ -80,7 +80,7 @@ struct Reading {
       if (taken) taken();
       co_return true;
     };
-    boost::asio::co_spawn(loop, read_log(loop.get_executor(), source, query, sink),
+    boost::asio::co_spawn(loop, read_log(source, query, sink),
                           [this](std::exception_ptr, Status status) {
                             done = true;
                             ok = status.has_value();
