@@ -207,7 +207,7 @@ class RuntimeDriver {
   virtual Reply<void> remove(std::string id, bool force);
   virtual Reply<ContainerState> inspect(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
-  // Frees what the ended process of a container with keep_files holds.
+  // Frees what the ended process of a container holds. Without keep_files its exit stays known.
   virtual Reply<void> release(std::string id);
   virtual Reply<void> pause(std::string id, bool paused);
   // Gives a running container the resources of `request`. The rest of it is ignored.

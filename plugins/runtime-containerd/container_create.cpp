@@ -165,7 +165,8 @@ std::optional<json> Containers::existing(const json& request) {
   if (!is_same_request(request_of(old), request)) {
     throw Failure(SKEP_E_EXISTS, "container " + id + " exists with other arguments");
   }
-  if (has_task(id)) return create_reply(request, old.labels().at(kImageIdLabel));
+  if (has_task(id) || !saved_exit(id).is_null())
+    return create_reply(request, old.labels().at(kImageIdLabel));
   if (old.extensions().contains(kImageExtension)) {  // its process has only just ended
     throw Failure(SKEP_E_BUSY, "container " + id + " has changed meanwhile");
   }
@@ -433,6 +434,7 @@ std::vector<std::string> Containers::log_arguments(const json& request) const {
   if (!fs::exists(forwarder, error)) throw Failure(SKEP_E_PRECONDITION, forwarder + " is missing");
   json settings = log.at("forward");
   settings["container_id"] = id_of(request);
+  settings["last_run"] = !request.value("keep_files", false);
   settings["attrs"] = log.value("attrs", json::object());
   write_log_settings(dir + "/forward", settings);
   return with("forwarder", forwarder);

@@ -1,7 +1,8 @@
 // Runs, inspects and removes containers. Creation is in container_create.cpp.
 //
 // A record without a task means that the container's shim died, that the machine rebooted, or that
-// the container is dormant. It is reported as stopped and "lost", with exit code 255.
+// the container is dormant or released. It is reported as stopped. Unless release has saved its exit,
+// it is "lost", with exit code 255.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/containers.hpp"
 
@@ -21,6 +22,7 @@
 #include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/oci_spec.hpp"
+#include "runtime-containerd/replace_file.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 
@@ -72,6 +74,17 @@ json ended(const std::string& cgroup, uint32_t exit_code, const google::protobuf
           {"oom_killed", was_oom_killed(cgroup)}};
 }
 
+// A forwarder that outlives its container's run holds a lock (log_forward/main.cpp).
+void kill_forwarder(const json& request) {
+  const json log = request.value("log", json::object());
+  if (!log.contains("forward")) return;
+  const std::string path = log.value("dir", std::string()) + "/lock";
+  const Descriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  struct flock lock {};
+  lock.l_type = F_RDLCK;
+  if (fcntl(file.get(), F_GETLK, &lock) == 0 && lock.l_pid > 0) kill(lock.l_pid, SIGKILL);
+}
+
 // Identifies this boot of the machine: the boot id plus PID 1's start time, because a machine that
 // is itself a container shares its host's boot id. Empty if either can't be read.
 std::string machine_boot_id() {
@@ -110,6 +123,15 @@ fs::path Containers::start_file(const std::string& id) const {
   return config_.data_dir / "started" / id;
 }
 
+fs::path Containers::exit_file(const std::string& id) const {
+  return start_file(id + ".exit");
+}
+
+json Containers::saved_exit(const std::string& id) const {
+  json saved = json::parse(std::ifstream(exit_file(id)), nullptr, false);
+  return saved.is_object() ? saved : json();
+}
+
 fs::path Containers::pins_folder(const std::string& id) const {
   return config_.data_dir / "subpaths" / id;
 }
@@ -142,7 +164,11 @@ json Containers::start(const json& request) {
                    "container " + id + " has ended and can't be started again");
   };
   const std::optional<ProcessRecord> before = process_of(id);
-  if (!before) throw over();
+  if (!before) {
+    const json saved = saved_exit(id);
+    if (saved.is_null() || started_at(id).empty()) throw over();
+    return {{"pid", saved.at("pid")}, {"started_at", started_at(id)}};
+  }
   const ProcessRecord& process = *before;
   if (process.status() != types::CREATED) {
     // Already started, by a call whose reply may have been lost in a driver crash. If it has exited
@@ -202,6 +228,8 @@ void Containers::wait(HeldPtr held) {
   const CallHandlePtr handle = rpc_.async<tasks::WaitResponse>(
       "/containerd.services.tasks.v1.Tasks/Wait", request, options,
       [this, held, id, cgroup](RpcStatus status, tasks::WaitResponse& reply) {
+        if (const json saved = saved_exit(id); !saved.is_null())
+          return held->reply(saved.at("exit"));
         if (status.ok()) return held->reply(ended(cgroup, reply.exit_status(), reply.exited_at()));
         if (status.code != RpcCode::not_found) return held->fail(status);
         // The task is gone: either the container was removed meanwhile, or its shim has died.
@@ -360,19 +388,40 @@ json Containers::update(const json& request) {
 
 json Containers::release(const json& request) {
   const ContainerRecord known = record(id_of(request));
-  const TaskState state = task_state(known.id());
-  if (state == TaskState::running || state == TaskState::paused) throw still_running(known.id());
-  end_process(known.id(), request_of(known));
+  const std::string& id = known.id();
+  const json wanted = request_of(known);
+  const std::optional<ProcessRecord> process = process_of(id);
+  const bool has_exited = process && process->status() == types::STOPPED;
+  if (process && !has_exited && process->status() != types::CREATED) throw still_running(id);
+  if (wanted.value("keep_files", false)) {
+    end_process(id, wanted);
+    return json::object();
+  }
+  if (has_exited) {
+    const json saved = {
+        {"pid", process->pid()},
+        {"exit", ended(cgroup_path(wanted), process->exit_status(), process->exited_at())}};
+    fs::create_directories(exit_file(id).parent_path());
+    if (!replace_private_file(exit_file(id), saved.dump()))
+      throw Failure(SKEP_E_INTERNAL, "can't write " + exit_file(id).string());
+  }
+  free_process(id, wanted);
   return json::object();
 }
 
-void Containers::end_process(const std::string& id, const json& request) {
+void Containers::free_process(const std::string& id, const json& request) {
   delete_task(id);
   await_cleanup({id});  // if task creation was interrupted
   remove_cgroup(cgroup_path(request));
   remove_runc_state(config_, id);
+}
+
+void Containers::end_process(const std::string& id, const json& request) {
+  free_process(id, request);
+  kill_forwarder(request);
   std::error_code ignored;
-  fs::remove(start_file(id), ignored);
+  for (const fs::path& file : {start_file(id), exit_file(id), exit_file(id).concat(".new")})
+    fs::remove(file, ignored);
 }
 
 void Containers::delete_task(const std::string& id) {
@@ -488,6 +537,7 @@ json Containers::describe(const ContainerRecord& record, const ProcessRecord* pr
   if (was_started && !time.empty()) out["started_at"] = time;
   if (process == nullptr) {
     out["exit_code"] = kLostExitCode;
+    if (const json saved = saved_exit(record.id()); !saved.is_null()) out.update(saved.at("exit"));
     return out;
   }
   if (process->status() == types::STOPPED) {

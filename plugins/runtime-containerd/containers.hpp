@@ -1,8 +1,8 @@
 // This node's containers: the operations of skep.runtime/1 except the streams, which the monitor
 // handles. containerd holds the state: the request is an extension of the container record, and the
-// shim has the process's status. Only the start time, which containerd doesn't keep, is stored in a
+// shim has the process's status. The start time, which containerd doesn't keep, is stored in a
 // small file in the driver's data directory. Without that file started_at is absent, and the reason
-// for a lost exit status is less precise.
+// for a lost exit status is less precise. A second file has the exit of a container whose shim was released.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -114,7 +114,9 @@ class Containers {
   // Running or paused. Throws Failure(SKEP_E_NOTFOUND or SKEP_E_PRECONDITION) otherwise.
   TaskState live_state(const std::string& id);
   void set_paused(const std::string& id, bool paused);
-  // Deletes the task, and what it leaves: a stray shim, the cgroup, the time of its start.
+  // Deletes the task, and what it leaves: a stray shim, the cgroup.
+  void free_process(const std::string& id, const sdk::json& request);
+  // Does the same, ends its log forwarder, and forgets its start and its exit.
   void end_process(const std::string& id, const sdk::json& request);
   // Returns those of `ids` that no create is working on. New creates of them wait until the result
   // is destroyed.
@@ -131,6 +133,9 @@ class Containers {
   // The file holds "TIME LIFE": when the container was started, and in which boot of the machine.
   std::filesystem::path start_file(const std::string& id) const;
   std::string started_at(const std::string& id) const;  // empty when it isn't known
+  std::filesystem::path exit_file(const std::string& id) const;
+  // What release has written to that file: {"pid", "exit": the reply of wait}. Null if there is none.
+  sdk::json saved_exit(const std::string& id) const;
   // Explains why the exit status of a container without a task is unknown.
   std::string lost_reason(const std::string& id) const;
 

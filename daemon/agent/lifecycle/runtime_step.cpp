@@ -13,6 +13,7 @@ class RuntimeStep final : public ContainerStep {
   using ContainerStep::ContainerStep;
 
   asio::awaitable<Status> prepare() override {
+    released_ = false;
     Result<drivers::CreatedContainer> made = co_await create();
     if (!made && made.error().kind == ErrorKind::not_found) {
       container_.image.reset();  // it was removed meanwhile
@@ -26,9 +27,12 @@ class RuntimeStep final : public ContainerStep {
   }
 
   asio::awaitable<Status> undo(Undo extent) override {
-    if (extent != Undo::release || !container_.config.keeps_files) co_return Status();
-    const Status released = co_await container_.node.runtime.release(container_.config.id);
-    co_return released || released.error().kind == ErrorKind::not_found ? Status() : released;
+    if (extent != Undo::release || released_ || !container_.stored.intended) co_return Status();
+    const Status done = co_await container_.node.runtime.release(container_.config.id);
+    // The operation is optional for a driver.
+    released_ = done || done.error().kind == ErrorKind::not_found ||
+                done.error().kind == ErrorKind::unimplemented;
+    co_return released_ ? Status() : done;
   }
 
   std::string warning() const override { return warning_; }
@@ -58,6 +62,7 @@ class RuntimeStep final : public ContainerStep {
   }
 
   std::string warning_;
+  bool released_ = false;
 };
 
 }  // namespace

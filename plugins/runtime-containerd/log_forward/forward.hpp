@@ -36,6 +36,7 @@ struct Settings {
   bool sub_second = false, acknowledged = false, skip_verify = false;
   std::map<std::string, std::string> attrs;
   std::string container_id;
+  bool last_run = false;  // the container can't run again, so no later forwarder sends the rest
 };
 
 // A line without its newline, or a piece of one.

@@ -3,11 +3,14 @@
 // skep-log starts it. A byte on stdin says that the log has grown, and the end of stdin that the
 // container's run is over. Its settings are in DIR/forward. DIR/sent says how far it got, so the next
 // one goes on from there, also in the container's next run. With `again` it replaces one that died.
+// If the container has no next run, it outlives skep-log until all lines are sent. The driver kills it
+// when the container is removed.
 //
 // DIR/problem holds one sentence while something is wrong. The sentence has no counts or times,
 // because each change of it is reported to the managers. One about lost lines stays for good.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
+#include <sys/prctl.h>
 
 #include <array>
 #include <chrono>
@@ -40,7 +43,7 @@ Settings read_settings() {
   SKEP_READ(container_id), SKEP_READ(container_name), SKEP_READ(image), SKEP_READ(attrs);
   SKEP_READ(format), SKEP_READ(facility), SKEP_READ(sub_second), SKEP_READ(acknowledged);
   SKEP_READ(retry_ms), SKEP_READ(retries_max), SKEP_READ(reconnect_ms), SKEP_READ(skip_verify);
-  SKEP_READ(ca_file), SKEP_READ(certificate_file), SKEP_READ(key_file);
+  SKEP_READ(ca_file), SKEP_READ(certificate_file), SKEP_READ(key_file), SKEP_READ(last_run);
 #undef SKEP_READ
   return settings;
 }
@@ -49,6 +52,13 @@ timespec time_of(const std::string& text) {
   tm parts{};
   const char* rest = strptime(text.c_str(), "%Y-%m-%dT%H:%M:%S.", &parts);
   return {.tv_sec = timegm(&parts), .tv_nsec = rest ? std::strtol(rest, nullptr, 10) : 0};
+}
+
+// Returns the lock by which the driver finds this process. Without a lock, it ends with skep-log.
+Descriptor outlive_logger() {
+  Descriptor file(open("lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
+  if (lockf(file.get(), F_TLOCK, 0) != 0 || prctl(PR_SET_PDEATHSIG, 0) != 0) file.reset();
+  return file;
 }
 
 class Forwarder {
@@ -68,8 +78,8 @@ class Forwarder {
       for (Line& line : begun_) {
         if (!line.text.empty()) finish(line, /*is_last=*/false);
       }
-      if (is_last_round) return;
       note_recovery();
+      if (is_last_round) return;
     }
   }
 
@@ -119,12 +129,12 @@ class Forwarder {
         link_.reset();
         report(failure.what());
       }
-      if (ending_) std::exit(1);
+      if (ending_ && !lock_) std::exit(1);
       if (settings_.retries_max > 0 && retries >= settings_.retries_max) {
         return lose("the retries were used up");
       }
-      pollfd closed{.fd = STDIN_FILENO, .events = 0};
-      ending_ = poll(&closed, 1, static_cast<int>(settings_.retry_ms)) > 0;
+      pollfd closed{.fd = ending_ ? -1 : STDIN_FILENO, .events = 0};
+      if (poll(&closed, 1, static_cast<int>(settings_.retry_ms)) > 0) ending_ = true;
     }
   }
 
@@ -177,6 +187,7 @@ class Forwarder {
   }
 
   const Settings settings_;
+  const Descriptor lock_ = settings_.last_run ? outlive_logger() : Descriptor();
   Tail tail_;
   std::array<Line, 2> begun_;  // stdout, stderr
   uint64_t lines_ = 0;

@@ -5,7 +5,7 @@
  *
  * A client whose process has exited is "ending", and holds nobody up: the rest of the output is
  * little, and fits into the unused part of its socket. It is closed at the end of the pipes, or
- * after a silence, because the shim may keep them open until the container is removed.
+ * after a silence, because the shim may keep them open until the container is released.
  * SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
 #include <fcntl.h>

@@ -75,7 +75,7 @@ void forwarder_start(struct forwarder* forwarder, const char* program, const str
 /* Tells it that the file has grown. If it is gone, writes that into the file "problem", and starts
  * it again after a pause. */
 void forwarder_wake(struct forwarder* forwarder, const struct sink* sink);
-/* Gives it a short time to send the rest. It is killed when this process exits. */
+/* Gives it a short time to send the rest. By default it is killed when this process exits. */
 void forwarder_end(struct forwarder* forwarder);
 
 enum { clients_max = 64 }; /* skepd attaches fewer */

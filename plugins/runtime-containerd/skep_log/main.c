@@ -22,7 +22,7 @@
 #include "log.h"
 
 /* A line without its newline is written after this much silence. EOF comes too late for that: the
- * shim keeps the pipes open until the container is removed. */
+ * shim keeps the pipes open until the container is released. */
 enum { silence_ms = 100 };
 /* After this much silence, an exited process's output has all passed the shim. */
 enum { last_silence_ms = 500 };
