@@ -32,6 +32,7 @@
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
@@ -131,6 +132,7 @@ class Agent::Core {
   drivers::RestorePlan known_containers() const;
   asio::awaitable<void> follow_health();
   asio::awaitable<void> watch_free_space();
+  asio::awaitable<void> follow_events();
   asio::awaitable<void> sweep_forever();
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
@@ -243,6 +245,7 @@ asio::awaitable<Status> Agent::Core::start() {
   copies_->begin();
   group_.start(flush_when_asked());
   group_.start(follow_health());
+  group_.start(follow_events());
   group_.start(sweep_forever());
   group_.start(audit_->run());
   group_.start(sweep_volumes_forever());
@@ -515,6 +518,19 @@ asio::awaitable<void> Agent::Core::watch_free_space() {
     if (std::exchange(out_of_space_, lacks_room) != lacks_room && options_.description_changed)
       options_.description_changed();
     co_await never.changed_within(options_.disk_period);
+  }
+}
+
+// The controllers learn of all other events from their own calls.
+asio::awaitable<void> Agent::Core::follow_events() {
+  const std::function<void(drivers::RuntimeEvent)> note = [this](drivers::RuntimeEvent event) {
+    const auto container = owned_.find(event.id);
+    if (event.type == "oom" && container != owned_.end()) container->second->note_oom();
+  };
+  while (true) {
+    const Status end = co_await runtime_.events(note);
+    if (!end) base::log_debug("agent", "the runtime's events have ended: " + end.error().message);
+    co_await async::sleep_for(options_.retry_first);
   }
 }
 

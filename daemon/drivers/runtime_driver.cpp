@@ -60,6 +60,9 @@ int64_t read_pid(const json& document) {
 AttachPoints read_attach_points(const json& document) {
   return {document.at("output").get<std::string>(), document.value("stdin", "")};
 }
+RuntimeEvent read_runtime_event(const json& document) {
+  return {document.at("type").get<std::string>(), document.value("id", "")};
+}
 int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
@@ -91,6 +94,11 @@ RuntimeDriver::RuntimeDriver(Plugin& plugin) : plugin_(&plugin) {}
 asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHealth)> on_item) {
   CallOptions options = stream_of(*plugin_, &runtime_health, std::move(on_item));
   return call_for_status(*plugin_, RUNTIME_CALL(fingerprint), {}, "{}", std::move(options));
+}
+
+asio::awaitable<Status> RuntimeDriver::events(std::function<void(RuntimeEvent)> on_item) {
+  CallOptions options = stream_of(*plugin_, &read_runtime_event, std::move(on_item));
+  return call_for_status(*plugin_, RUNTIME_CALL(events), {}, "{}", std::move(options));
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {

@@ -115,6 +115,11 @@ struct RuntimeHealth {
   std::string runtime_version;
 };
 
+struct RuntimeEvent {
+  std::string type;  // as in skep/runtime.h: "oom", "exit", ...
+  std::string id;    // the container; empty for a gap
+};
+
 struct ExecRequest {
   std::string id;       // the container
   std::string exec_id;  // 64 hex, chosen by us
@@ -194,8 +199,9 @@ class RuntimeDriver {
   RuntimeDriver(const RuntimeDriver&) = delete;
   RuntimeDriver& operator=(const RuntimeDriver&) = delete;
 
-  // A stream: on_item runs on the loop, in order. It ends only by cancellation or an error.
+  // Streams: on_item runs on the loop, in order. They end only by cancellation or an error.
   virtual Reply<void> fingerprint(std::function<void(RuntimeHealth)> on_item);
+  virtual Reply<void> events(std::function<void(RuntimeEvent)> on_item);
 
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<StartedContainer> start(std::string id);

@@ -90,6 +90,7 @@ asio::awaitable<Status> ContainerController::prepare() {
   SKEP_CO_TRY(co_await prepare_steps());
   if (config().keeps_files) {
     exit_.reset();
+    oom_announced_ = false;
     node_.table.change(id_, [this](Container& shown) { shown.health = stored().health; });
     co_return Status();
   }
@@ -219,6 +220,12 @@ void ContainerController::publish(std::string action, model::Labels more) {
   if (row) node_.table.publish(*row, std::move(action), std::move(more));
 }
 
+void ContainerController::note_oom() {
+  if (exit_) return;  // the exit has overtaken the event, and has announced it
+  oom_announced_ = true;
+  publish("oom");
+}
+
 void ContainerController::begin_watch() {
   if (!std::exchange(watching_, true)) node_.background.start(watch());
 }
@@ -279,7 +286,7 @@ void ContainerController::note_exit(ProcessExit exit) {
     row.finished_at = exit.finished_at;
     if (!row.plain) row.networks.clear();
   });
-  if (exit.oom_killed) publish("oom");
+  if (exit.oom_killed && !oom_announced_) publish("oom");
   publish("die", {{"exitCode", std::to_string(exit.exit_code)}});
 }
 

@@ -79,6 +79,8 @@ class ContainerController {
   async::Signal& changed() { return shared_.changed; }
   // Announces an event of the container, if it has a row.
   void publish(std::string action, model::Labels more = {});
+  // Announces that the kernel has killed one of its processes for lack of memory.
+  void note_oom();
 
  private:
   asio::awaitable<Status> prepare_steps();
@@ -100,7 +102,8 @@ class ContainerController {
   const std::string& id_;
   std::vector<std::unique_ptr<ContainerStep>> steps_;
   std::optional<ProcessExit> exit_;
-  bool shown_ = false;  // the table has, or had, our row
+  bool shown_ = false;          // the table has, or had, our row
+  bool oom_announced_ = false;  // in this run
   bool watching_ = false;
   bool describing_ = false;
   async::Signal removed_;  // the container is gone: background work need not wait any longer

@@ -39,7 +39,7 @@ namespace skep::agent {
 class ContainerController;
 
 // The containers that have an owner, by id. Any other container on the node is swept away.
-using OwnedContainers = std::map<std::string, const ContainerController*>;
+using OwnedContainers = std::map<std::string, ContainerController*>;
 
 // What all containers of a node share. Owned by the Agent, which outlives them.
 struct NodeContext {

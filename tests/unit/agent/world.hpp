@@ -35,6 +35,9 @@ class FakeRuntime final : public drivers::RuntimeDriver {
       : loop_(loop.get_executor()), changed(loop.get_executor()) {}
 
   Reply<void> fingerprint(std::function<void(drivers::RuntimeHealth)> on_item) override;
+  Reply<void> events(std::function<void(drivers::RuntimeEvent)>) override {
+    while (true) co_await changed.changed();
+  }
   Reply<drivers::CreatedContainer> create(drivers::ContainerRequest request) override;
   Reply<drivers::StartedContainer> start(std::string id) override;
   Reply<drivers::ContainerExit> wait(std::string id) override;
