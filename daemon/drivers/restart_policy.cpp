@@ -14,7 +14,8 @@ RestartPolicy::Milliseconds RestartPolicy::lost(TimePoint now, Milliseconds upti
     if (on_trial_) losses_ = {now};
     on_trial_ = false;
   }
-  if (on_trial_ || losses_.size() >= kLossesMax) {
+  if (uptime.count() > 0 || !down_since_) down_since_ = now;
+  if (on_trial_ || losses_.size() >= kLossesMax || now - *down_since_ >= kOutageMax) {
     open_ = true;
     on_trial_ = true;
     return kOpenFor;

@@ -2,7 +2,8 @@
 //
 // The first restart is immediate. While the process keeps dying early, the delay doubles from 250
 // ms to 30 s. Five losses within two minutes open the breaker: after a 30 s pause, one start is
-// attempted. If that process also dies early, the breaker reopens immediately.
+// attempted. If that process also dies early, the breaker reopens immediately. Starts that hang are
+// too slow for five losses in that time, so starts that have kept failing for 20 s open it too.
 //
 // A step function of the times passed in. It never waits or starts anything.
 // SPDX-License-Identifier: Apache-2.0
@@ -11,6 +12,7 @@
 #include <chrono>
 #include <cstddef>
 #include <deque>
+#include <optional>
 
 #include "daemon/base/clock.hpp"
 
@@ -25,7 +27,8 @@ class RestartPolicy {
   static constexpr Milliseconds kWaitMax{30'000};
   static constexpr Milliseconds kStableUptime{10'000};  // a run this long resets the backoff
   static constexpr Milliseconds kWindow{120'000};
-  static constexpr size_t kLossesMax = 5;  // in the window; that many open the breaker
+  static constexpr size_t kLossesMax = 5;            // in the window; that many open the breaker
+  static constexpr Milliseconds kOutageMax{20'000};  // from a loss to a start that fails
   static constexpr Milliseconds kOpenFor{30'000};
 
   // Records a lost process or a failed start (`uptime` 0: it never served). Returns the delay
@@ -40,6 +43,7 @@ class RestartPolicy {
 
  private:
   std::deque<TimePoint> losses_;
+  std::optional<TimePoint> down_since_;  // the first loss since a process has served
   Milliseconds next_{0};
   bool open_ = false;
   bool on_trial_ = false;

@@ -189,9 +189,10 @@ void Supervisor::note_loss(const std::string& how, milliseconds uptime) {
   next_wait_ = policy_.lost(base::mono_time(), uptime);
   const std::string& name = table_->log.name();
   if (policy_.open()) {
+    const size_t losses = std::min(policy_.losses(base::mono_time()), RestartPolicy::kLossesMax);
     set_state(RunState::unhealthy,
               fmt::format("driver {} is unhealthy: lost {} times in 2 minutes, the last time: {}",
-                          name, RestartPolicy::kLossesMax, how));
+                          name, losses, how));
     refuse_waiting();
   } else {
     set_state(RunState::restarting, fmt::format("driver {} is being restarted: {}", name, how));

@@ -69,6 +69,15 @@ TEST_CASE("five losses in a longer time do not") {
   }
 }
 
+TEST_CASE("the second start that hangs opens the breaker") {
+  Clock clock;
+  for (const bool opens : {false, true, true}) {
+    clock.now += 30s;
+    clock.lost_after(0ms);
+    CHECK(clock.policy.open() == opens);
+  }
+}
+
 TEST_CASE("a trial start that dies early reopens the breaker at once") {
   Clock clock;
   for (int i = 0; i < 5; ++i) clock.lost_after(1ms);
