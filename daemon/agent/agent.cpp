@@ -48,6 +48,8 @@ namespace {
 // A verdict takes 6 s. A manager waits 15 s for a node's check, but a join has time for a slow machine.
 constexpr std::chrono::seconds kProbingLimit{10};
 constexpr std::chrono::seconds kJoinProbingLimit{20};
+// A restart of containerd takes less, and shouldn't change where tasks are placed.
+constexpr std::chrono::seconds kRuntimeOutageMax{10};
 
 // Errors: exhausted if the folder's disk has no room for a container's first files. Root may have
 // blocks that aren't counted as free, so only a write can tell. Blocks.
@@ -106,6 +108,12 @@ class Agent::Core {
   asio::awaitable<Status> remove_all(std::chrono::seconds limit);
   asio::awaitable<void> stop();
   std::vector<TaskReport> reports() const;
+  // What is wrong with the runtime, once that has lasted. Usually empty.
+  std::string runtime_outage() const {
+    const bool has_lasted =
+        runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax;
+    return has_lasted ? runtime_status_.trouble : "";
+  }
   const AgentOptions& options() const { return options_; }
   NodeResources resources() {
     return {*containers_, *images_, *volumes_, *networks_, events_, *plain_, *access_, *copies_};
@@ -189,6 +197,7 @@ class Agent::Core {
   std::optional<std::set<std::string>> strays_;
   std::vector<TaskReport> collected_;
   RuntimeStatus runtime_status_;
+  std::optional<base::MonoTime> runtime_lost_at_;
   bool stopped_ = false;
   async::CoroutineGroup group_;
   std::shared_ptr<bool> alive_;  // false once *this is destroyed; for posted handlers
@@ -491,7 +500,12 @@ void Agent::Core::note_health(const drivers::RuntimeHealth& health) {
   }
   runtime_status_.trouble = trouble;
   if (!health.version.empty()) runtime_status_.version = name + " " + health.version;
-  if (!health.healthy) return;
+  if (!health.healthy) {
+    if (!runtime_lost_at_) runtime_lost_at_ = base::mono_time();
+    return;
+  }
+  if (std::exchange(runtime_lost_at_, std::nullopt) && options_.description_changed)
+    options_.description_changed();
   sweep_due_ = true;
   runtime_recovered_.notify();
 }
@@ -713,6 +727,10 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   ClusterNetworks& cluster = core_->networks().cluster();
   const std::set<model::Port> in_use = cluster.reserved().closed(cluster.plane().own_address());
   node.ports_in_use.assign(in_use.begin(), in_use.end());
+  if (const std::string outage = core_->runtime_outage(); !outage.empty()) {
+    node.takes_no_tasks = true;
+    node.trouble += (node.trouble.empty() ? "" : "; ") + outage;
+  }
   cluster.plane().describe_key(node);
   core_->probes().describe(node);
   return node;

@@ -31,6 +31,8 @@ constexpr int kPauseMinMs = 100;
 constexpr int kPauseMaxMs = 2'000;
 constexpr int kProofIntervalMs = 30;
 constexpr int kProofAttemptsMax = 200;  // 6 s, then the attempt counts as broken
+constexpr int kPingPauseMs = 2'000;
+constexpr int kPingTimeoutMs = 10'000;
 constexpr size_t kRememberedDeletedMax = 1024;
 
 template <class Event>
@@ -148,6 +150,21 @@ void Monitor::on_standing() {
         }
         set_health(true, "");
         broadcast({{"type", "gap"}, {"time", now_rfc3339()}});
+        ping(generation);
+      });
+}
+
+// A containerd that hangs keeps its connection open.
+void Monitor::ping(uint64_t generation) {
+  CallOptions options;
+  options.timeout_ms = kPingTimeoutMs;
+  rpc_.async<version::VersionResponse>(
+      "/containerd.services.version.v1.Version/Version", google::protobuf::Empty(), options,
+      [this, generation](RpcStatus status, version::VersionResponse&) {
+        if (rpc_.closing() || generation != generation_) return;
+        if (status.ok()) return rpc_.after(kPingPauseMs, [this, generation] { ping(generation); });
+        on_broken(status.message);
+        subscription_->cancel();
       });
 }
 

@@ -55,6 +55,7 @@ class Monitor {
   void publish_proof(int attempt);
   void on_envelope(std::string_view bytes);
   void on_standing();
+  void ping(uint64_t generation);
   void on_broken(const std::string& reason);
   void set_health(bool healthy, const std::string& reason);
   void on_task_event(const std::string& topic, const std::string& bytes, const std::string& time);
