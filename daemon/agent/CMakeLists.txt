@@ -11,7 +11,7 @@ skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_asyn
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
     row_copies.cpp task_container.cpp task_controller.cpp task_files.cpp
-    lifecycle/container_controller.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
+    lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/runtime_step.cpp
     lifecycle/secrets_step.cpp lifecycle/node_access.cpp containers/attachments.cpp
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp

@@ -21,6 +21,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
 #include "daemon/agent/images/node_images.hpp"
+#include "daemon/agent/lifecycle/dead_mounts.hpp"
 #include "daemon/agent/lifecycle/node_access.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/networks/task_networks.hpp"
@@ -255,6 +256,7 @@ asio::awaitable<Status> Agent::Core::start() {
   group_.start(flush_when_asked());
   group_.start(follow_health());
   group_.start(follow_events());
+  group_.start(watch_for_dead_mounts(context_->node, *containers_));
   group_.start(sweep_forever());
   group_.start(audit_->run());
   group_.start(sweep_volumes_forever());

@@ -30,6 +30,7 @@ constexpr std::chrono::seconds kProbeReportPauseMin{5};
 
 std::string exit_error(const ProcessExit& exit) {
   if (exit.vanished) return "container disappeared";
+  if (!exit.failure.empty()) return exit.failure;
   if (!exit.lost.empty()) return exit.lost;
   if (exit.exit_code == 0) return {};
   std::string text = "task: non-zero exit (" + std::to_string(exit.exit_code) + ")";

@@ -4,8 +4,8 @@ Each round creates or removes one node's service, whose two replicas use the vol
 node. Then the kernel and rclone are asked, not skepd: a node with the service has one mount and one holder, any
 other has none. Replicas must read every line that earlier rounds wrote. In the end nothing may be left but the data.
 
-A FUSE mount dies with its server, so containers that started before a kill of rclone are replaced before they are
-read. The seed repeats the choices, not the timing.
+A FUSE mount dies with its server, so skep must replace the containers that started before a kill of rclone.
+The seed repeats the choices, not the timing.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -105,8 +105,6 @@ class Soak:
         self.toggle_and_kill(node, victim)
         playground("start", node)
         wait_for_nodes()
-        if victim == "rclone" and node in self.users:
-            skep(f"service update -q --force --update-parallelism 0 --update-monitor 100ms web{node}")
         self.check()
         if node in self.users:
             self.lines.append(str(number))

@@ -276,6 +276,7 @@ asio::awaitable<Result<drivers::ContainerExit>> ContainerController::wait_and_mo
 void ContainerController::note_exit(ProcessExit exit) {
   if (exit.vanished && config().keeps_files) exit = {.exit_code = kUnknownExitCode};
   if (!exit.finished_at) exit.finished_at = node_.options.clock();
+  exit.failure = std::exchange(failure_, {});
   exit_ = exit;
   node_.attachments.note_exit(id_);
   node_.table.change(id_, [&exit](Container& row) {

@@ -26,6 +26,7 @@ struct ProcessExit {
   bool oom_killed = false;
   std::string lost;  // why the real exit code is unknown; empty if known
   model::WallTime finished_at;
+  std::string failure{};  // why the node has stopped it, if that was for a fault
 };
 
 class ContainerController {
@@ -81,6 +82,8 @@ class ContainerController {
   void publish(std::string action, model::Labels more = {});
   // Announces that the kernel has killed one of its processes for lack of memory.
   void note_oom();
+  // The caller is about to stop the running container for this reason. Its exit then counts as a failure.
+  void note_failure(std::string reason) { failure_ = std::move(reason); }
 
  private:
   asio::awaitable<Status> prepare_steps();
@@ -102,6 +105,7 @@ class ContainerController {
   const std::string& id_;
   std::vector<std::unique_ptr<ContainerStep>> steps_;
   std::optional<ProcessExit> exit_;
+  std::string failure_;
   bool shown_ = false;          // the table has, or had, our row
   bool oom_announced_ = false;  // in this run
   bool watching_ = false;

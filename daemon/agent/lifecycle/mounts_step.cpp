@@ -132,7 +132,9 @@ class MountsStep final : public ContainerStep {
     const std::vector<model::Mount> all = wanted();
     for (const model::Mount& mount : all) {
       if (mount.type != model::MountType::bind) continue;
-      const Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
+      Result<PathKind> there = co_await container_.node.paths.kind_of(mount.source);
+      if (there && *there == PathKind::disconnected)
+        there = fail(ErrorKind::unavailable, "its FUSE server has died: mount it again");
       if (!there) co_return fail(there.error().within("bind source path " + mount.source));
       const bool will_be_made =
           *there == PathKind::missing && mount.bind && mount.bind->create_mountpoint;

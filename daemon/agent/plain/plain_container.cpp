@@ -56,7 +56,8 @@ bool wants_restart(const PlainRecord& record) {
   const PlainSpec& spec = record.spec;
   if (record.stopped_by_user || spec.restart == RestartRule::no) return false;
   if (spec.restart != RestartRule::on_failure) return true;
-  return record.exit_code != 0 && (spec.restarts_max == 0 || record.restarts < spec.restarts_max);
+  const bool has_failed = record.exit_code != 0 || !record.error.empty();
+  return has_failed && (spec.restarts_max == 0 || record.restarts < spec.restarts_max);
 }
 
 // As a shell would report it, and Docker does.
@@ -410,6 +411,7 @@ void PlainContainer::note_exit() {
   PlainRecord& own = stored_.record;
   const ProcessExit& exit = *container_.exit();
   own.exit_code = exit.exit_code;
+  own.error = exit.failure;
   own.oom_killed = exit.oom_killed;
   own.finished_at = exit.finished_at;
   if (!own.started_at) own.started_at = exit.finished_at;  // skepd ended during the first start

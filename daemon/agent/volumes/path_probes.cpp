@@ -40,7 +40,8 @@ constexpr int kNoFolder = 255;  // above every errno
   syscall(SYS_prctl, PR_SET_NAME, "skepd-look", 0L, 0L, 0L);
   syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0L, 0L, 0L);
   struct statx about {};
-  const long missed = syscall(SYS_statx, AT_FDCWD, path, 0, STATX_TYPE, &about);
+  // The kernel's cache would go on answering for a server that has died.
+  const long missed = syscall(SYS_statx, AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_TYPE, &about);
   const int found = S_ISDIR(about.stx_mode) ? 0 : kNoFolder;
   for (;;) syscall(SYS_exit_group, missed == 0 ? found : errno);
 }
@@ -76,6 +77,9 @@ Result<PathKind> answer_of(int number) {
     case ENOENT:
     case ENOTDIR:
       return PathKind::missing;
+    case ENOTCONN:
+    case ECONNABORTED:
+      return PathKind::disconnected;
     case EACCES:
     case ELOOP:
     case ENAMETOOLONG:

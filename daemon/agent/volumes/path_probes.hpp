@@ -25,8 +25,8 @@
 
 namespace skep::agent {
 
-// `other` is a file, a socket or a device.
-enum class PathKind { missing, folder, other };
+// `other` is a file, a socket or a device. `disconnected` is in a FUSE mount whose server has died.
+enum class PathKind { missing, folder, other, disconnected };
 
 class PathProbes {
  public:

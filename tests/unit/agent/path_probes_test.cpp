@@ -126,7 +126,7 @@ TEST_CASE("a malformed path is invalid, and a broken server is a transient error
   SilentFolder silent(world.folder + "/silent");
   silent.die();
   const Result<PathKind> broken = world.kind_of(world.folder + "/silent/x");
-  CHECK(broken.error() == Error{ErrorKind::unavailable, "Transport endpoint is not connected"});
+  CHECK(broken.value() == PathKind::disconnected);
 }
 
 TEST_CASE("a hanging path uses one process however often it is checked") {

@@ -1,0 +1,94 @@
+// Looks through /proc/PID/root, because the node's own path may have a new mount already.
+//
+// Each look costs a process. So only FUSE mounts are looked at, and one that isn't dead only once in
+// a round. A container can change where its paths lead, so a dead one says nothing about the others.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/lifecycle/dead_mounts.hpp"
+
+#include <fstream>
+#include <set>
+#include <sstream>
+
+#include "core/model/mounts.hpp"
+#include "daemon/agent/lifecycle/container_controller.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr std::chrono::seconds kMountRoundPeriod{5};
+// GlusterFS gives the same error while it reconnects.
+constexpr int kDeadRoundsMin = 3;
+
+// The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has ended.
+std::string fuse_devices(const std::string& process) {
+  std::ifstream table(process + "/mountinfo");
+  std::string devices;
+  for (std::string line; std::getline(table, line);) {
+    if (line.find(" - fuse") == std::string::npos) continue;
+    std::string id, parent, device;
+    std::istringstream(line) >> id >> parent >> device;
+    devices += " " + device;
+  }
+  return devices;
+}
+
+// The name of a dead volume of the container, or "". `alive` has the mounts that passed in this round.
+asio::awaitable<std::string> dead_volume(NodeContext& node, PathProbes& paths, const Container& row,
+                                         std::set<std::string>& alive) {
+  const std::string process = "/proc/" + std::to_string(row.pid);
+  const auto devices = std::make_shared<std::string>();
+  const std::function<Status()> read = [process, devices] {
+    *devices = fuse_devices(process);
+    return Status();
+  };
+  for (const ContainerMount& mount : row.mounts) {
+    if (mount.driver.empty() || mount.driver == model::kLocalVolumeDriver) continue;
+    const Status listed = co_await node.disk.run(read);
+    if (!listed) base::log_warning("agent", row.name + ": " + listed.error().message);
+    if (devices->empty()) break;
+    if (alive.contains(mount.name + *devices)) continue;
+    const Result<PathKind> kind = co_await paths.kind_of(process + "/root/" + mount.target);
+    if (kind && *kind == PathKind::disconnected) co_return mount.name;
+    alive.insert(mount.name + *devices);
+  }
+  co_return "";
+}
+
+asio::awaitable<void> stop_for_dead_volume(NodeContext& node, Containers& containers,
+                                           std::shared_ptr<const Container> row,
+                                           std::string volume) {
+  const std::shared_ptr<const Container> now = node.table.get(row->id);
+  if (!now || now->pid != row->pid || !node.owned.contains(row->id)) co_return;
+  const std::string reason = "the mount of volume " + volume + " has lost its FUSE server";
+  base::log_warning("agent", row->name + " is stopped: " + reason);
+  node.owned.at(row->id)->note_failure(reason);
+  const Result<bool> stopped = co_await containers.stop(row->id, "", std::nullopt);
+  if (!stopped) base::log_warning("agent", row->name + ": " + stopped.error().message);
+}
+
+}  // namespace
+
+asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers) {
+  PathProbes paths(node.loop);         // not the node's: a server that hangs must not hold up binds
+  std::map<int64_t, int> dead_rounds;  // in a row, by the container's PID
+  while (true) {
+    co_await async::sleep_for(kMountRoundPeriod);
+    std::map<int64_t, int> before = std::exchange(dead_rounds, {});
+    std::set<std::string> alive;
+    const std::vector<std::shared_ptr<const Container>> rows = node.table.list();
+    for (const std::shared_ptr<const Container>& row : rows) {
+      if (row->state != ContainerState::running) continue;
+      const std::string volume = co_await dead_volume(node, paths, *row, alive);
+      if (volume.empty()) continue;
+      if (const int rounds = before[row->pid] + 1; rounds < kDeadRoundsMin) {
+        dead_rounds[row->pid] = rounds;
+      } else {
+        node.background.start(stop_for_dead_volume(node, containers, row, volume));
+      }
+    }
+  }
+}
+
+}  // namespace skep::agent
