@@ -63,6 +63,10 @@ AttachPoints read_attach_points(const json& document) {
 RuntimeEvent read_runtime_event(const json& document) {
   return {document.at("type").get<std::string>(), document.value("id", "")};
 }
+int64_t read_container_size(const json& document) {
+  constexpr int64_t kBytesMax = int64_t{1} << 48;  // so that sums can't overflow
+  return std::clamp(document.value("size_bytes", int64_t{0}), int64_t{0}, kBytesMax);
+}
 int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
@@ -145,6 +149,12 @@ asio::awaitable<Status> RuntimeDriver::remove(std::string id, bool force) {
 asio::awaitable<Result<ContainerState>> RuntimeDriver::inspect(std::string id) {
   return ask(*plugin_, RUNTIME_CALL(inspect), {}, to_text(id_document(id)), CallOptions(),
              &container_state);
+}
+
+asio::awaitable<Result<int64_t>> RuntimeDriver::size(std::string id) {
+  const json request = {{"id", id}, {"size", true}};
+  return ask(*plugin_, RUNTIME_CALL(inspect), {}, to_text(request), CallOptions(),
+             &read_container_size);
 }
 
 asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {

@@ -212,6 +212,8 @@ class RuntimeDriver {
   virtual Reply<void> signal(std::string id, std::string signal);
   virtual Reply<void> remove(std::string id, bool force);
   virtual Reply<ContainerState> inspect(std::string id);
+  // The bytes of the files that it has written, or 0 if the driver can't measure them.
+  virtual Reply<int64_t> size(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
   // Frees what the ended process of a container holds. Without keep_files its exit stays known.
   virtual Reply<void> release(std::string id);

@@ -557,7 +557,15 @@ json Containers::inspect(const json& request) {
   const ContainerRecord known = record(id);
   const RpcStatus status = task.status();
   if (status.code != RpcCode::not_found) throw_if_failed(status);
-  return describe(known, status.ok() ? &task.reply().process() : nullptr);
+  json reply = describe(known, status.ok() ? &task.reply().process() : nullptr);
+  if (!request.value("size", false)) return reply;
+  snapshots::UsageRequest usage;
+  usage.set_snapshotter(known.snapshotter());
+  usage.set_key(known.snapshot_key());
+  const auto used = rpc_.call<snapshots::UsageResponse>(
+      "/containerd.services.snapshots.v1.Snapshots/Usage", usage);
+  reply["size_bytes"] = used.size();
+  return reply;
 }
 
 json Containers::list() {

@@ -34,6 +34,8 @@ class ContainerAccess {
   virtual asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns) = 0;
   // May be cancelled. Errors: the driver's; exhausted if the node has too many copies in progress.
   virtual asio::awaitable<Status> copy(std::string id, FileCopy wanted) = 0;
+  // The bytes of the files that it has written, without its mounts. The driver reads their folders.
+  virtual asio::awaitable<Result<int64_t>> size(std::string id) = 0;
 };
 
 }  // namespace skep::agent

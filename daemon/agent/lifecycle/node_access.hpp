@@ -29,6 +29,9 @@ class NodeAccess final : public ContainerAccess {
     return node_.attachments.resize(std::move(id), rows, columns);
   }
   asio::awaitable<Status> copy(std::string id, FileCopy wanted) override;
+  asio::awaitable<Result<int64_t>> size(std::string id) override {
+    return node_.runtime.size(std::move(id));
+  }
 
   // The ids of the copies in progress. Volumes of any other copy are left to the sweep.
   const std::set<std::string>& holders() const { return *holders_; }

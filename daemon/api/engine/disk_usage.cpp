@@ -101,9 +101,13 @@ asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& re
   for (const agent::Image& image : images) co_await blobs.add(context, image);
   Json volumes = Json::array();
   if (types.contains("volume")) volumes = co_await volumes_with_usage(context);
+  const ContainerRows containers = context.containers.list();
+  std::map<std::string, Result<int64_t>> sizes;  // by container
+  for (const auto& row : containers) {
+    if (types.contains("container")) sizes[row->id] = co_await context.access.size(row->id);
+  }
 
   LargeRead read = co_await LargeRead::begin(context);
-  const ContainerRows containers = context.containers.list();
   const model::WallTime now = context.options.now();
   std::string text;
   const auto print = [&] {
@@ -121,6 +125,8 @@ asio::awaitable<Result<Response>> disk_usage(Context& context, const Request& re
     }
     for (const auto& row : types.contains("container") ? containers : ContainerRows()) {
       json["Containers"].push_back(parse_json<Json>(summary_to_json(*row, now)));
+      if (const Result<int64_t>& bytes = sizes.at(row->id))
+        json["Containers"].back()["SizeRw"] = *bytes;
     }
     text = json_line(json);
     return Status();

@@ -235,6 +235,7 @@ asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const std::optional<model::WallTime> until,
                      until_filter(filters, context.options.now()));
   std::vector<std::string> removed;
+  int64_t reclaimed = 0;
   const PlainContainer::Removal gently;
   const std::vector<ContainerRow> rows = context.containers.list();
   for (const ContainerRow& row : rows) {
@@ -242,16 +243,18 @@ asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& r
         !filters.allows_prune(row->labels) || (until && row->created_at >= *until)) {
       continue;
     }
+    const Result<int64_t> bytes = co_await context.access.size(row->id);
     const Status gone = co_await remove_row(context, row, gently);
     if (gone) {
       removed.push_back(row->id);
+      reclaimed += bytes.value_or(0);  // a container that can't be measured is removed all the same
     } else if (gone.error().kind != ErrorKind::conflict &&
                gone.error().kind != ErrorKind::not_found) {
       co_return fail(gone.error().within("container " + row->name));
     }
   }
-  context.events.record_prune("container", 0);
-  const nlohmann::json answer = {{"ContainersDeleted", removed}, {"SpaceReclaimed", 0}};
+  context.events.record_prune("container", static_cast<uint64_t>(reclaimed));
+  const nlohmann::json answer = {{"ContainersDeleted", removed}, {"SpaceReclaimed", reclaimed}};
   co_return Response::json(answer.dump());
 }
 

@@ -175,6 +175,7 @@ class FakeAccess final : public agent::ContainerAccess {
   asio::awaitable<Status> resize(std::string, uint16_t, uint16_t) override {
     co_return fail(not_here());
   }
+  asio::awaitable<Result<int64_t>> size(std::string) override { co_return fail(not_here()); }
   // Every archive is "tar". After it, the path "/throws" throws and "/fails" fails.
   asio::awaitable<Status> copy(std::string, agent::FileCopy wanted) override {
     if (!wanted.sink) co_return fail(not_here());
