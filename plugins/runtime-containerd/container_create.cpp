@@ -8,8 +8,10 @@
 // (strays.hpp). Create waits for both.
 // SPDX-License-Identifier: Apache-2.0
 #include <google/protobuf/empty.pb.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <chrono>
 #include <system_error>
 #include <thread>
@@ -63,6 +65,24 @@ RootLayers layers_of(const snapshots::PrepareSnapshotResponse& snapshot) {
     }
   }
   return layers;
+}
+
+// By /.dockerenv many programs know that they are in a container. It is a file of the writable layer
+// and no mount, because some images remove it.
+void write_dockerenv(const snapshots::PrepareSnapshotResponse& snapshot) {
+  constexpr std::string_view kUpper = "upperdir=";
+  for (const auto& mount : snapshot.mounts()) {
+    std::string layer = mount.type() == "bind" ? mount.source() : "";
+    for (const std::string& option : mount.options()) {
+      if (option.starts_with(kUpper)) layer = option.substr(kUpper.size());
+    }
+    if (layer.empty()) continue;  // a block device
+    if (mknod((layer + "/.dockerenv").c_str(), S_IFREG | 0755, 0) != 0 && errno != EEXIST) {
+      const int error = errno;
+      throw Failure(error == ENOSPC ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL,
+                    "can't create /.dockerenv: " + std::generic_category().message(error));
+    }
+  }
 }
 
 // runc before 1.1.8 gives a tmpfs the mode of the folder that it hides, whatever its options say.
@@ -272,6 +292,7 @@ void Containers::prepare_snapshot(Draft& draft) {
   throw_if_failed(status);
   draft.has_snapshot = true;
   draft.snapshot = started.reply();
+  write_dockerenv(draft.snapshot);
 }
 
 void Containers::populate_mounts(const Draft& draft) {
