@@ -54,10 +54,13 @@ Status validate_generic_reservations(const GenericResources& wanted) {
       return fail(ErrorKind::invalid, "'" + one.kind.substr(0, 100) + "' " + why);
     };
     if (!is_resource_word(one.kind)) return bad("is not a valid kind");
-    if (!one.name.empty()) return bad("can be reserved by number only, not by name");
+    if (!one.name.empty() && !is_resource_word(one.name))
+      return bad("has a unit whose name is not valid");
     if (one.count < 0) return bad("has a negative number");
-    if (std::ranges::count(wanted, one.kind, &GenericResource::kind) > 1)
-      return bad("is there twice");
+    const auto is_same = [&one](const GenericResource& other) {
+      return other.kind == one.kind && other.name == one.name;
+    };
+    if (std::ranges::count_if(wanted, is_same) > 1) return bad("is there twice");
   }
   return {};
 }
@@ -101,6 +104,9 @@ std::optional<GenericResources> GenericClaims::choose(const GenericResources& de
     for (const GenericResource& one : declared) {
       if (one.kind != want.kind) continue;
       has_kind = true;
+      // A unit that is wanted by its name doesn't also count towards a number.
+      const bool is_named = !one.name.empty() && std::ranges::count(wanted, one) > 0;
+      if (want.name.empty() ? is_named : want.name != one.name) continue;
       const int64_t taken = std::min(missing, free_of(one));
       if (taken > 0) given.push_back({one.kind, taken, one.name});
       missing -= taken;

@@ -52,9 +52,11 @@ TEST_CASE("a node's only number of a kind is a count, and any other value is a n
   CHECK_FALSE(model::parse_node_resources({"gpu=a", "gpu=a"}));
 }
 
-TEST_CASE("a service reserves each kind once, and by number") {
+TEST_CASE("a service reserves each number and each named unit once") {
   CHECK(model::validate_generic_reservations({{"gpu", 0}, {"ssd", 2}}));
-  CHECK_FALSE(model::validate_generic_reservations({{"gpu", 1, "a"}}));
+  CHECK(model::validate_generic_reservations({{"gpu", 1}, {"gpu", 1, "a"}}));
+  CHECK_FALSE(model::validate_generic_reservations({{"gpu", 1, "a"}, {"gpu", 1, "a"}}));
+  CHECK_FALSE(model::validate_generic_reservations({{"gpu", 1, "a,b"}}));
   CHECK_FALSE(model::validate_generic_reservations({{"gpu", -1}}));
   CHECK_FALSE(model::validate_generic_reservations({{"gpu", 1}, {"gpu", 1}}));
   CHECK_FALSE(model::validate_generic_reservations({{"", 1}}));
