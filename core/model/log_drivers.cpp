@@ -210,7 +210,7 @@ Status read_log_option(const std::string& driver, const std::string& name, Optio
   const auto* option = std::ranges::find(kLogOptionTable, name, &LogOption::name);
   if (option == std::end(kLogOptionTable) ||
       (!option->drivers.empty() && option->drivers.find(driver) == std::string_view::npos)) {
-    return fail(ErrorKind::invalid, "the log driver " + driver + " has no option '" + name + "'");
+    return fail(ErrorKind::invalid, "unknown log opt '" + name + "' for " + driver + " log driver");
   }
   if (text.size() > kLogOptionBytesMax) {
     return fail(ErrorKind::invalid, name + " must be at most 4096 bytes");
@@ -249,7 +249,8 @@ Result<LogSettings> log_settings(const LogDriver& driver) {
   if (std::find(kLogDrivers.begin(), kLogDrivers.end(), name) == kLogDrivers.end()) {
     std::string all;
     for (const char* known : kLogDrivers) all += (all.empty() ? "" : ", ") + std::string(known);
-    return fail(ErrorKind::invalid, "Name: unknown log driver '" + name + "'; skep has " + all);
+    return fail(ErrorKind::invalid,
+                "Name: logger: no log driver named '" + name + "' is registered; skep has " + all);
   }
   LogSettings settings = defaults_of_driver(name);
   Status good;

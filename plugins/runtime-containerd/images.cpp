@@ -272,9 +272,9 @@ json Images::remove(const json& request) {
       !by_id &&
       std::any_of(tags.begin(), tags.end(), [&](const std::string& tag) { return tag != name; });
   if (by_id && tags.size() > 1 && !request.value("force", false)) {
-    throw Failure(SKEP_E_BUSY, "image " + reference +
-                                   " has several tags: remove them one by one, "
-                                   "or use force");
+    throw Failure(SKEP_E_BUSY,
+                  "conflict: unable to delete " + reference +
+                      " (must be forced) - image is referenced in multiple repositories");
   }
   if (!other_tags && !request.value("force", false)) {
     const auto reply = rpc_.call<containers::ListContainersResponse>(
@@ -286,8 +286,12 @@ json Images::remove(const json& request) {
           std::any_of(known.records.begin(), known.records.end(),
                       [&](const Record& record) { return record.name == container.image(); });
       if (same_id || same_name) {
-        throw Failure(SKEP_E_BUSY,
-                      "image " + reference + " is used by container " + container.id());
+        const std::string why =
+            by_id ? "delete " + reference +
+                        " (must be forced) - image is being used by container " + container.id()
+                  : "remove repository reference \"" + reference + "\" (must force) - container " +
+                        container.id() + " is using its referenced image";
+        throw Failure(SKEP_E_BUSY, "conflict: unable to " + why);
       }
     }
   }

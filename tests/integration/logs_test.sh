@@ -75,7 +75,7 @@ expect yes echo "${flowed:-yes}"
 wait_until 15 expect "" error journal
 
 echo "== the cluster's default"
-expect_match "unknown log driver 'nope'" at 1 swarm update --log-driver nope
+expect_match "no log driver named 'nope'" at 1 swarm update --log-driver nope
 at 1 swarm update --log-driver journald --log-opt tag=default >/dev/null
 docker service create -d --name logs_default --restart-condition none busybox:1.28.3 echo hello >/dev/null 2>&1
 at 1 swarm update --log-driver "" >/dev/null

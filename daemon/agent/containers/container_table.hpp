@@ -22,6 +22,13 @@
 
 namespace skep::agent {
 
+// The refusal to remove a running container, in Docker's words: clients look for them.
+inline Error still_runs(const std::string& name) {
+  return {ErrorKind::conflict, "cannot remove container \"/" + name +
+                                   "\": container is running: "
+                                   "stop the container before removing or force remove"};
+}
+
 class ContainerTable {
  public:
   ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events);

@@ -68,13 +68,10 @@ asio::awaitable<Status> NodeContainers::kill(std::string id, std::string signal)
 asio::awaitable<Status> NodeContainers::remove(std::string id, bool force) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
   const bool runs = row->state == ContainerState::running || row->state == ContainerState::paused;
-  if (runs && !force) {
-    co_return fail(ErrorKind::conflict,
-                   "container " + row->name + " is running: stop it first, or force its removal");
-  }
+  if (runs && !force) co_return fail(still_runs(row->name));
   const Status removed = co_await runtime_.remove(row->id, force);
   if (!removed && removed.error().kind == ErrorKind::precondition) {
-    co_return fail(ErrorKind::conflict, removed.error().message);
+    co_return fail(still_runs(row->name));
   }
   if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
   if (table_.get(row->id)) {

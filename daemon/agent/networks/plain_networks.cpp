@@ -331,24 +331,25 @@ asio::awaitable<Status> TaskNetworks::check_ports(model::TaskId id, ports::Taken
   const bool plain = tasks_.at(id).plain.has_value();
   for (const model::PortConfig& port : ports) {
     if (!plain && !port.address) continue;
+    // Clients look for Docker's words, and then try another port.
+    const auto refusal = [&port](const std::string& why) {
+      return fail(ErrorKind::conflict,
+                  "Bind for " + model::port_text(port.on_node()) + " failed: " + why);
+    };
     if (plain && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
-      co_return fail(ErrorKind::conflict, "port " + model::port_text(port.on_node()) +
-                                              " is already allocated: a service publishes it");
+      co_return refusal("port is already allocated: a service publishes it");
     }
     const model::TaskId holder = cluster_.host_ports().holder_of(port.on_node());
     if (plain && knows(holder) && holder != id) {
       const std::optional<PlainName>& other = tasks_.at(holder).plain;
-      co_return fail(ErrorKind::conflict,
-                     "port " + model::port_text(port.on_node()) + " is already allocated to " +
-                         (other ? "container " + other->name : "task " + holder.str()));
+      co_return refusal("port is already allocated to " +
+                        (other ? "container " + other->name : "task " + holder.str()));
     }
     if (port.address && local_address_for(port.address) != port.address)
       co_return fail(ErrorKind::invalid, port.address.str() + " is not an address of this node");
     for (const model::Ipv4 address : taken[port.on_node()]) {
       if (address && port.address && address != port.address) continue;
-      co_return fail(ErrorKind::conflict,
-                     "port " + model::port_text(port.on_node()) +
-                         " is already allocated: a process on the node has it");
+      co_return refusal("address already in use: a process on the node has it");
     }
   }
   const auto has_address = [](const model::PortConfig& port) { return port.address.bits != 0; };

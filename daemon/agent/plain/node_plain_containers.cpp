@@ -141,8 +141,8 @@ Result<std::string> NodePlainContainers::free_name(std::string name) const {
   if (name.empty() || name.size() > kPlainNameBytesMax || !is_word(name.front()) ||
       !std::ranges::all_of(name, is_allowed)) {
     return fail(ErrorKind::invalid,
-                "a container's name has 1 to 255 letters, digits, '_', '.' or '-', and begins with "
-                "a letter or digit");
+                "Invalid container name (" + name.substr(0, kPlainNameBytesMax) +
+                    "), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, and at most 255 of them");
   }
   std::string holder;
   for (const std::shared_ptr<const Container>& row : context_.node.table.list()) {
@@ -154,8 +154,10 @@ Result<std::string> NodePlainContainers::free_name(std::string name) const {
   }
   if (holder.empty()) return name;
   // Clients look for these words.
-  return fail(ErrorKind::conflict, "Conflict. The container name \"/" + name +
-                                       "\" is already in use by container \"" + holder + "\"");
+  return fail(
+      ErrorKind::conflict,
+      "Conflict. The container name \"/" + name + "\" is already in use by container \"" + holder +
+          "\". You have to remove (or rename) that container to be able to reuse that name.");
 }
 
 }  // namespace skep::agent

@@ -172,7 +172,7 @@ asio::awaitable<Result<PlainContainer::Turn>> PlainContainer::take_turn(bool kil
 asio::awaitable<Result<bool>> PlainContainer::start() {
   SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
   if (node_.table.get(record().id)->state == ContainerState::paused)
-    co_return fail(ErrorKind::conflict, "container " + record().name + " is paused: unpause it");
+    co_return fail(ErrorKind::conflict, "cannot start a paused container, try unpause instead");
   if (has_process()) co_return false;
   SKEP_CO_TRY(co_await start_for_user());
   co_return true;
@@ -207,10 +207,7 @@ asio::awaitable<Status> PlainContainer::remove(Removal how) {
   if (gone_) co_return Status();
   discarded_ = turn && (how.force || record().stage == PlainStage::idle);
   if (!turn) co_return fail(turn.error());
-  if (!discarded_) {
-    co_return fail(ErrorKind::conflict, "container " + record().name +
-                                            " is running: stop it first, or force its removal");
-  }
+  if (!discarded_) co_return fail(still_runs(record().name));
   const Stop at_once{"SIGKILL", model::Nanoseconds(0)};
   SKEP_CO_TRY(co_await halt(at_once));
   if (!how.volumes && !record().spec.auto_remove) stored_.record.anonymous_volumes.clear();

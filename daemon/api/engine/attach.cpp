@@ -53,7 +53,8 @@ asio::awaitable<Result<Response>> attach_container(Context& context, const Reque
   SKEP_CO_TRY(may_enter(request, *container, "attaching to"));
   SKEP_CO_TRY_ASSIGN(const StreamRules rules, attach_rules(request, *container));
   if (container->state == agent::ContainerState::paused) {
-    co_return fail(ErrorKind::conflict, "container " + container->name + " is paused: unpause it");
+    co_return fail(ErrorKind::conflict, "container " + container->name +
+                                            " is paused, unpause the container before attach");
   }
   std::unique_ptr<agent::ExecStreams> streams;
   if (request.query_flag("stream")) {

@@ -54,10 +54,11 @@ asio::awaitable<Result<Response>> create_exec(Context& context, const Request& r
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(agent::ExecConfig config, parse_config(request));
   if (container->state != agent::ContainerState::running) {
-    const std::string state(container_state(*container));
-    const bool may_go_on = state == "paused" || state == "restarting";
-    co_return fail(ErrorKind::conflict,
-                   "container " + container->id + " is " + (may_go_on ? state : "not running"));
+    const std::string_view state = container_state(*container);
+    std::string why = "not running";
+    if (state == "paused") why = "paused, unpause the container before exec";
+    if (state == "restarting") why = "restarting, wait until the container is running";
+    co_return fail(ErrorKind::conflict, "container " + container->id + " is " + why);
   }
   config.container_id = container->id;
   SKEP_CO_TRY(may_exec(context, request, config));
@@ -71,7 +72,7 @@ asio::awaitable<Result<Response>> start(Context& context, const Request& request
   SKEP_CO_TRY_ASSIGN(const docker_json::ExecStart asked,
                      docker_json::parse_exec_start(request.body));
   SKEP_CO_TRY_ASSIGN(const agent::ExecState state, context.containers.exec_inspect(id));
-  if (state.started) co_return fail(ErrorKind::conflict, "exec " + id + " has already run");
+  if (state.started) co_return fail(ErrorKind::conflict, "exec command " + id + " has already run");
   SKEP_CO_TRY(may_exec(context, request, state.config));
   SKEP_CO_TRY_ASSIGN(const DetachKeys keys, DetachKeys::parse(state.config.detach_keys));
   audit(request, "runs in " + state.config.container_id + " " + json_text(Json(state.config.argv)));

@@ -89,7 +89,8 @@ std::string LogFormat::failure(const std::string& message) const {
 Status check_keeps_logs(const agent::Container& container) {
   if (container.log_driver.name != "none") return {};
   return fail(ErrorKind::unimplemented,
-              "container " + container.name + " keeps no logs: its log driver is none");
+              "configured logging driver does not support reading: container " + container.name +
+                  " keeps no logs: its log driver is none");
 }
 
 }  // namespace skep::api

@@ -40,6 +40,7 @@ class Root {
   // `job` is what container_copy.cpp sends. `lock` is kept as long as the root is mounted.
   Root(const json& job, Descriptor lock);
 
+  const std::string& container_id() const { return id_; }
   // Opens `path` with O_PATH and `flags`. Links can't lead out. Returns none, with errno, on failure.
   Descriptor find(const fs::path& path, int flags) const;
   // Opens a folder, and first creates what is missing of it.
@@ -52,10 +53,11 @@ class Root {
   void check_unchanged() const;
 
  private:
-  void enter_process(pid_t pid, const std::string& id);
+  void enter_process(pid_t pid);
   void mount_privately(const json& job);
   void add_mount(const json& wanted);
 
+  std::string id_;
   Descriptor lock_;
   Descriptor root_;
   Descriptor process_;  // a pidfd, unless the container is stopped

@@ -95,23 +95,24 @@ std::string path_of(const Descriptor& file) {
   return "/proc/self/fd/" + std::to_string(file.get());
 }
 
-Root::Root(const json& job, Descriptor lock) : lock_(std::move(lock)) {
+Root::Root(const json& job, Descriptor lock)
+    : id_(job.at("id").get<std::string>()), lock_(std::move(lock)) {
   if (job.contains("root")) {
     mount_privately(job);
   } else {
-    enter_process(job.at("pid").get<pid_t>(), job.at("id").get<std::string>());
+    enter_process(job.at("pid").get<pid_t>());
     lock_.reset();
   }
 }
 
 // The number may belong to another process by now, or be of another PID namespace.
-void Root::enter_process(pid_t pid, const std::string& id) {
+void Root::enter_process(pid_t pid) {
   const std::string folder = "/proc/" + std::to_string(pid);
   process_ = Descriptor(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
   root_ = Descriptor(open((folder + "/root").c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   std::string cgroups;
   std::getline(std::ifstream(folder + "/cgroup"), cgroups, '\0');
-  if (!process_ || !root_ || cgroups.find(id) == std::string::npos) {
+  if (!process_ || !root_ || cgroups.find(id_) == std::string::npos) {
     throw Failure(SKEP_E_BUSY, "the container is stopping: try again");
   }
   check_unchanged();
@@ -217,7 +218,8 @@ Found::Found(const Root& root, const std::string& text)
   if (text == "." || text.ends_with("/.")) name = ".";
   file = root.find(path, path.has_filename() ? O_NOFOLLOW : 0);
   if (!file && errno == ENOENT) {
-    throw Failure(SKEP_E_NOTFOUND, "Could not find the file " + text + " in the container");
+    throw Failure(SKEP_E_NOTFOUND,
+                  "Could not find the file " + text + " in container " + root.container_id());
   }
   if (!file || fstat(file.get(), &about) != 0) throw failed(text);
   if (!root.stores(file)) {

@@ -16,9 +16,10 @@ std::string log_refusal(const std::string& name, const model::Labels& options) {
 }
 
 TEST_CASE("a log driver or an option that skep would not honour is refused") {
-  CHECK(log_refusal("splunk", {}).starts_with("Name: unknown log driver 'splunk'; skep has "));
+  CHECK(log_refusal("splunk", {})
+            .starts_with("Name: logger: no log driver named 'splunk' is registered; skep has "));
   CHECK(log_refusal("", {{"syslog-address", "udp://a"}}) ==
-        "Options: the log driver json-file has no option 'syslog-address'");
+        "Options: unknown log opt 'syslog-address' for json-file log driver");
   CHECK(log_refusal("local", {{"max-size", "much"}}) ==
         "Options: max-size is 'much', which is not a size or number above zero");
   CHECK(log_refusal("", {{"max-buffer-size", "4m"}}) ==
