@@ -417,10 +417,12 @@ bool TaskController::goes_on() const {
 void TaskController::note_health() {
   const std::optional<health::State>& checked = stored_.container.health;
   if (!checked || !goes_on()) return;
-  const std::string failure = health::last_failure(*checked);
+  const bool is_unhealthy = checked->condition == health::Condition::unhealthy;
+  std::string failure = container_.probe_trouble();
+  if (failure.empty() || is_unhealthy) failure = health::last_failure(*checked);
   model::TaskStatus& status = stored_.status;
   const std::string shown = status.error.starts_with(health::kFailureBegins) ? status.error : "";
-  status.unhealthy = checked->condition == health::Condition::unhealthy;
+  status.unhealthy = is_unhealthy;
   if (status.unhealthy) {
     status.error = "unhealthy container: " + failure;
   } else if (failure != shown && base::mono_time() >= next_probe_report_) {

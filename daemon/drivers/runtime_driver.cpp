@@ -67,6 +67,10 @@ int64_t read_container_size(const json& document) {
   constexpr int64_t kBytesMax = int64_t{1} << 48;  // so that sums can't overflow
   return std::clamp(document.value("size_bytes", int64_t{0}), int64_t{0}, kBytesMax);
 }
+int64_t read_process_count(const json& document) {
+  const json& all = document.at("stats");
+  return all.empty() ? 0 : all.at(0).at("pids").get<int64_t>();
+}
 int64_t read_exit_code(const json& document) {
   return document.at("exit_code").get<int64_t>();
 }
@@ -159,6 +163,12 @@ asio::awaitable<Result<int64_t>> RuntimeDriver::size(std::string id) {
 
 asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {
   return ask(*plugin_, RUNTIME_CALL(list), {}, "{}", CallOptions(), &container_states);
+}
+
+asio::awaitable<Result<int64_t>> RuntimeDriver::process_count(std::string id) {
+  const json request = {{"ids", json::array({id})}};
+  return ask(*plugin_, RUNTIME_CALL(stats), {}, to_text(request), CallOptions(),
+             &read_process_count);
 }
 
 asio::awaitable<Status> RuntimeDriver::release(std::string id) {

@@ -215,6 +215,8 @@ class RuntimeDriver {
   // The bytes of the files that it has written, or 0 if the driver can't measure them.
   virtual Reply<int64_t> size(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
+  // Its processes and threads, or 0 if the driver has no number for it.
+  virtual Reply<int64_t> process_count(std::string id);
   // Frees what the ended process of a container holds. Without keep_files its exit stays known.
   virtual Reply<void> release(std::string id);
   virtual Reply<void> pause(std::string id, bool paused);

@@ -30,4 +30,4 @@ expect_match '"Outdated":true' rows <"$lines"
 expect 1 grep -c '"Reset"' "$lines"
 
 kill -KILL "$(playground pids 2 | sed -n 's/^containerd //p')"
-wait_until 30 expect_match "nodes +warning +${node}2 has a driver that doesn't work" status
+wait_until 30 expect_match "nodes +warning +${node}2 (has a driver that doesn't work|takes no new tasks)" status

@@ -18,6 +18,7 @@
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -25,6 +26,8 @@ namespace {
 
 // For a killed probe. containerd waits 2 s for the output of its children.
 constexpr std::chrono::seconds kKillWaitMax{3};
+// A runtime that takes longer for a simple question is slow itself.
+constexpr std::chrono::seconds kPromptAnswerMax{1};
 
 }  // namespace
 
@@ -52,16 +55,43 @@ Prober::Prober(const asio::any_io_executor& loop, drivers::RuntimeDriver& runtim
   request_.stdout_fifo = request_.stderr_fifo = path;
 }
 
-asio::awaitable<Result<health::Probe>> Prober::probe(model::Nanoseconds timeout) {
-  if (std::exchange(outcome_unknown_, true)) co_await kill_probe();
-  read_output();  // what the children of an earlier probe wrote
-  output_.clear();
-  health::Probe probe{.began_at = options_.clock(), .exit_code = health::kNoExitCode};
+asio::awaitable<Result<std::optional<std::string>>> Prober::start(int64_t pids_max) {
+  using Reason = std::optional<std::string>;
+  if (pids_max > 0) {
+    // The kernel lets the runtime add a process beyond the limit, so the command could pass.
+    // Without a number, the start shows what is wrong.
+    const Result<int64_t> count = co_await runtime_.process_count(request_.id);
+    if (count.value_or(0) >= pids_max)
+      co_return Reason("the container is at its limit of " + std::to_string(pids_max) +
+                       " processes");
+  }
   const Status made = co_await runtime_.exec_create(request_);
   if (!made && made.error().kind == ErrorKind::not_found) co_return fail(made.error());
   Result<int64_t> pid = made.map([] { return int64_t{0}; });
   if (made) pid = co_await runtime_.exec_start(request_.id, request_.exec_id);
-  if (pid) {
+  // A start that hangs holds up the next create too.
+  start_hangs_ = !pid && pid.error().kind == ErrorKind::deadline && (made || start_hangs_);
+  if (pid) co_return Reason();
+  if (start_hangs_) {
+    // If the runtime answers other calls, the container is starved of memory or of processor time.
+    const base::MonoTime asked_at = base::mono_time();
+    SKEP_CO_TRY(co_await runtime_.process_count(request_.id));
+    if (base::mono_time() - asked_at > kPromptAnswerMax) co_return fail(pid.error());
+    co_return Reason("the container didn't start a process in time");
+  }
+  const ErrorKind kind = pid.error().kind;
+  if (is_temporary(kind) || kind == ErrorKind::precondition || kind == ErrorKind::exhausted)
+    co_return fail(pid.error());
+  co_return Reason(pid.error().message);
+}
+
+asio::awaitable<Result<health::Probe>> Prober::probe(model::Nanoseconds timeout, int64_t pids_max) {
+  if (std::exchange(outcome_unknown_, true)) co_await kill_probe();
+  read_output();  // what the children of an earlier probe wrote
+  output_.clear();
+  health::Probe probe{.began_at = options_.clock(), .exit_code = health::kNoExitCode};
+  SKEP_CO_TRY_ASSIGN(const std::optional<std::string> not_started, co_await start(pids_max));
+  if (!not_started) {
     SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> exit_code, co_await await_exit(timeout));
     if (!exit_code) {
       co_await kill_probe();
@@ -70,10 +100,8 @@ asio::awaitable<Result<health::Probe>> Prober::probe(model::Nanoseconds timeout)
     }
     probe.exit_code = exit_code.value_or(health::kNoExitCode);
     probe.output += output_;
-  } else if (is_temporary(pid.error().kind) || pid.error().kind == ErrorKind::precondition) {
-    co_return fail(pid.error());
   } else {
-    probe.output = std::string(health::kFailureBegins) + "can't start: " + pid.error().message;
+    probe.output = std::string(health::kFailureBegins) + "can't start: " + *not_started;
   }
   probe.ended_at = options_.clock();
   outcome_unknown_ = probe.exit_code == health::kNoExitCode;

@@ -28,13 +28,16 @@ class Prober {
   Prober(const boost::asio::any_io_executor& loop, drivers::RuntimeDriver& runtime,
          const AgentOptions& options, const std::string& container, std::vector<std::string> argv);
 
-  // A command that can't start is a failed probe. Errors: the runtime is unavailable, or the
-  // container doesn't run; neither says anything about its health.
-  boost::asio::awaitable<Result<health::Probe>> probe(model::Nanoseconds timeout);
+  // A command that can't start for a reason inside the container is a failed probe. `pids_max` is the
+  // container's limit; 0 or less: none. Errors: the runtime is unavailable, the node's disk is full, or the
+  // container doesn't run; none of them says anything about its health.
+  boost::asio::awaitable<Result<health::Probe>> probe(model::Nanoseconds timeout, int64_t pids_max);
   // Ends a probe that an earlier Prober may have left. Call it before the first probe.
   boost::asio::awaitable<void> kill_probe();
 
  private:
+  // Returns why the container can't start the command, or nullopt if it has. Errors: as probe().
+  boost::asio::awaitable<Result<std::optional<std::string>>> start(int64_t pids_max);
   // Returns the exit code, or nullopt at the limit. Errors: the runtime's.
   boost::asio::awaitable<Result<std::optional<int64_t>>> await_exit(model::Nanoseconds limit);
   boost::asio::awaitable<void> read_for(model::Nanoseconds time);
@@ -46,6 +49,7 @@ class Prober {
   drivers::ExecRequest request_;
   boost::asio::posix::stream_descriptor fifo_;
   std::string output_;
+  bool start_hangs_ = false;      // each try since a start that hung has run out of time
   bool outcome_unknown_ = false;  // of the last probe, which may still run
 };
 

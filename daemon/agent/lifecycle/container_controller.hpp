@@ -69,6 +69,7 @@ class ContainerController {
   const StoredContainer& stored() const { return shared_.stored; }
   const std::optional<ProcessExit>& exit() const { return exit_; }
   std::optional<bool> binds_files_only() const { return shared_.binds_files_only; }
+  const std::string& probe_trouble() const { return shared_.probe_trouble; }
   // Whether its owner wants it to run, now or later.
   bool is_wanted() const { return shared_.owner.intent() == ContainerOwner::Intent::run; }
   // Whether it may exist although users can't see it: it was never fully prepared, or they have

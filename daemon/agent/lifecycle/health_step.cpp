@@ -2,7 +2,8 @@
 //
 // The decision is made once, when the container is prepared, so an upgrade of skepd never begins to
 // check a container that runs. A probe without a result, as during an outage of the runtime, doesn't
-// count. After a restart of skepd, probes go on with the stored state and the container's real age.
+// count, but is reported.
+// After a restart of skepd, probes go on with the stored state and the container's real age.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
@@ -52,6 +53,15 @@ void set_health(StepContext& container, std::optional<health::State> state) {
   if (const auto row = table.get(container.config.id); row && state && !same_condition) {
     table.publish(*row, "health_status: " + std::string(condition_name(state->condition)), {});
   }
+  container.changed.notify();
+}
+
+void note_no_result(StepContext& container, const Error& error) {
+  // The container has just ended, or is paused.
+  if (error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found) return;
+  const std::string text = std::string(health::kFailureBegins) + "has no result: " + error.message;
+  if (std::exchange(container.probe_trouble, text).empty())
+    base::log_warning("agent", container.config.name + ": " + text);
   container.changed.notify();
 }
 
@@ -122,14 +132,17 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
       last = base::mono_time();
       continue;
     }
-    Result<health::Probe> probe = co_await prober.probe(check.timeout);
+    const auto row = node.table.get(container.config.id);  // `docker update` changes its limits
+    const int64_t pids_max = row && row->limits ? row->limits->pids : 0;
+    Result<health::Probe> probe = co_await prober.probe(check.timeout, pids_max);
     last = base::mono_time();
     if (is_paused()) continue;  // the probe was frozen too
     if (probe) {
+      container.probe_trouble.clear();
       hide_secrets(container, &probe->output);
       set_health(container, health::after_probe(check, state, std::move(*probe), age));
     } else {
-      base::log_debug("agent", container.config.name + " isn't probed: " + probe.error().message);
+      note_no_result(container, probe.error());
     }
   }
 }

@@ -99,6 +99,10 @@ TEST_CASE_METHOD(CheckedNode, "a health check that can't start or end fails its 
     own.test = {"CMD", "missing"};
     reason = "can't start: missing: executable file not found in $PATH";
   }
+  SECTION("its start hangs, although the runtime answers") {
+    runtime.exec_start_outcome = fail(ErrorKind::deadline, "too late");
+    reason = "can't start: the container didn't start a process in time";
+  }
   SECTION("it hangs") {
     own.timeout = 10ms;
     own.retries = 1;
@@ -121,6 +125,17 @@ TEST_CASE_METHOD(CheckedNode, "a probe that the runtime can't run doesn't count"
   await_probes(1);
   CHECK(status().state == TaskState::running);
   CHECK_FALSE(status().unhealthy);
+}
+
+TEST_CASE_METHOD(CheckedNode, "a silent runtime or a full disk is reported, and fails no check") {
+  own.retries = 1;
+  run();
+  runtime.processes = fail(ErrorKind::deadline, "the reason");
+  runtime.exec_start_outcome =
+      fail(GENERATE(ErrorKind::deadline, ErrorKind::exhausted), "the reason");
+  await_probes(2);
+  CHECK(status().error == "the health check has no result: the reason");
+  CHECK(shown().value().condition == Condition::healthy);
 }
 
 TEST_CASE_METHOD(CheckedNode,

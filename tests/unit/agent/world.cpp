@@ -193,6 +193,7 @@ Reply<void> FakeRuntime::exec_create(drivers::ExecRequest request) {
 Reply<int64_t> FakeRuntime::exec_start(std::string, std::string exec_id) {
   SKEP_CO_TRY(hindered("exec_start"));
   ++exec_starts;
+  if (!exec_start_outcome) co_return fail(exec_start_outcome.error());
   if (execs_hang) hung_execs.insert(exec_id);
   if (exec_.argv.front() == "missing") {
     co_return fail(ErrorKind::not_found, "missing: executable file not found in $PATH");

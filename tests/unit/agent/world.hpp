@@ -44,6 +44,7 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   Reply<void> stop(std::string id, std::string signal, int64_t grace_ms) override;
   Reply<void> signal(std::string id, std::string signal) override;
   Reply<void> remove(std::string id, bool force) override;
+  Reply<int64_t> process_count(std::string) override { co_return processes; }
   Reply<void> release(std::string id) override;
   Reply<drivers::ContainerState> inspect(std::string id) override;
   Reply<std::vector<drivers::ContainerState>> list() override;
@@ -78,7 +79,9 @@ class FakeRuntime final : public drivers::RuntimeDriver {
   int exec_file = -1;  // what the process writes to, when `exec_keeps_running`; the test closes it
   bool exec_keeps_running = false;
   int64_t exec_exit = 0;
-  bool execs_hang = false;  // those started from now on, until they are killed
+  bool execs_hang = false;        // those started from now on, until they are killed
+  Result<int64_t> processes = 1;  // of every container
+  Status exec_start_outcome;
   int exec_starts = 0;
   std::set<std::string> hung_execs;
   bool stop_hangs = false;
