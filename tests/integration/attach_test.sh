@@ -43,7 +43,7 @@ for step in stop start; do
   expect '' diff -r --no-dereference "$scratch/in" "$scratch/$step"
   expect text eval 'docker cp -L box:/tmp/in/link - | tar -xO'
 done
-expect_match 'Could not find the file /none' docker cp box:/none "$scratch"
+expect_match 'Could not find the file /none in container' docker cp box:/none "$scratch"
 
 python3 "$tree/tests/integration/attach.py" "${DOCKER_HOST#unix://}" $image
 quiet rm -f box reader
