@@ -26,7 +26,7 @@ endfunction()
 skep_fuzzer(frame frame_fuzz.cpp
   FILES core/raft/codec/message_codec.cpp daemon/transport/frame_reader.cpp daemon/transport/bounded_message.cpp
     daemon/transport/address.cpp daemon/transport/topic_pages.cpp daemon/agent/session/assignment_state.cpp
-  LINK skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
+  LINK skep_pki skep_rpc_proto skep_raft_proto skep_raft skep_codec skep_model)
 # Inspection of a plugin file before it is loaded.
 skep_fuzzer(note note_fuzz.cpp
   FILES sdk/host/checked_file.cpp sdk/host/elf_facts.cpp sdk/host/note.cpp

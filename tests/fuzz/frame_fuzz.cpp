@@ -15,6 +15,7 @@
 #include "daemon/transport/bounded_message.hpp"
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "daemon/transport/pki.hpp"
 
 using namespace skep;
 
@@ -46,6 +47,14 @@ void read_payload(const std::string& payload) {
   rpc::IssueCertificateRequest issue;
   (void)issue.ParseFromString(payload);
   (void)raft::decode_message(payload);
+}
+
+void read_signing_request(std::string_view der) {
+  if (!der.starts_with('\x30')) return;  // OpenSSL is slow, and it refuses all but a sequence
+  const model::WallTime now{1'700'000'000'000'000'000};
+  static const transport::KeyAndCertificate root = transport::make_root().value();
+  (void)transport::sign_request(root, transport::to_pem("CERTIFICATE REQUEST", der).value(), {},
+                                now);
 }
 
 void read_frame(const rpc::Frame& frame) {
@@ -83,6 +92,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     }
   }
   read_payload(std::string(bytes));
+  read_signing_request(bytes);
   (void)transport::parse_host_port(bytes);
   return 0;
 }
