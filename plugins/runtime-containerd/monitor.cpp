@@ -31,7 +31,7 @@ constexpr int kPauseMinMs = 100;
 constexpr int kPauseMaxMs = 2'000;
 constexpr int kProofIntervalMs = 30;
 constexpr int kProofAttemptsMax = 200;  // 6 s, then the attempt counts as broken
-constexpr int kPingPauseMs = 2'000;
+constexpr int kPingPauseMs = 10'000;
 constexpr int kPingTimeoutMs = 10'000;
 constexpr size_t kRememberedDeletedMax = 1024;
 
