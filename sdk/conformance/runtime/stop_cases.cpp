@@ -137,6 +137,14 @@ Status runs_again(Run& run) {
     SKEP_TRY(ended_with(run, *driver, id, runs));
     SKEP_TRY(run.ok(driver->call(runtime("release"), {{"id", id}})));
   }
+  SKEP_TRY(remove_container(run, *driver, id));
+  request.erase("keep_files");
+  SKEP_TRY(run.ok(driver->call(runtime("create"), request)));
+  SKEP_TRY(run.ok(driver->call(runtime("start"), {{"id", id}})));
+  SKEP_TRY(ended_with(run, *driver, id, 1));
+  for (int i = 0; i < 2; ++i) SKEP_TRY(run.ok(driver->call(runtime("release"), {{"id", id}})));
+  SKEP_TRY(run.that(cgroups_of(run, id).empty(), "no cgroup after release", "it has one"));
+  SKEP_TRY(ended_with(run, *driver, id, 1));
   return remove_container(run, *driver, id);
 }
 
@@ -195,7 +203,7 @@ std::vector<Case> runtime_stop_cases() {
        {remove},
        remove_running},
       {"runtime.release.again",
-       "a container with keep_files runs again, with its files",
+       "a container with keep_files runs again, with its files; any other keeps its exit",
        {Rule{"runtime.h release", "the container and its files stay"}},
        runs_again},
       {"runtime.pause.stop",
