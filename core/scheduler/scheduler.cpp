@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"
@@ -60,11 +61,11 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
   return Refusals().passes(demand, {load, siblings.size()});
 }
 
-// A task of a removed service that still has one of the task's shared volumes on the node, or null.
+// A task of a removed service that still has one of the task's local volumes on the node, or null.
 // It may be the same database under its former name, and still be saving.
 store::Row<Task> removed_sharer(const store::View& view, const Task& task, model::NodeId node) {
   store::Row<Task> found;
-  for (const std::string& volume : volumes_shared_by(view, task)) {
+  for (const std::string& volume : model::shareable_volumes(*view.spec_of(task))) {
     view.each_task_of_node(node, [&](const store::Row<Task>& other) {
       if (!other->ended() && !view.service(other->service) &&
           store::mounts_volume(view, *other, volume))

@@ -11,7 +11,7 @@ IDLE = {"image": BUSYBOX, "command": "sleep 600", "stop_signal": "KILL"}
 
 
 def deploy(manager, stack, services, volumes=()):
-    manager.skep("stack deploy -d -c -", stack, input=json.dumps({"services": services, "volumes": dict.fromkeys(volumes)}))
+    manager.skep("stack deploy -d --prune -c -", stack, input=json.dumps({"services": services, "volumes": dict.fromkeys(volumes)}))
 
 
 def running(manager, service, count=1, other_than=()):
@@ -34,13 +34,14 @@ def test_replicas_of_a_swarm_file_have_a_folder_each(cluster):
         assert manager.docker("exec", container(task), "sh", "-c", f"touch /data/{task['ID']}; ls /data") == task["ID"]
 
 
-def test_a_renamed_service_of_a_swarm_file_finds_its_volume(cluster):
+def test_a_renamed_service_of_a_swarm_file_takes_over_its_volume(cluster):
     manager = cluster[1]
-    service = {**IDLE, "volumes": ["data:/data"], "deploy": {"mode": "replicated"}}
-    deploy(manager, "shop", {"old": service}, ["data"])
-    [old] = running(manager, "shop_old")
-    deploy(manager, "shop", {"new": service}, ["data"])  # the old service still runs, so its node is the busiest
-    assert running(manager, "shop_new")[0]["NodeID"] == old["NodeID"]
+    service = {"image": BUSYBOX, "volumes": ["data:/data"], "deploy": {"mode": "replicated"}}
+    saves_slowly = ["sh", "-c", "trap 'sleep 2; echo saved >/data/a; exit' TERM; echo ready; sleep 600 & wait"]
+    deploy(manager, "shop", {"old": {**service, "command": saves_slowly}}, ["data"])
+    eventually(lambda: manager.docker("service logs --raw shop_old"), "ready")
+    deploy(manager, "shop", {"new": {**service, **IDLE, "command": "sh -c 'cat /data/a 2>&1; sleep 600'"}}, ["data"])
+    assert eventually(lambda: manager.docker("service logs --raw shop_new")) == "saved"
 
 
 def test_anonymous_volumes_outlive_a_crash_an_update_and_a_move(cluster):
