@@ -46,7 +46,10 @@ std::optional<Record> Records::find(const std::string& volume) const {
   try {
     return sdk::json::parse(file).get<Record>();
   } catch (const sdk::json::exception&) {
-    throw sdk::Failure(SKEP_E_INTERNAL, path.string() + " is damaged");
+    throw sdk::Failure(SKEP_E_INTERNAL,
+                       path.string() +
+                           " is damaged: run `volume rm --force`, which then leaves the data at "
+                           "the plugin, and create the volume again");
   }
 }
 
