@@ -6,8 +6,11 @@
 #include <memory>
 #include <utility>
 
+#include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/manager/consensus/recovery.hpp"
 #include "daemon/membership/spare_file.hpp"
+#include "daemon/storage/sqlite_log_store.hpp"
 
 namespace skep::membership {
 namespace {
@@ -52,6 +55,19 @@ Status Keyring::save_credentials(const transport::NodeCredentials& credentials) 
   return saved;
 }
 
+Result<transport::NodeCredentials> Keyring::reissue_credentials(const LockKey& key) const {
+  const std::string log_path = storage::folder_of(log_key_path_) + "/raft.db";
+  SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(log_path));
+  if (key) SKEP_TRY(log->unlock(*key));
+  SKEP_TRY_ASSIGN(transport::NodeCredentials fresh,
+                  manager::credentials_from_log(*log, base::wall_now()));
+  Keyring with_key = *this;
+  with_key.set_key(key);
+  SKEP_TRY(with_key.save_credentials(fresh));
+  base::log_warning("node", "this manager has replaced its lost certificate from its raft log");
+  return fresh;
+}
+
 void Keyring::remove_credentials() const {
   each_pki_file(pki_dir_, remove_spare);
   const Status removed = transport::remove_credentials(pki_dir_);
@@ -77,6 +93,7 @@ Result<transport::NodeCredentials> Keyring::unseal(const StoredCredentials& stor
   }
   if (const auto* plain = std::get_if<transport::NodeCredentials>(&stored)) return *plain;
   const auto& sealed = std::get<transport::SealedCredentials>(stored);
+  if (sealed.sealed_keys.empty()) return reissue_credentials(key);
   for (const std::string& wrapped : sealed.sealed_keys) {
     Result<std::string> key_pem = storage::unwrap(key, wrapped);
     if (!key_pem) continue;

@@ -30,19 +30,23 @@ class Keyring {
   // Replaces all keys. The next save_credentials() writes the change to disk.
   void set_key(const LockKey& key) { keys_ = {key}; }
 
-  // The folder of the credentials. Without it the node is in no cluster.
+  // The folder of the credentials.
   const std::string& folder() const { return pki_dir_; }
   // nullopt: the node is not in a cluster.
   Result<std::optional<StoredCredentials>> load_credentials() const;
   // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
   Status save_credentials(const transport::NodeCredentials& credentials) const;
+  // Replaces a manager's lost credentials with new ones from its raft log, which `key` opens and
+  // which must not be in use. Errors: those of manager::credentials_from_log(), and the disk's.
+  Result<transport::NodeCredentials> reissue_credentials(const LockKey& key) const;
   // Logs a failure.
   void remove_credentials() const;
 
   // Whether raft.key exists, and whether it needs an unlock key.
   bool has_log_key() const { return std::filesystem::exists(log_key_path_); }
   bool log_is_locked() const;
-  // Changes nothing. Errors: invalid, unless `key` opens both the raft log and the TLS key.
+  // Blank sealed credentials stand for lost ones, which it reissues. Otherwise it changes nothing.
+  // Errors: invalid, unless `key` opens both the raft log and the TLS key.
   Result<transport::NodeCredentials> unseal(const StoredCredentials& stored,
                                             const storage::UnlockKey& key) const;
 

@@ -27,21 +27,40 @@ constexpr std::chrono::seconds kLeaveGroupWait{15};
 constexpr std::chrono::milliseconds kGroupPoll{100};
 constexpr std::chrono::seconds kFindWait{5};
 
-// For a file of the membership that its spare couldn't replace.
-tl::unexpected<Error> lost_membership(const std::string& why, const Keyring& keyring) {
-  return fail(
-      ErrorKind::internal,
-      why + "; put the file back from a backup, or take this node out of its cluster with `rm -r " +
-          keyring.folder() +
-          "` and join again after `node rm` (named volumes and plain containers stay; the only "
-          "manager needs `skep "
-          "snapshot restore`)");
+// nullopt: the node is in no cluster. A usable raft log is never given up for lost credentials.
+Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyring,
+                                                            const AddressBook& book) {
+  Result<std::optional<StoredCredentials>> loaded = keyring.load_credentials();
+  // A log without credentials and addresses is what an interrupted init or leave has left.
+  const bool lost = !loaded || (!*loaded && std::filesystem::exists(book.path()));
+  if (lost && keyring.log_is_locked()) return StoredCredentials(transport::SealedCredentials());
+  if (lost && keyring.has_log_key()) {
+    Result<transport::NodeCredentials> fresh = keyring.reissue_credentials(std::nullopt);
+    if (fresh) return StoredCredentials(std::move(*fresh));
+    const Error why = fresh.error().within("replacing this manager's lost certificate");
+    if (why.kind != ErrorKind::internal && why.kind != ErrorKind::precondition) return fail(why);
+    base::log_error("node", why.message);
+  }
+  if (loaded) return loaded;
+  return fail(ErrorKind::internal, loaded.error().message +
+                                       "; take this node out of its cluster with `rm -r " +
+                                       keyring.folder() +
+                                       "`, and join again after `node rm` on a manager: named "
+                                       "volumes and plain containers stay");
 }
 
-Result<MembershipFile> stored_addresses(const AddressBook& book, const Keyring& keyring) {
+// The managers send the rest of the file once they are reached.
+tl::unexpected<Error> lost_addresses(const std::string& why) {
+  return fail(ErrorKind::internal,
+              why +
+                  R"(; write `{"managers":[{"address":"MANAGER_IP:2377"}]}` into it on a worker, )"
+                  R"(or `{"listen":"0.0.0.0:2377","advertise":"OWN_IP:2377"}` on a manager)");
+}
+
+Result<MembershipFile> stored_addresses(const AddressBook& book) {
   Result<std::optional<MembershipFile>> read = book.read();
-  if (!read) return lost_membership(read.error().message, keyring);
-  if (!*read) return lost_membership(book.path() + " is missing", keyring);
+  if (!read) return lost_addresses(read.error().message);
+  if (!*read) return lost_addresses(book.path() + " is missing");
   return std::move(**read);
 }
 
@@ -70,9 +89,8 @@ Lifecycle::Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addr
       session_(session) {}
 
 asio::awaitable<Status> Lifecycle::load() {
-  Result<std::optional<StoredCredentials>> loaded = keyring_.load_credentials();
-  if (!loaded) co_return lost_membership(loaded.error().message, keyring_);
-  std::optional<StoredCredentials>& stored = *loaded;
+  SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored,
+                     stored_credentials(keyring_, addresses_));
   if (!stored) {
     // An interrupted leave may have left orphaned tasks.
     host_.agent().assign_nothing();
@@ -85,7 +103,7 @@ asio::awaitable<Status> Lifecycle::load() {
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
   // Only for status reporting. Code that needs the addresses reloads them.
-  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_, keyring_));
+  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_));
   addresses_.set(std::move(addresses));
   state_.become_locked(std::move(*stored));
   base::log_warning("node", "this manager is locked: it waits for \"swarm unlock\"");
@@ -93,13 +111,16 @@ asio::awaitable<Status> Lifecycle::load() {
 }
 
 asio::awaitable<Status> Lifecycle::resume(transport::NodeCredentials credentials) {
-  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_, keyring_));
+  SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_));
   addresses_.set(std::move(addresses));
   addresses_.follow();
   addresses_.note();
   const bool is_manager = credentials.identity.role == model::NodeRole::manager;
-  if (!is_manager && addresses_.get().managers.empty()) {
-    co_return lost_membership(addresses_.path() + " names no manager", keyring_);
+  if (addresses_.get().managers.empty()) {
+    const std::string& own = addresses_.get().advertise_address;
+    if (!is_manager || own.empty())
+      co_return lost_addresses(addresses_.path() + " names no manager");
+    addresses_.set_managers({{credentials.identity.node, own}});
   }
   const bool knows_others =
       std::any_of(addresses_.get().managers.begin(), addresses_.get().managers.end(),

@@ -32,8 +32,12 @@ def files(node, patterns):
 
 
 @contextlib.contextmanager
-def stopped(node):
-    node.stop_skepd()
+def stopped(node, gracefully=True):
+    """A graceful stop keeps the node's lease, but takes seconds while no manager answers."""
+    if gracefully:
+        node.stop_skepd()
+    else:
+        node.playground("kill")
     yield node.folder / "data"
     node.playground("start")
 
@@ -57,8 +61,12 @@ def check_unharmed(node, before):
     assert belongings(node) == before
 
 
-def named_command(message):
-    return re.search("`(.*?)`", message)[1]
+def quoted_in(message):
+    return re.findall("`(.*?)`", message)
+
+
+def refusal_to_start(node):
+    return node.playground("start", fails="skepd ended at once").rpartition("skepd: ")[2]
 
 
 @pytest.fixture(scope="module")
@@ -116,14 +124,41 @@ def test_a_container_without_any_record_keeps_its_files(pair):
     assert (data / "logs" / record.name).exists()
 
 
+def test_a_node_without_addresses_is_told_what_to_write(pair):
+    for node, choice in ((pair[2], 0), (pair[1], 1)):
+        before = belongings(node)
+        with stopped(node) as data:
+            for path in files(node, ["membership.json*"]):
+                DAMAGES["half"](path)
+            text = quoted_in(refusal_to_start(node))[choice]
+            (data / "membership.json").write_text(re.sub(r"\w+_IP", pair[1].address, text))
+        check_unharmed(node, before)
+    eventually(lambda: pair[1].skep("net check"))
+
+
+@pytest.mark.parametrize("locked, damage", [(True, "half"), (False, "missing")])
+def test_a_manager_replaces_its_lost_certificates_from_its_log(pair, locked, damage):
+    manager = pair[1]
+    key = re.search(r"SWMKEY\S+", manager.docker(f"swarm update --autolock={locked}"))
+    before = belongings(manager)
+    with stopped(manager) as data:
+        for path in files(manager, ["pki/*"]):
+            DAMAGES[damage](path)
+    if locked:
+        manager.docker("swarm unlock", input=key[0])
+    check_unharmed(manager, before)
+    eventually(lambda: manager.skep("net check"))
+    assert ("BEGIN PRIVATE KEY" in (data / "pki/node.pem.spare").read_text()) != locked
+
+
 def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair):
     manager = pair[1]
     before = belongings(manager)
     with stopped(manager) as data:
         (data / "raft.db-wal").unlink()
     message = manager.docker("service ls", fails="the latest writes may be lost")
-    with stopped(manager):
-        manager.shell(named_command(message))
+    with stopped(manager, gracefully=False):
+        manager.shell(quoted_in(message)[0])
     check_unharmed(manager, before)
 
 
@@ -137,7 +172,7 @@ def test_a_manager_with_a_damaged_log_keeps_its_containers_and_returns_from_a_sn
     (tmp_path / "raft.db-wal").write_bytes(b"\0")  # its pages could replace the lost ones
     for damaged in ("raft.db", "raft.key"):
         for damage in DAMAGES.values():
-            with stopped(manager):
+            with stopped(manager, gracefully=False):
                 for name in RAFT_LOG:
                     shutil.copy(tmp_path / name, data)
                 damage(data / damaged)
@@ -153,8 +188,7 @@ def test_a_worker_that_has_lost_its_key_and_the_spare_is_told_how_to_join_again(
     with stopped(worker):
         for path in files(worker, ["pki/node.pem*"]):
             DAMAGES["empty"](path)
-        worker.playground("start", fails="skepd")
-        worker.shell(named_command((worker.folder / "skepd.log").read_text().rpartition("skepd: ")[2]))
+        worker.shell(quoted_in(refusal_to_start(worker))[0])
     manager.docker("node rm --force", worker.name)
     worker.docker("swarm join --token", manager.docker("swarm join-token -q worker"), manager.address)
     assert worker.docker(f"run --rm -v kept:/data {BUSYBOX} cat /data/file") == "rows"

@@ -99,6 +99,17 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   return generation;
 }
 
+Result<transport::NodeCredentials> credentials_from_log(storage::LogStore& log,
+                                                        model::WallTime now) {
+  SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
+  if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
+  SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded));
+  const store::Row<model::Node> self = held.node(loaded->identity.node);
+  if (!self || self->spec.role != model::NodeRole::manager)
+    return fail(ErrorKind::precondition, "the raft log doesn't list this node as a manager");
+  return credentials_of(*held.cluster(), self->id, now);
+}
+
 Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archive& archive,
                                     const Survivor& survivor, model::WallTime now,
                                     uint64_t random) {

@@ -29,6 +29,11 @@ struct Survivor {
 Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Survivor& survivor,
                                             model::WallTime now, uint64_t random);
 
+// New credentials for the log's own node, signed with the root key in the log. Changes nothing.
+// Errors: precondition if the log doesn't list that node as a manager; otherwise disk errors.
+Result<transport::NodeCredentials> credentials_from_log(storage::LogStore& log,
+                                                        model::WallTime now);
+
 struct RestoredGroup {
   transport::NodeCredentials credentials;
   std::optional<storage::UnlockKey> unlock_key;  // the log's key, if the swarm is locked
