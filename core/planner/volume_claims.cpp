@@ -18,6 +18,10 @@ using model::Task;
 using model::TaskState;
 using model::VolumeClaim;
 
+// A slot with more volumes may have to wait for a later turn. A thousand tasks that start together
+// with 256 volumes each would otherwise make a decision that is too large to commit.
+constexpr size_t kUrgentVolumesMax = 16;
+
 // A node may report a short task's end without ever having reported its start.
 bool has_started(const Task& task) {
   return task.status.state >= TaskState::starting && task.status.state <= TaskState::failed;
@@ -51,6 +55,24 @@ void update_claim(store::Draft& draft, const std::string& volume,
   draft.put(std::move(claim));
 }
 
+// Returns the number of volumes that it has looked at.
+size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot slot) {
+  std::map<std::string, std::vector<store::Row<Task>>> users;
+  draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
+    const bool runs = task->desired == TaskState::running;
+    if (!has_started(*task) || (!runs && task->ended())) return;
+    for (const std::string& volume : store::slot_volumes(draft, *task)) {
+      if (runs) {
+        users[volume].insert(users[volume].begin(), task);
+      } else if (!draft.get(model::claim_id(*task, volume))) {
+        users[volume].push_back(task);  // it was stopped before its start was reported
+      }
+    }
+  });
+  for (const auto& [volume, tasks] : users) update_claim(draft, volume, tasks);
+  return users.size();
+}
+
 bool is_used(const store::View& view, const VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   if (!service) return false;
@@ -74,7 +96,7 @@ void VolumeClaims::load_task(const store::View& view, const store::Row<Task>& ta
   for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
     const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
     if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty())
-      inherited_.defer({task->service, task->slot});
+      budgeted_.defer({task->service, task->slot});
   }
 }
 
@@ -89,32 +111,23 @@ void VolumeClaims::follow(const store::View& view, const store::RowChange& chang
 void VolumeClaims::follow_task(const store::View& view, const Task& task) {
   if (task.status.state < TaskState::starting) return;
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
-  if (spec && (model::keeps_anonymous_volumes(spec->labels) ||
-               std::ranges::any_of(spec->task.container.mounts, &model::may_be_local)))
+  if (!spec) return;
+  size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local);
+  if (model::keeps_anonymous_volumes(spec->labels))
+    volumes += task.status.anonymous_volumes.size() + store::slot_claims(view, task).size();
+  if (volumes > kUrgentVolumesMax) {
+    budgeted_.insert({task.service, task.slot});
+  } else if (volumes > 0) {
     due_.emplace(task.service, task.slot);
+  }
 }
 
 void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
-  inherited_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite);
-    due_.insert(slot);
+  for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
+  budgeted_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
+    budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));
     return true;
   });
-  for (const auto& [service, slot] : std::exchange(due_, {})) {
-    std::map<std::string, std::vector<store::Row<Task>>> users;
-    draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
-      const bool runs = task->desired == TaskState::running;
-      if (!has_started(*task) || (!runs && task->ended())) return;
-      for (const std::string& volume : store::slot_volumes(draft, *task)) {
-        if (runs) {
-          users[volume].insert(users[volume].begin(), task);
-        } else if (!draft.get(model::claim_id(*task, volume))) {
-          users[volume].push_back(task);  // it was stopped before its start was reported
-        }
-      }
-    });
-    for (const auto& [volume, tasks] : users) update_claim(draft, volume, tasks);
-  }
   if (added_ >= unused_kept_ && !next_claim_) {
     added_ = 0;
     next_claim_.emplace();

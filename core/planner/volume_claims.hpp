@@ -40,7 +40,8 @@ class VolumeClaims final : public Module {
   size_t unused_kept_;
   size_t added_ = 0;  // claims since drop_unused()
   std::set<std::pair<model::ServiceId, model::Slot>> due_;
-  DueSet<std::pair<model::ServiceId, model::Slot>> inherited_;  // from before this leader
+  // The slots from before this leader, and those with many volumes.
+  DueSet<std::pair<model::ServiceId, model::Slot>> budgeted_;
   // The progress of drop_unused(): the next claim to read, and the unused ones so far, by version.
   std::optional<model::VolumeClaimId> next_claim_;
   std::set<std::pair<uint64_t, model::VolumeClaimId>> unused_;

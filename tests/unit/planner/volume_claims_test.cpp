@@ -78,6 +78,31 @@ TEST_CASE_METHOD(ClaimsWorld, "a claim ends when its node finds that the volume 
   CHECK(store().task(task->id)->status.nonlocal_volumes.size() == 1);
 }
 
+TEST_CASE("the claims of many tasks with many volumes are written in several turns") {
+  World world(1, planner::kTurnReads);
+  model::ServiceSpec wanted = World::spec("db", 30);
+  for (int i = 0; i < 100; ++i) {
+    const std::string name = "data" + std::to_string(i);
+    wanted.task.container.mounts.push_back({model::MountType::volume, name, "/" + name});
+  }
+  const model::ServiceId db = world.create(wanted);
+  world.finish();
+  std::vector<planner::StatusReport> reports;
+  for (const auto& task : world.tasks(db))
+    reports.push_back({task->id, {model::TaskState::running}});
+  world.ask([&](store::Draft& draft) {
+    return planner::report_status(draft, world.node(0), reports, world.now()), 0;
+  });
+  const auto claim_count = [&] {
+    size_t count = 0;
+    world.store().each<model::VolumeClaim>([&](const auto&) { ++count; });
+    return count;
+  };
+  CHECK(claim_count() < 2000);
+  world.finish();
+  CHECK(claim_count() == 3000);
+}
+
 TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   run("used");
   for (const char* name : {"a", "b", "c"}) remove(run(name));
