@@ -73,10 +73,10 @@ typedef struct skep_runtime_1 {
    * SKEP_E_PRECONDITION if it is running and force isn't set. Succeeds if it is already gone.
    * The log directory belongs to the host. */
   skep_call remove;
-  /* {"id"} -> CONTAINER = {"id", "spec": <create request>, "image": REF, "image_id",
+  /* {"id", "size"?: BOOL} -> CONTAINER = {"id", "spec": <create request>, "image": REF, "image_id",
    *  "state": "created"|"running"|"paused"|"stopped", "pid"?: N, "exit_code"?: N, "oom_killed"?: BOOL,
    *  "created_at": TIME, "started_at"?: TIME, "finished_at"?: TIME, "process": {"argv": [..], "env": [..],
-   *  "working_dir", "user"}}. */
+   *  "working_dir", "user"}, "size_bytes"?: N (with "size": of the files that it has written)}. */
   skep_call inspect;
   /* {} -> {"containers": [CONTAINER..]}: every container that this driver owns on this node,
    * including those the host forgot. */
@@ -91,8 +91,9 @@ typedef struct skep_runtime_1 {
   /* {"ids": [ID..]} -> {"stats": [{"id", "memory_bytes", "cpu_ns", "pids"}]}. Absent ids are skipped. */
   skep_call stats;
   /* Optional; required with the member "keep_files" of create. {"id"} -> {}. Frees what the ended or unstarted
-   * main process of such a container holds (shim, cgroup, mounts), and forgets its exit. The container and its
-   * files stay, as after a create with "dormant". SKEP_E_PRECONDITION while it runs. */
+   * main process of a container holds (shim, cgroup, mounts). The container and its files stay. With "keep_files"
+   * it is then as after a create with "dormant". Without that, inspect and wait still give its exit.
+   * Idempotent. SKEP_E_PRECONDITION while it runs. */
   skep_call release;
   /* Optional. {"id", "paused": BOOL} -> {}. Freezes or thaws all its processes. Idempotent. stop and remove also
    * end a paused container. SKEP_E_PRECONDITION when it isn't running. */
