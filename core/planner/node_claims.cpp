@@ -14,6 +14,27 @@ namespace {
 constexpr const char* kHostnameLabel = "skep.hostname";
 // Shorter host names are too often the start of some id by chance.
 constexpr size_t kProtectedIdPrefixMin = 4;
+// Names are copied into the rows of tasks and volumes. With its suffix, a host name has at most 255 bytes.
+constexpr size_t kClaimedNameBytesMax = 248;
+
+// Returns whether anything was left out. A node without a name gets its id.
+bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
+  const auto is_long = [](const std::string& name) { return name.size() > kClaimedNameBytesMax; };
+  size_t dropped = std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
+    return is_long(driver.name) || is_long(driver.id) || is_long(driver.storage_node);
+  });
+  dropped += std::erase_if(claimed.resources.generic, [&](const model::GenericResource& unit) {
+    return is_long(unit.kind) || is_long(unit.name);
+  });
+  for (std::string* name : {&claimed.platform.os, &claimed.platform.architecture}) {
+    if (!is_long(*name)) continue;
+    name->clear();
+    ++dropped;
+  }
+  if (!is_long(claimed.hostname)) return dropped > 0;
+  claimed.hostname = node.description.hostname.empty() ? node.id.str() : node.description.hostname;
+  return true;
+}
 
 bool left_the_cluster(const model::Node& node) {
   return node.status.state == model::NodeState::down && !node.status.down_since;
@@ -98,6 +119,9 @@ void accept_description(const store::View& view, model::Node& node,
                         model::NodeDescription claimed) {
   std::vector<std::string> messages;
   if (!claimed.trouble.empty()) messages.push_back(claimed.trouble);
+  if (drop_long_names(node, claimed))
+    messages.push_back(
+        "a name of this host, a driver or a resource is ignored; shorten it to 248 bytes");
   claimed.hostname = granted_hostname(view, node, claimed.hostname, messages);
   std::string driver_refusal;
   std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {

@@ -68,3 +68,10 @@ def test_a_new_machine_gets_the_services_of_a_dead_one_when_that_is_removed(clus
     assert not manager.tasks("waiting")[0].get("NodeID")
     manager.docker("node rm", dead.name)
     eventually(lambda: [task["NodeID"] for task in manager.tasks("waiting", "running")], [joined["ID"]])
+
+
+def test_a_huge_host_name_is_not_stored(cluster):
+    before = row_of(cluster, cluster[3])["Description"]["Hostname"]
+    rename(cluster[3], "x" * 30000)
+    eventually(lambda: "shorten it" in row_of(cluster, cluster[3])["Status"].get("Message", ""))
+    assert row_of(cluster, cluster[3])["Description"]["Hostname"] == before

@@ -47,7 +47,7 @@ TEST_CASE_METHOD(HostileWorker, "a description of more than 32 KiB is refused") 
   CHECK(open_session(worker, std::string(31 * 1024, 'x')));
   CHECK(failed_with(ErrorKind::too_large, open_session(worker, std::string(33 * 1024, 'x'))));
   CHECK(failed_with(ErrorKind::too_large, open_session(worker, std::string(9 * 1024, '\a'))));
-  CHECK(row(2)->description.hostname.size() == 31 * 1024);
+  CHECK(row(2)->description.hostname == "x");  // that of its first session
 }
 
 TEST_CASE_METHOD(HostileWorker, "a description changes within a session, under the same limits") {

@@ -135,5 +135,16 @@ TEST_CASE_METHOD(LyingWorld, "a worker's containers leave half of an overlay to 
   CHECK(std::ranges::count_if(store().node(node(1))->guests, has_address) == 127);
 }
 
+TEST_CASE_METHOD(LyingWorld, "no long name is stored, because other rows would copy it") {
+  const std::string name(249, 'x');
+  const model::NodeId joined = join_as(name);
+  CHECK(name_of(joined) == joined.str());
+  const model::NodeDescription claimed{.hostname = name,
+                                       .platform = {name, name},
+                                       .resources = {.generic = {{"gpu", 1, name}}},
+                                       .cluster_drivers = {{.name = "rbd", .storage_node = name}}};
+  CHECK(claim(node(1), claimed) == model::NodeDescription{"node2"});
+}
+
 }  // namespace
 }  // namespace skep::test
