@@ -19,7 +19,7 @@ namespace skep::agent {
 namespace {
 
 // Routes are part of the node's row. A router's full table would be too large for it.
-constexpr size_t kRoutesMax = 256;
+constexpr size_t kRoutesMax = 512;
 // Retransmissions or window probes in a row without an answer. The fourth comes after 3 s or later.
 constexpr unsigned kUnansweredMax = 3;
 

@@ -25,7 +25,7 @@ Result<bool> has_unsent_data();
 // the address that is translated to it. None without a route. Sends nothing, and doesn't block.
 model::Ipv4 local_address_for(model::Ipv4 address);
 
-// The first 256 IPv4 routes of the main table, sorted, without the default route. None when /proc
+// The first 512 IPv4 routes of the main table, sorted, without the default route. None when /proc
 // can't be read. Doesn't block.
 std::vector<model::Cidr> machine_routes();
 
