@@ -206,11 +206,14 @@ bool Survey::cut_off() const {
 
 Losses Survey::losses() const {
   Losses all;
+  // The managers notice dead nodes and ended tasks, but not a closed tunnel between two live nodes.
+  for (const auto& [id, peer] : peers_) {
+    if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
+  }
   if (!withdraws_) return all;
   if (!own_losses_.empty()) all.tasks[self_] = own_losses_;
   if (!own_losses_.empty() && own_news_until_ <= round_) all.settled.insert(self_);
   for (const auto& [id, peer] : peers_) {
-    if (peer.faulty() && peer.silent()) all.silent.insert(id);
     if (!peer.lost.empty()) all.tasks[id] = peer.lost;
     const bool certain = peer.silent() ? answered_in_ == round_ : !peer.lost.empty();
     if (certain && peer.news_until <= round_) all.settled.insert(id);

@@ -95,7 +95,7 @@ class Survey {
   std::vector<Fault> faults() const;
   // Whether this node has a lasting fault, and no node answers it.
   bool cut_off() const;
-  // None while the managers decide.
+  // While the managers decide, only the silent nodes whose fault is lasting.
   Losses losses() const;
 
  private:

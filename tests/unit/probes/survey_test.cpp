@@ -109,13 +109,21 @@ TEST_CASE("the loss of a fifth of the nodes is known to all others in 12 rounds"
   CHECK(cluster.having(losses) == 160);
 }
 
-TEST_CASE("nothing is withdrawn while a manager lives, or during an election") {
+TEST_CASE("with a manager, or during an election, only nodes that stay silent are avoided") {
   ProbingCluster cluster(3);
   cluster.dead = {2};
+  cluster.surveys[1].set_own_losses({kEndedTask});
+  cluster.run(kRoundsToConfirm - 1);
+  CHECK(cluster.having({}) == 2);
   cluster.run(20);
   CHECK(cluster.surveys[0].faults() == std::vector<Fault>{{node_at(2), 0, true}});
+  CHECK(cluster.surveys[0].losses() == Losses{NodeSet{node_at(2)}});
   cluster.set_managed(false);
   cluster.run(2);
+  CHECK(cluster.having({NodeSet{node_at(2)}}) == 2);
+  cluster.set_managed(true);
+  cluster.dead = {1};
+  cluster.run(1);
   CHECK(cluster.having({}) == 2);
 }
 
@@ -123,12 +131,16 @@ TEST_CASE("losses outlast the manager's return until it has had time to notice t
   ProbingCluster cluster(3);
   cluster.set_managed(false);
   cluster.dead = {2};
+  cluster.surveys[1].set_own_losses({kEndedTask});
   cluster.run(kRoundsToConfirm);
   cluster.set_managed(true);
   cluster.run(kRoundsOfOverlap - 1);
-  CHECK(cluster.having({NodeSet{node_at(2)}}) == 2);
+  Losses losses{NodeSet{node_at(2)}};
+  losses.tasks[node_at(1)] = {kEndedTask};
+  CHECK(cluster.having(losses) == 2);
   cluster.run(1);
-  CHECK(cluster.having({}) == 2);
+  losses.tasks.clear();
+  CHECK(cluster.having(losses) == 2);
 }
 
 TEST_CASE("losses settle after 15 rounds, but not for a node that hears nobody") {
