@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 
+#include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
@@ -28,6 +29,9 @@ constexpr std::chrono::seconds kDescriptionWaitMax{10};
 // A node outside a cluster serves ports as a cluster of one, under these ids.
 constexpr model::NodeId kLoneNode{{1, 1}};
 constexpr model::NetworkId kLoneIngress{{1, 2}};
+
+// No socket holds it until the node first encrypts, which may be after a later join.
+constexpr model::Port kEncryptedTunnelPort{model::kEncryptionPort, model::PortProtocol::udp};
 
 NetworkChanges lone_ingress() {
   endpoints::NetworkEntry ingress;
@@ -336,6 +340,8 @@ asio::awaitable<Status> TaskNetworks::check_ports(model::TaskId id, ports::Taken
       return fail(ErrorKind::conflict,
                   "Bind for " + model::port_text(port.on_node()) + " failed: " + why);
     };
+    if (port.on_node() == kEncryptedTunnelPort)
+      co_return refusal("port is already allocated to encrypted networks: publish another one");
     if (plain && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
       co_return refusal("port is already allocated: a service publishes it");
     }
@@ -364,6 +370,7 @@ Status TaskNetworks::choose_in_ranges(const PortRanges& ranges, std::set<model::
                                       HostPorts::List& ports) {
   std::set<model::Port> taken = cluster_.host_ports().ports();
   taken.merge(listening);
+  taken.insert(kEncryptedTunnelPort);
   for (const model::Port port : cluster_.ingress_ports()) taken.insert(port);
   for (const model::PortConfig& port : ports) taken.insert(port.on_node());
   for (const auto& [place, range] : ranges) {
