@@ -225,6 +225,7 @@ Result<int> update(const SwarmSettings& settings, const Session& session) {
   SKEP_TRY_ASSIGN(Json swarm, daemon.get("/swarm"));
   Json spec = value_at(swarm, "/Spec");
   const bool was_locked = flag_at(spec, "/EncryptionConfig/AutoLockManagers");
+  const bool was_encrypted = flag_at(spec, "/EncryptionConfig/EncryptNetworks");
   settings.apply(spec);
   SKEP_TRY(
       daemon.post("/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
@@ -232,6 +233,13 @@ Result<int> update(const SwarmSettings& settings, const Session& session) {
                       "&rotateManagerUnlockKey=false",
                   spec));
   std::printf("Swarm updated.\n");
+  // The managers can't tell whether a worker's NAT passes the clear tunnel. Only probes show that.
+  if (was_encrypted && !settings.encrypt_networks.value_or(true)) {
+    std::fputs(
+        "WARNING: workers behind NAT may now be cut off: if `skep net check` names any, run `skep "
+        "swarm update --encrypt-networks` again\n",
+        stderr);
+  }
   if (settings.autolock.value_or(false) && !was_locked) {
     SKEP_TRY(print_unlock_instructions(daemon));
   }

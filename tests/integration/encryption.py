@@ -226,6 +226,14 @@ def nothing_passes_in_clear_after_a_flush_of_all_rules():
     expect("markers", (capture.seen["in VXLAN"], capture.seen[b"no-door"]), (0, 0))
 
 
+@step
+def ending_the_setting_warns_about_nat():
+    playground("start", 1)
+    command = [SKEP, "swarm", "update", "--encrypt-networks=false"]
+    warned = ["behind NAT" in subprocess.check_output(command, text=True, stderr=subprocess.STDOUT) for _ in range(2)]
+    expect("the warnings of a switch and of its repetition", warned, [True, False])
+
+
 for run in STEPS:
     begun = time.monotonic()
     run()
