@@ -93,6 +93,18 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
   return starts_first && !is_held && orchestrator::may_restart(view, task, now);
 }
 
+// The present policy of a task that was placed away from its local volumes and has yet to start there.
+// Nullopt for any other task.
+std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& view,
+                                                          const Task& task) {
+  if (!task.node || !task.wanted() || task.status.state >= TaskState::starting ||
+      !view.spec_of(task))
+    return std::nullopt;
+  const std::optional<scheduler::Home> home = scheduler::home_of(view, task);
+  if (!home || (home->node && home->node->id == task.node)) return std::nullopt;
+  return home->policy;
+}
+
 // The node will never report again.
 void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   const store::Row<Task> row = draft.task(id);
@@ -123,6 +135,8 @@ void Evictions::follow(const store::View& view, const store::RowChange& change) 
   } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
     const Task& row = task->after ? *task->after : *task->before;
     due_.merge(wake(row.service, row.slot));
+    const bool had_node = task->before && task->before->node;
+    if (!had_node && policy_of_pending_move(view, row) == model::VolumePolicy::move) watch(row);
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     const model::ServiceId id = (service->after ? service->after : service->before)->id;
     for (const model::TaskId woken : wake(id, std::nullopt)) of_changed_services_.insert(woken);
@@ -204,6 +218,10 @@ void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now
     check_on_down_node(draft, task, *node, now);
   } else if (live && orchestrator::must_leave_node(draft, task)) {
     check_leaving(draft, task, now);
+  } else if (const auto policy = policy_of_pending_move(draft, task)) {
+    // The service may go back to one replica, which must not start without its data.
+    if (*policy == model::VolumePolicy::move) return watch(task);
+    orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
   }
 }
 
