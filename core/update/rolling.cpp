@@ -315,6 +315,15 @@ Updater::Outcome Updater::Pass::run() {
     return Outcome::watching;  // the changed row begins the next phase
   }
   if (!swap_slots()) return Outcome::unfinished;
+  // An update completes without the tasks that wait for a node. Their failure counts until the spec has
+  // run somewhere.
+  const bool is_untried =
+      status && status->state == UpdateState::completed && !status->reached && !has(Mark::proven);
+  if (is_untried && failed_too_often(std::exchange(updater_.failures_, {}))) {
+    status->completed_at = {};
+    apply_failure_action();
+    return Outcome::watching;
+  }
   if (model::is_waiting(*pass_.service) || !pass_.is_active()) {
     updater_.failures_.clear();
     if (model::is_waiting(*pass_.service)) return Outcome::watching;

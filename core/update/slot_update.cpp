@@ -9,6 +9,7 @@
 #include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
 
 namespace skep::update {
@@ -30,6 +31,15 @@ bool frees_room_soon(const store::View& view, const Task& next) {
     soon = soon || (!task->wanted() && !orchestrator::presumed_stopped(view, *task));
   });
   return soon;
+}
+
+// Whether no other task of its slot is wanted.
+bool is_alone_in_slot(const store::View& view, const Task& task) {
+  bool alone = true;
+  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
+    alone = alone && (other->id == task.id || !other->wanted());
+  });
+  return alone;
 }
 
 }  // namespace
@@ -90,6 +100,10 @@ void SlotUpdate::add(const TaskRow& row) {
     Task changed = *task;
     changed.spec_version = pass_.service->spec_version;
     if (nowhere) changed.status.error.clear();  // the error referred to the old spec
+    // It may wait for its volumes until after the update, and still be the first to try the spec.
+    if (follows && pass_.is_active() && is_alone_in_slot(draft_, changed) &&
+        scheduler::home_of(draft_, changed))
+      changed.by_update = true;
     draft_.put(std::move(changed));
     task = draft_.task(row->id);
   }
