@@ -232,7 +232,7 @@ Status copy_to_target(const MovingVolume& volume) {
   return stored || source_failed ? sent : fail(volume.at_target(stored.error()));
 }
 
-// Until a task mounts it, a finished copy is unused, so a prune may take it while the next is made.
+// Until a task mounts it, a finished copy is unused, so `volume rm` may take it while the next is made.
 Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) {
   for (const MovingVolume& volume : volumes) SKEP_TRY(copy_to_target(volume));
   for (const MovingVolume& volume : volumes) {

@@ -9,6 +9,7 @@
 #include "core/model/mounts.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
+#include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"
@@ -181,6 +182,7 @@ asio::awaitable<Status> NodeCopies::set_spare(std::string volume, bool spare) {
   if (spare) {
     SKEP_CO_TRY(check_unused(volume, node_.options.clock()));
     found.labels[kSpareVolumeLabel] = "";
+    found.labels.erase(kMovedHereLabel);
   }
   co_return co_await node_.volumes.relabel(volume, found.labels);
 }

@@ -50,6 +50,7 @@ class MountsStep final : public ContainerStep {
     for (const model::Mount& mount : all) {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {
+        SKEP_CO_TRY(check_not_spare(mount.source));
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
                            co_await container_.node.volumes.publish(container_.config.id, mount));
         made.source = std::move(volume.path);
@@ -79,6 +80,18 @@ class MountsStep final : public ContainerStep {
   }
 
  private:
+  // A task may mount a spare copy: the managers send it there at the end of a move, or when the newer
+  // copy is lost.
+  Status check_not_spare(const std::string& name) const {
+    const bool is_plain = container_.config.keeps_files;
+    const Result<Volume> volume = container_.node.volumes.find(name);
+    if (!is_plain || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
+    return fail(ErrorKind::conflict,
+                "volume " + name +
+                    " is a spare copy that a move has left here, with old data: run the container "
+                    "on the volume's node, or bring the volume back with `skep volume move`");
+  }
+
   asio::awaitable<Status> release_volumes() {
     NodeVolumes& volumes = container_.node.volumes;
     SKEP_CO_TRY(co_await volumes.release(container_.config.id));

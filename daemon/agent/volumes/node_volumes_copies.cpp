@@ -1,5 +1,6 @@
 // What backups, restores and moves need of a node's volumes: reservations, and the label of a spare copy.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/log.hpp"
 
@@ -22,9 +23,12 @@ asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount moun
     co_return fail(ErrorKind::busy, "volume " + name + " is being backed up, restored or moved");
   Result<Volume> volume = find(name);
   const bool is_copy = mount.target.empty();
-  if (is_copy || !volume || volume->labels.erase(kSpareVolumeLabel) == 0) co_return Status();
-  base::log_info("agent",
-                 "volume " + name + " is no longer a spare copy: " + holder + " mounts it");
+  if (is_copy || !volume) co_return Status();
+  const bool was_spare = volume->labels.erase(kSpareVolumeLabel) > 0;
+  if (volume->labels.erase(kMovedHereLabel) == 0 && !was_spare) co_return Status();
+  if (was_spare)
+    base::log_info("agent",
+                   "volume " + name + " is no longer a spare copy: " + holder + " mounts it");
   co_return co_await relabel(name, volume->labels);
 }
 

@@ -11,6 +11,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/roles.hpp"
 #include "core/store/volumes.hpp"
+#include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/engine/cluster_volumes.hpp"
@@ -151,6 +152,7 @@ Result<bool> takes_named(const Filters& filters, const Request& request) {
 // Docker's rule: the volume is unused, local, has no options, and is anonymous (unless
 // `named_too`).
 bool may_be_pruned(const agent::Volume& volume, const Filters& filters, bool named_too) {
+  if (volume.labels.contains(agent::kMovedHereLabel)) return false;  // its task is on the way
   const bool anonymous = volume.labels.contains(agent::kAnonymousVolumeLabel);
   return volume.holders.empty() && volume.driver == model::kLocalVolumeDriver &&
          volume.options.empty() && (anonymous || named_too) && filters.allows_prune(volume.labels);

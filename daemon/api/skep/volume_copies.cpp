@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/http/framing.hpp"
@@ -82,6 +83,7 @@ asio::awaitable<Result<Response>> write_volume(Context& context, const Request& 
                        docker_json::parse_volume_create(request.query_value("move")));
     copy.volume = {copy.volume.name, like.driver, like.options, like.labels};
     copy.volume.labels[agent::kSpareVolumeLabel] = "";
+    copy.volume.labels[agent::kMovedHereLabel] = "";
   }
   copy.source = [&exchange] { return exchange.read_body(); };
   SKEP_CO_TRY(co_await context.copies.run(std::move(copy)));

@@ -1,0 +1,26 @@
+"""Moves and backups of volumes beside prunes, other containers and clients that hang.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+import signal
+import subprocess
+
+from harness import BUSYBOX, HTTPD, SKEP, eventually
+
+
+def test_a_prune_leaves_a_moved_volume_until_it_was_mounted(cluster):
+    cluster[2].docker(f"run --rm -v moved:/data {BUSYBOX} touch /data/file")
+    cluster[1].skep(f"volume move moved {cluster[3].name}")
+    cluster[3].skep("volume prune --all --force")
+    assert cluster[3].docker(f"run --rm -v moved:/data {BUSYBOX} ls /data") == "file"
+    eventually(lambda: "moved" in cluster[3].skep("volume prune --all --force"))
+
+
+def test_a_plain_container_does_not_get_the_old_data_of_a_moved_volume(cluster):
+    cluster[2].docker(f"run --name earlier -v left:/data {BUSYBOX} ls /data")
+    cluster[1].skep(f"volume move left {cluster[3].name}")
+    cluster[3].docker(f"run -v left:/data {BUSYBOX} touch /data/newer")
+    cluster[2].docker(f"run --rm -v left:/data {BUSYBOX} true", fails="is a spare copy")
+    cluster[2].docker("start earlier", fails="is a spare copy")
+    cluster[1].skep(f"volume move left {cluster[2].name}")
+    assert cluster[2].docker("start -a earlier") == "newer"
