@@ -8,6 +8,7 @@
 #include "cli/client/engine_client.hpp"
 
 #include <curl/curl.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -26,6 +27,8 @@ constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
 constexpr long kStreamBufferBytes = 256 * 1024;          // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
 constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
+// The daemon has given up a silent upload by then, and a restore must let its stopped tasks start.
+constexpr int kUploadSilenceMs = 120'000;
 
 using EasyHandle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
 using HeaderList = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
@@ -84,6 +87,8 @@ size_t on_body(char* data, size_t size, size_t count, void* context) {
 
 size_t on_upload(char* data, size_t size, size_t count, void* context) {
   const int file = static_cast<const RequestOptions*>(context)->body_file;
+  pollfd input{file, POLLIN, 0};
+  if (::poll(&input, 1, kUploadSilenceMs) == 0) return CURL_READFUNC_ABORT;
   ssize_t got = 0;
   while ((got = ::read(file, data, size * count)) < 0 && errno == EINTR) continue;
   return got < 0 ? size_t{CURL_READFUNC_ABORT} : static_cast<size_t>(got);
@@ -149,6 +154,8 @@ Error error_of(CURLcode code, const Exchange& exchange, Method method, const std
                                       std::to_string(kKeptBodyBytesMax) +
                                       " bytes; ask for less, as with --filter"};
   }
+  if (code == CURLE_ABORTED_BY_CALLBACK)
+    return {ErrorKind::invalid, "the input can't be read, or was silent for two minutes"};
   const std::string reason = curl_easy_strerror(code);
   if (code == CURLE_OPERATION_TIMEDOUT) {
     curl_off_t connect_us = 0;

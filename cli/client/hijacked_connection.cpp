@@ -176,6 +176,10 @@ HijackedConnection::~HijackedConnection() {
   if (socket_ >= 0) ::close(socket_);
 }
 
+Status HijackedConnection::send(std::string_view bytes) const {
+  return send_all(socket_, bytes);
+}
+
 void HijackedConnection::take_input(int file) {
   std::array<char, kCopyBytes> buffer;
   const ssize_t got = ::read(file, buffer.data(), buffer.size());

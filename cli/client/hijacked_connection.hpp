@@ -38,6 +38,8 @@ class HijackedConnection {
   };
   // Copies until the daemon closes the connection. Blocks.
   Status run(const Pump& pump);
+  // Sends all of `bytes`, instead of run(). Blocks. Errors: unavailable if the connection has broken.
+  Status send(std::string_view bytes) const;
 
  private:
   explicit HijackedConnection(int socket) : socket_(socket) {}

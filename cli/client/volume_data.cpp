@@ -3,9 +3,12 @@
 #include "cli/client/volume_data.hpp"
 
 #include <algorithm>
+#include <climits>
+#include <condition_variable>
 #include <cstdio>
 #include <future>
 #include <map>
+#include <mutex>
 #include <nlohmann/json.hpp>
 #include <thread>
 
@@ -25,6 +28,20 @@ constexpr size_t kNoteBytesMax = 1 << 20;
 constexpr char kHoldsPath[] = "/skep/v1/volume-holds";
 constexpr std::chrono::milliseconds kHoldPoll{50};
 constexpr std::chrono::minutes kHoldWaitMax{15};  // allows for a slow shutdown
+// A sixth of a hold's lease: several renewals may fail, as in an election.
+constexpr std::chrono::seconds kHoldRenewal{5};
+// The node gives up a copy after the same time.
+constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kHoldRenewal;
+
+// A hold that is lost this way makes VolumeHold::end() fail.
+void renew_hold(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any timer;
+  while (!timer.wait_for(lock, stop, kHoldRenewal, [&] { return stop.stop_requested(); })) {
+    if (--*renewals_left < 0 || !keeper.send("\n")) return;
+  }
+}
 
 void warn_of(const std::string& text) {
   std::fprintf(stderr, "WARNING: %s\n", model::printable(text).c_str());
@@ -161,6 +178,19 @@ Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {
       HijackedConnection keeper,
       HijackedConnection::open(manager.client().address(), kHoldsPath + ("/" + id) + "/keep", ""));
   return VolumeHold(manager, id, std::move(keeper));
+}
+
+VolumeHold::VolumeHold(Daemon manager, std::string id, HijackedConnection keeper)
+    : manager_(std::move(manager)),
+      id_(std::move(id)),
+      renewals_left_(std::make_unique<std::atomic<int>>(INT_MAX)),
+      renewer_(&renew_hold, std::move(keeper), renewals_left_.get()) {}
+
+Status VolumeHold::during(const std::function<Status()>& write) const {
+  *renewals_left_ = kRenewalsDuringWrite;
+  Status written = write();
+  *renewals_left_ = INT_MAX;
+  return written;
 }
 
 Result<std::string> VolumeHold::wait() const {

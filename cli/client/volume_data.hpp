@@ -5,9 +5,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <atomic>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "cli/client/daemon.hpp"
@@ -48,7 +51,8 @@ Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
                                const std::string& name);
 
-// A hold that lasts as long as this object: the manager ends it when its connection closes.
+// A hold that lasts as long as this object: the manager ends it when its connection closes. A thread
+// renews it, so it expires if the process is suspended.
 class VolumeHold {
  public:
   struct Wish {
@@ -65,14 +69,16 @@ class VolumeHold {
   Result<std::string> wait() const;
   // With a node's id, the tasks start there. Fails if the hold didn't last until now.
   Status end(const std::string& moved_to = "") const;
+  // Calls `write`, whose reader may hang. If that takes two minutes, the hold ends.
+  Status during(const std::function<Status()>& write) const;
 
  private:
-  VolumeHold(Daemon manager, std::string id, HijackedConnection keeper)
-      : manager_(std::move(manager)), id_(std::move(id)), keeper_(std::move(keeper)) {}
+  VolumeHold(Daemon manager, std::string id, HijackedConnection keeper);
 
   Daemon manager_;
   std::string id_;
-  HijackedConnection keeper_;
+  std::unique_ptr<std::atomic<int>> renewals_left_;  // shared with the thread; during() lowers it
+  std::jthread renewer_;                             // owns the connection
 };
 
 struct VolumeRead {

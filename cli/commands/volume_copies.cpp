@@ -110,8 +110,11 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, con
   std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
   const VolumeHold::Wish wish{.purpose = "a backup", .stops_users = options.stop};
   SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
+  const auto write_held = [&](std::string_view bytes) {
+    return hold ? hold->during([&] { return write(bytes); }) : write(bytes);
+  };
   SKEP_TRY_ASSIGN(const VolumeRead read,
-                  read_volume(site, "backup?" + query, write, CopyBar(site.name, 0)));
+                  read_volume(site, "backup?" + query, write_held, CopyBar(site.name, 0)));
   if (hold) SKEP_TRY(hold->end());
   SKEP_TRY(write(read.tail));
   if (!file) return 0;

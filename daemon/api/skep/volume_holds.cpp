@@ -1,7 +1,7 @@
 // skep's own endpoints for holds (core/planner/volume_holds.hpp), below /skep/v1.
 //
 //   POST   /volume-holds?volume=&volume=&node=&purpose=&stop=&write=     {"ID"}
-//   POST   /volume-holds/ID/keep         renews it while the client stays connected, and then ends it
+//   POST   /volume-holds/ID/keep         hijacked: any input renews it, and the input's end ends it
 //   GET    /volume-holds/ID              {"Node", "Obstacle"}; the copy may begin without an obstacle
 //   DELETE /volume-holds/ID?moved-to=    fails if it has expired
 //   GET    /volumes/NAME/move?from=&to=  {"From", "Volumes"}: what a move must hold and copy
@@ -23,14 +23,10 @@
 #include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/stack.hpp"
 #include "daemon/api/json_text.hpp"
-#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {
 namespace {
-
-// Several renewals may fail, as in an election.
-constexpr model::Nanoseconds kHoldRenewal = planner::kHoldLease / 6;
 
 // None if the query lacks it.
 Result<model::NodeId> queried_node(const Request& request, const std::string& name) {
@@ -62,21 +58,19 @@ asio::awaitable<Result<Response>> create_hold(Context& context, const Request& r
       .about("volume", std::string(request.query_value("volume")));
 }
 
-asio::awaitable<void> renew_hold(Context& context, manager::HoldVolumes write) {
-  while (true) {
-    co_await async::sleep_for(kHoldRenewal);
-    const Result<std::string> renewed = co_await context.control.write(write);
-    if (!renewed && renewed.error().kind == ErrorKind::not_found) co_return;
-    if (!renewed) base::log_warning("api", "a hold isn't renewed: " + renewed.error().message);
-  }
-}
-
+// An open connection is not enough: a client that is suspended would keep the tasks stopped for ever.
 asio::awaitable<Result<Response>> keep_hold(Context& context, const Request& request,
                                             Exchange& exchange) {
   manager::HoldVolumes renewal;
   SKEP_CO_TRY_ASSIGN(renewal.hold, named_hold(context, request));
-  if (co_await exchange.begin_stream(200, "text/plain"))
-    co_await exchange.until_gone(renew_hold(context, renewal));
+  const bool is_open = co_await exchange.hijack("text/plain");
+  while (is_open) {
+    const std::optional<std::string> heartbeat = co_await exchange.read_raw();
+    if (!heartbeat) break;
+    const Result<std::string> renewed = co_await context.control.write(renewal);
+    if (!renewed && renewed.error().kind == ErrorKind::not_found) break;
+    if (!renewed) base::log_warning("api", "a hold isn't renewed: " + renewed.error().message);
+  }
   const manager::EndHold end{renewal.hold.id, model::NodeId()};
   if (named_hold(context, request)) SKEP_CO_TRY(co_await context.control.write(end));
   co_return Response::sent();
