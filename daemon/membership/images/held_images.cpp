@@ -21,6 +21,14 @@ constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservatio
 constexpr std::chrono::seconds kCopiesDeadline{2};
 constexpr std::chrono::seconds kImageRetryDelay{5};
 
+// A demoted manager may still have its certificate, so its row must agree.
+Status require_manager_row(const store::Store* rows, const transport::Caller& caller) {
+  const store::Row<model::Node> node = rows ? rows->node(caller.identity->node) : nullptr;
+  if (node && node->role == model::NodeRole::manager && caller.identity->role == node->role)
+    return {};
+  return fail(ErrorKind::denied, "this manager doesn't know the caller as a manager");
+}
+
 }  // namespace
 
 // The outcomes of one call to all other managers, so far.
@@ -58,7 +66,7 @@ void HeldImages::add_routes(transport::RpcServer& server) {
 
 bool HeldImages::may_read(const transport::Caller& caller, const std::string& digest) const {
   const store::Store* rows = manager_.store();
-  return caller.identity->role == model::NodeRole::manager ||
+  return require_manager_row(rows, caller) ||
          (rows != nullptr && planner::has_task_with_image(*rows, caller.identity->node, digest));
 }
 
@@ -95,15 +103,20 @@ HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string
 }
 
 HeldImages::Handled HeldImages::keep_image(transport::Caller caller, std::string payload) {
+  SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::KeepImageRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(request.image()));
+  // A malformed digest must not be remembered. Other errors mean that there is no copy yet.
+  const Result<std::string> own = co_await folders_.read(image.digest, image.digest, 0);
+  if (!own && own.error().kind == ErrorKind::invalid) co_return own;
   reserve(image);
   suspect_.insert(image.digest);  // pushing an image again repairs it
   SKEP_CO_TRY(co_await fetch(image, caller.identity->node));
   co_return std::string();
 }
 
-HeldImages::Handled HeldImages::complete_images(transport::Caller, std::string) {
+HeldImages::Handled HeldImages::complete_images(transport::Caller caller, std::string) {
+  SKEP_CO_TRY(require_manager_row(manager_.store(), caller));
   rpc::CompleteImagesReply reply;
   for (const std::string& digest : complete_) reply.add_digests(digest);
   co_return reply.SerializeAsString();
