@@ -15,13 +15,13 @@ bool lacks_approval(const model::Node& node, model::Nanoseconds expired_for) {
 
 }  // namespace
 
+bool is_replaced(const model::Node& node, const std::string& key_digest,
+                 model::WallTime expires_at) {
+  return !node.trust.key_digest.empty() && key_digest != node.trust.key_digest &&
+         key_digest != node.issued_key_digest && expires_at <= node.certificate_expires_at;
+}
+
 Result<model::Node> readmit(model::Node node, const ExpiredCaller& caller) {
-  if (caller.key_digest != node.issued_key_digest && caller.key_digest != node.trust.key_digest) {
-    return fail(
-        ErrorKind::unauthenticated,
-        "this node's certificate has expired, and is not the last one that was issued to it: "
-        "run `skep swarm leave --force`, and join again");
-  }
   if (caller.node_has_session) {
     return fail(
         ErrorKind::unavailable,

@@ -16,7 +16,13 @@
 
 namespace skep::identity {
 
-// What the leader knows of a caller with an expired certificate.
+// Whether a later certificate has replaced the one with this key and end. It then counts as expired,
+// and is never renewed. One that ends after all that the row knows is newer than the row, which may
+// come from a snapshot or a lagging log. A row without a key accepts any.
+bool is_replaced(const model::Node& node, const std::string& key_digest,
+                 model::WallTime expires_at);
+
+// What the leader knows of a caller with an expired certificate that isn't replaced.
 struct ExpiredCaller {
   std::string key_digest;
   model::Nanoseconds expired_for{};

@@ -21,7 +21,12 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
       cluster.last_raft_id = std::max(cluster.last_raft_id, node->manager->raft_id);
     const bool was_manager =
         node->manager || node->spec.role == NodeRole::manager || node->role == NodeRole::manager;
-    if (node->id != survivor.id && was_manager) others.push_back(*node);
+    // After a wrong clock or a shortened lifetime, a later certificate can't be told by its end.
+    const bool hides_renewals =
+        node->certificate_expires_at > node->meta.updated_at + cluster.spec.node_cert_expiry;
+    if (node->id == survivor.id || !(was_manager || hides_renewals)) return;
+    others.push_back(*node);
+    if (hides_renewals) others.back().trust.key_digest.clear();
   });
   for (model::Node& node : others) {
     node.manager.reset();

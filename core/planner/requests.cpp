@@ -92,6 +92,13 @@ Status trust_fits(const model::NodeTrust& trust) {
   return fail(ErrorKind::too_large, "the TLS information that a node reports is over 64 KiB");
 }
 
+// A node can only confirm the key that was issued to it.
+void take_trust(model::Node& node, model::NodeTrust trust) {
+  if (trust.key_digest.empty() || trust.key_digest != node.issued_key_digest)
+    trust.key_digest = node.trust.key_digest;
+  node.trust = std::move(trust);
+}
+
 tl::unexpected<Error> no_node(model::NodeId id) {
   return fail(ErrorKind::not_found, "node " + id.str() + " not found");
 }
@@ -415,7 +422,7 @@ Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescri
   model::Node updated = *node;
   updated.status = {NodeState::ready, "", std::move(address), {}};
   accept_description(draft, updated, description);
-  if (!trust.roots_pem.empty()) updated.trust = trust;
+  if (!trust.roots_pem.empty()) take_trust(updated, trust);
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
   draft.put(updated);
   return {};
@@ -437,7 +444,7 @@ Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust
   if (!node) return no_node(id);
   SKEP_TRY(trust_fits(trust));
   model::Node updated = *node;
-  updated.trust = trust;
+  take_trust(updated, trust);
   draft.put(updated);
   return {};
 }

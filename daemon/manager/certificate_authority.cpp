@@ -155,13 +155,20 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_certificate(
     co_return co_await leader_.forward(identity::Method::renew_certificate, std::move(payload),
                                        kRelayDeadline);
   }
-  co_return co_await renew_here(std::move(caller), request.csr_pem());
+  co_return co_await renew_here(std::move(caller), request.csr_pem(), request.session());
 }
 
 Result<model::Node> CertificateAuthority::row_to_renew(const store::View& view,
-                                                       const transport::Caller& caller) const {
+                                                       const transport::Caller& caller,
+                                                       bool in_session) const {
   const store::Row<model::Node> node = view.node(caller.identity->node);
   if (!node) return fail(ErrorKind::unauthenticated, "this node was removed from the cluster");
+  if (in_session || caller.identity->is_authority) return *node;
+  if (identity::is_replaced(*node, caller.identity->key_digest, caller.identity->expires_at)) {
+    return fail(ErrorKind::unauthenticated,
+                "this node's certificate is not the last one that was issued to it: run `skep "
+                "swarm leave --force`, and join again");
+  }
   if (!caller.expired) return *node;
   const model::Nanoseconds expired_for = queue_.date() - caller.identity->expires_at;
   if (expired_for.count() < 0) {
@@ -185,17 +192,21 @@ void CertificateAuthority::audit_late_renewal(const model::Node& node) {
 }
 
 asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport::Caller caller,
-                                                                      std::string csr) {
+                                                                      std::string csr,
+                                                                      std::string session) {
   if (!queue_.leading()) co_return fail(ErrorKind::unavailable, "this manager is not the leader");
+  const std::shared_ptr<Session> live = dispatcher_.find_session(caller.identity->node);
+  const bool in_session = !caller.expired && live && live->id == session;
+  if (!in_session && caller.identity->expires_at < queue_.date()) caller.expired = true;
   // Comes first, so that an old key can't use up the node's permits.
-  SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller));
+  SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller, in_session));
   SKEP_CO_TRY(limits_.admit(node.id, NodeLimits::Call::renewal));
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));
   SKEP_CO_TRY_ASSIGN(const transport::PeerIdentity fresh, transport::identity_of(certificate));
   const Alive alive = alive_;
   // If the node is removed later, it stays blocked until this certificate expires.
-  Queue::Request note = [this, caller, fresh](store::Draft& draft) -> Status {
-    SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller));
+  Queue::Request note = [this, caller, in_session, fresh](store::Draft& draft) -> Status {
+    SKEP_TRY_ASSIGN(model::Node row, row_to_renew(draft, caller, in_session));
     draft.put(std::move(row));
     return planner::node_renewed(draft, fresh.node, fresh.expires_at, fresh.key_digest);
   };

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/identity/expiry.hpp"
 #include "core/identity/rotation.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/base/clock.hpp"
@@ -144,7 +145,13 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   server.removed = [this](model::NodeId node) {
     return queue_->store().get(model::RemovedNodeId{node.bits}) != nullptr;
   };
-  server.clock = [this] { return queue_->date(); };
+  // A certificate from the future is accepted: one of two clocks was wrong, and its node renews it.
+  server.has_expired = [this](const transport::PeerIdentity& shown) {
+    const store::Row<model::Node> node = queue_->store().node(shown.node);
+    return !shown.is_authority &&
+           (shown.expires_at < queue_->date() ||
+            (node && identity::is_replaced(*node, shown.key_digest, shown.expires_at)));
+  };
   server.on_crowded = [this] { dispatcher_->detector().note_crowd(); };
   server.is_manager_address = [this](const std::string& address) {
     // A listener on all IPv6 addresses sees IPv4 ones with this prefix.

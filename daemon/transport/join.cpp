@@ -162,11 +162,12 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   }
 }
 
-asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client,
-                                                           milliseconds deadline) {
+asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client, milliseconds deadline,
+                                                           std::string session) {
   SKEP_CO_TRY_ASSIGN(KeyAndRequest request, make_request());
   rpc::RenewCertificateRequest message;
   message.set_csr_pem(request.csr_pem);
+  message.set_session(session);
   const std::string payload = message.SerializeAsString();
   const Result<std::string> answer =
       co_await client.call(Method::renew_certificate, payload, deadline);

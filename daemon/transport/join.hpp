@@ -34,8 +34,9 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
                                                             JoinOrder order);
 
 // Obtains a new key and certificate for the node that `client` is authenticated as. `client` must
-// outlive the call.
+// outlive the call. `session` is the id of the node's session, if it has one.
 asio::awaitable<Result<NodeCredentials>> renew_certificate(RpcClient& client,
-                                                           std::chrono::milliseconds deadline);
+                                                           std::chrono::milliseconds deadline,
+                                                           std::string session = {});
 
 }  // namespace skep::transport

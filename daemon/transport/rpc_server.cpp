@@ -229,8 +229,8 @@ asio::awaitable<void> RpcServer::State::welcome(tcp::socket socket) {
     log("connection from " + caller.remote_address + " refused: a certificate of another cluster");
     co_return;
   }
-  // A certificate from the future is accepted: one of two clocks was wrong, and its node renews it.
-  caller.expired = caller.identity && caller.identity->expires_at < context->options.clock();
+  const auto& has_expired = context->options.has_expired;
+  caller.expired = caller.identity && has_expired && has_expired(*caller.identity);
   enter(std::move(secured), std::move(caller), source);
 }
 

@@ -19,7 +19,6 @@
 #include <memory>
 #include <string>
 
-#include "daemon/base/clock.hpp"
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/connection_slots.hpp"
 #include "daemon/transport/rate_limit.hpp"
@@ -36,8 +35,8 @@ struct ServerOptions {
   std::function<bool(const std::string&)> is_manager_address;
   // Optional. Called for each connection that is refused because all handshake slots are taken.
   std::function<void()> on_crowded;
-  // Read when a node connects. If its certificate has expired by then, it may only renew that.
-  std::function<model::WallTime()> clock = base::wall_now;
+  // Optional. Called when a node connects. If it returns true, the node may only ask for a renewal.
+  std::function<bool(const PeerIdentity&)> has_expired;
   Log log;
   // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
   // members may share an address.

@@ -202,9 +202,8 @@ Status ServerPeer::admit(const rpc::Request& request) {
     }
   }
   if (caller_.expired && method->method != Method::renew_certificate) {
-    return fail(
-        ErrorKind::denied,
-        "this node's certificate has expired by the manager's clock, and must be renewed first");
+    return fail(ErrorKind::denied,
+                "this node's certificate has expired or was replaced, and must be renewed first");
   }
   std::optional<model::NodeRole> role;
   if (caller_.identity) role = caller_.identity->role;

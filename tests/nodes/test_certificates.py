@@ -51,3 +51,30 @@ def test_an_administrator_repairs_a_lost_quorum_over_tls(two_managers, tmp_path)
     run(*client, "--context", "deploy", "ps", fails="does not have a leader")
     run(*client, "--context", "admin", "swarm", "init", "--force-new-cluster")
     assert "Leader" in run(*client, "--context", "deploy", "node", "ls")
+
+
+def test_a_replaced_certificate_is_refused_and_the_last_one_outlasts_a_restore(new_cluster, tmp_path):
+    manager, worker = new_cluster(2)
+    pki = worker.folder / "data/pki"
+
+    def start_worker_with(copy):
+        shutil.copytree(copy, pki, dirs_exist_ok=True)
+        worker.playground("start")
+
+    first = shutil.copytree(pki, tmp_path / "first")
+    manager.skep("snapshot save --plain", tmp_path / "snapshot")
+    manager.docker("swarm update --cert-expiry 2161h")  # as if an hour had passed
+    manager.docker("node promote", worker.name)
+    eventually(lambda: "Reachable" in manager.docker("node ls"))
+    manager.docker("node demote", worker.name)
+    eventually(lambda: worker.get("/info")["Swarm"]["ControlAvailable"], False)
+    last = shutil.copytree(pki, tmp_path / "last")
+    worker.playground("kill")
+    start_worker_with(first)
+    eventually(lambda: "not the last one" in worker.get("/info")["Swarm"]["Error"])
+
+    worker.playground("kill")
+    manager.docker("swarm leave --force")
+    manager.skep("snapshot restore --advertise-addr", manager.address, tmp_path / "snapshot")
+    start_worker_with(last)
+    eventually(lambda: worker.get("/info")["Swarm"]["LocalNodeState"], "active")

@@ -138,7 +138,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   asio::awaitable<void> statuses(LinkPtr link);
   asio::awaitable<void> send_description(LinkPtr link);
   asio::awaitable<void> renewals(LinkPtr link);
-  asio::awaitable<Status> renew(RpcClient& client);
+  asio::awaitable<Status> renew(RpcClient& client, std::string session);
   asio::awaitable<Status> renew_expired(std::string address);
   transport::ClientOptions client_options() const;
   void open_tunnel(const rpc::TunnelOrder& order);
@@ -416,7 +416,7 @@ asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
       continue;
     }
     const std::string why = plan.renewal.why();
-    const Status renewed = co_await renew(*link->client);
+    const Status renewed = co_await renew(*link->client, link->session);
     if (stopped) co_return;
     if (renewed) {
       log("this node has a new certificate: " + why);
@@ -437,12 +437,12 @@ asio::awaitable<Status> AgentSession::State::renew_expired(std::string address) 
   dial.tls = nullptr;
   SKEP_CO_TRY_ASSIGN(const auto client,
                      co_await RpcClient::connect(loop, address, std::move(dial)));
-  co_return co_await renew(*client);
+  co_return co_await renew(*client, "");
 }
 
-asio::awaitable<Status> AgentSession::State::renew(RpcClient& client) {
+asio::awaitable<Status> AgentSession::State::renew(RpcClient& client, std::string session) {
   Result<transport::NodeCredentials> fresh =
-      co_await transport::renew_certificate(client, kCallDeadline);
+      co_await transport::renew_certificate(client, kCallDeadline, session);
   if (!fresh) co_return fail(fresh.error());
   if (stopped) co_return fail(ErrorKind::cancelled, "this agent is stopping");
   if (fresh->identity.node != options.credentials.identity.node ||

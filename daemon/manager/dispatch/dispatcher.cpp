@@ -10,6 +10,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "core/identity/expiry.hpp"
 #include "core/images/removal.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
@@ -121,8 +122,8 @@ Dispatcher::Dispatcher(asio::io_context& loop, Queue& queue, const Roster& roste
       warnings_([](std::string_view line) { base::log_warning("manager", line); }),
       alive_(std::move(alive)) {}
 
-asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session, std::string address,
-                                          std::string payload) {
+asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session,
+                                          transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, parse_request<rpc::SessionRequest>(payload));
   SKEP_CO_TRY_ASSIGN(const model::NodeDescription description,
                      read_description(request.description()));
@@ -130,11 +131,18 @@ asio::awaitable<Status> Dispatcher::admit(std::shared_ptr<Session> session, std:
   const model::NodeId node = session->node;
   end_session(node, "a newer session of this node has begun");
   sessions_[node] = session;
+  std::string address = caller.remote_address;
   // The manager's own node connects over loopback, so use its advertised address.
   if (node == local_.id) {
     address = local_.advertise_address.substr(0, local_.advertise_address.rfind(':'));
   }
-  Queue::Request report_in = [=](store::Draft& draft) {
+  Queue::Request report_in = [=](store::Draft& draft) -> Status {
+    // The row may not know this key yet (identity::is_replaced).
+    const transport::PeerIdentity& shown = *caller.identity;
+    const store::Row<model::Node> row = draft.node(node);
+    if (row && row->trust.key_digest != shown.key_digest &&
+        !identity::is_replaced(*row, shown.key_digest, shown.expires_at))
+      SKEP_TRY(planner::node_renewed(draft, node, shown.expires_at, shown.key_digest));
     return planner::node_ready(draft, node, description, address, trust);
   };
   const Alive alive = alive_;
@@ -154,11 +162,17 @@ asio::awaitable<Status> Dispatcher::session(transport::Caller caller, std::strin
     co_return fail(ErrorKind::unavailable, "this manager is not the leader");
   }
   const model::NodeId node = caller.identity->node;
+  // The connection may be older than the node's last renewal.
+  const transport::PeerIdentity& shown = *caller.identity;
+  const store::Row<model::Node> row = queue_.store().node(node);
+  if (shown.expires_at < queue_.date() ||
+      (row && identity::is_replaced(*row, shown.key_digest, shown.expires_at)))
+    co_return fail(ErrorKind::denied, "this node's certificate must be renewed first");
   SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));
   auto session = std::make_shared<Session>(loop_, node, model::id_text(ids_.next()));
   const auto row_stream = std::make_shared<int>();
   session->row_stream = row_stream;
-  SKEP_CO_TRY(co_await admit(session, caller.remote_address, std::move(payload)));
+  SKEP_CO_TRY(co_await admit(session, caller, std::move(payload)));
   while (!session->ended) {
     std::string item = items_.next(*session, sessions_.size());
     SKEP_CO_TRY(co_await sink.send(std::move(item)));

@@ -76,7 +76,7 @@ class Dispatcher {
 
  private:
   // Makes `session` the node's only one, and commits what its request says about the node.
-  asio::awaitable<Status> admit(std::shared_ptr<Session> session, std::string address,
+  asio::awaitable<Status> admit(std::shared_ptr<Session> session, transport::Caller caller,
                                 std::string payload);
   // Calls that method of every session, over several iterations of the loop if they are many.
   void tell_all(void (Session::*tell)());

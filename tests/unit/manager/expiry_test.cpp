@@ -14,7 +14,9 @@ struct ExpiredNode : ManagerFixture {
   transport::NodeCredentials stored(int days) {
     const transport::NodeCredentials made = issued(2, Role::worker, std::chrono::days(days));
     if (!row(2)) put_node(2, Role::worker);
-    REQUIRE(run(manager->queue().submit([&](store::Draft& draft) {
+    REQUIRE(run(manager->queue().submit([&](store::Draft& draft) -> Status {
+      SKEP_TRY(
+          planner::node_renewed(draft, id(2), made.identity.expires_at, made.identity.key_digest));
       return planner::node_trusts(draft, id(2), {.key_digest = made.identity.key_digest});
     })));
     return made;
@@ -71,6 +73,25 @@ TEST_CASE_METHOD(ExpiredNode, "a year after the expiry, each renewal needs an ap
       UpdateNode{id(2), row(2)->meta.version, {.labels = {{"skep.renew", "true"}}}})));
   CHECK(renew(old) == "renewed");
   CHECK_THAT(renew(old), Catch::Contains("over a year ago"));
+}
+
+TEST_CASE_METHOD(ExpiredNode, "a replaced certificate is worthless before it expires") {
+  const transport::NodeCredentials old = stored(2);
+  const Client held = connect(old);
+  stored(1);
+  REQUIRE(run(manager->queue().submit([&](store::Draft& draft) {
+    return planner::node_trusts(draft, id(2), {.key_digest = old.identity.key_digest});
+  })));
+  CHECK_THAT(renew(old), Catch::Contains("not the last one"));
+  CHECK(failed_with(ErrorKind::denied, call(connect(old), Method::leave, rpc::LeaveRequest())));
+  CHECK_FALSE(run(transport::renew_certificate(*held, std::chrono::seconds(15))));
+  const Status session =
+      run(held->open_stream(Method::session, "", [](std::string) { return Status(); }));
+  CHECK((!session && session.error().kind == ErrorKind::denied));
+}
+
+TEST_CASE_METHOD(ExpiredNode, "a certificate that is newer than a restored row is accepted") {
+  CHECK(renew(issued(2, Role::worker, std::chrono::days(GENERATE(1, 95)))) == "renewed");
 }
 
 TEST_CASE_METHOD(ExpiredNode, "a node certificate can't relay the renewal of another node") {

@@ -47,6 +47,7 @@ struct World {
   ServerOptions server_options() {
     ServerOptions options;
     options.credentials = node(1, model::NodeRole::manager);
+    options.has_expired = [](const PeerIdentity& shown) { return shown.expires_at < wall_now(); };
     options.log = [this](std::string_view line) { logged.emplace_back(line); };
     return options;
   }
