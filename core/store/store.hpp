@@ -47,7 +47,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
 
   uint64_t applied_index() const { return applied_index_; }
   // The time of the last transaction. After load(), that of the last change to a node, service or task.
-  model::WallTime time() const { return time_; }
+  model::WallTime last_time() const { return time_; }
 
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;

@@ -78,7 +78,7 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
   SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded));
-  now = std::max(now, held.time());  // only the queue sets the cluster's time back
+  now = std::max(now, held.last_time());  // only the queue sets the cluster's time back
   store::Draft draft(held);
   const store::Row<model::Node> row = held.node(survivor.node);
   model::Node self = row ? *row : model::Node{};
@@ -140,7 +140,7 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
   store::Draft draft(rows);
   SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
   const raft::Index index = manifest.index.next();
-  rows.apply(index.value, draft.transaction(std::max(now, rows.time())));
+  rows.apply(index.value, draft.transaction(std::max(now, rows.last_time())));
 
   const raft::MemberDisk disk{member, {random | 1}};
   const raft::Configuration alone{{member}, {}, {}, {disk}};

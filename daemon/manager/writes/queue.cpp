@@ -155,7 +155,7 @@ model::WallTime Queue::date() const {
 
 // `mono` is when the store's time was read.
 void Queue::continue_from_store(std::chrono::nanoseconds mono) {
-  last_time_ = store_.time();
+  last_time_ = store_.last_time();
   last_mono_ = mono;
 }
 

@@ -70,7 +70,7 @@ void Checks::excuse(size_t host, Time until) {
 void Checks::observe(const store::Store& store) {
   if (store.applied_index() <= index_) return;
   const std::shared_ptr<const store::View> after = store.snapshot();
-  time_ = store.time();
+  time_ = store.last_time();
   // An entry that only moves the cluster's time is no decision: the planner runs after it.
   const bool erased = std::exchange(task_count_, store.task_count()) > store.task_count();
   const bool is_decision = note_changes(*after) || erased;

@@ -35,7 +35,7 @@ TEST_CASE("a wait has as long to go after a step of the clock as before") {
   CHECK(earlier->get(task.id)->start_at == task.start_at);
   Store loaded;
   loaded.load(2, store.dump());
-  CHECK(std::chrono::abs(loaded.time() - to) <= 1s);
+  CHECK(std::chrono::abs(loaded.last_time() - to) <= 1s);
 }
 
 TEST_CASE("a step of the clock keeps the order of times, and leaves old ones alone") {
