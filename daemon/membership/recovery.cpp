@@ -48,7 +48,8 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
   if (manager_.store() == nullptr) {
     co_return fail(
         ErrorKind::precondition,
-        "This manager never finished joining, so it has no state to force a new cluster from.");
+        "This manager never finished joining, so it has no state to force a new cluster from: "
+        "start another manager again, or restore a snapshot on a node outside the cluster.");
   }
   MembershipFile addresses = addresses_.get();
   if (!request.advertise_address.empty()) {
