@@ -18,17 +18,27 @@ constexpr std::chrono::milliseconds kHandOverPoll{5};
 
 // Without its write-ahead log, SQLite silently goes back to the last checkpoint. The manager would
 // forget votes and services, and the nodes would remove those services' containers.
+//
+// The store pads that file to over 4 MiB, and without room for that SQLite writes whole frames. So a
+// smaller file that ends inside a frame was cut short. The sizes: sqlite.org/fileformat2.html.
 Status check_latest_writes(const std::string& log_path) {
-  const auto has_content = [](const std::string& path) {
+  constexpr uintmax_t kPaddedBytesMin = 4 << 20, kWalHeaderBytes = 32, kWalFrameBytes = 24 + 4096;
+  const auto size_of = [](const std::string& path) -> uintmax_t {
     std::error_code missing;
-    return fs::file_size(path, missing) > 0 && !missing;
+    const uintmax_t bytes = fs::file_size(path, missing);
+    return missing ? 0 : bytes;
   };
   const std::string wal = log_path + "-wal";
-  if (!has_content(log_path) || has_content(wal)) return {};
-  return fail(ErrorKind::internal, wal +
-                                       " is missing or empty, so the latest writes may be lost "
-                                       "(the only manager can go on without them: `truncate -s 1 " +
-                                       wal + "`, and restart skepd)");
+  const uintmax_t bytes = size_of(wal);
+  // One byte stands for a log without frames: SQLite ignores it, and it isn't what damage leaves.
+  const uintmax_t whole =
+      bytes < kWalHeaderBytes ? 1 : bytes - (bytes - kWalHeaderBytes) % kWalFrameBytes;
+  if (size_of(log_path) == 0 || bytes >= kPaddedBytesMin || bytes == whole) return {};
+  return fail(ErrorKind::internal,
+              wal +
+                  " is missing or cut short, so the latest writes may be lost (the only manager " +
+                  "can go on without them: `truncate -s " + std::to_string(whole) + " " + wal +
+                  "`, and restart skepd)");
 }
 
 }  // namespace

@@ -151,11 +151,12 @@ def test_a_manager_replaces_its_lost_certificates_from_its_log(pair, locked, dam
     assert ("BEGIN PRIVATE KEY" in (data / "pki/node.pem.spare").read_text()) != locked
 
 
-def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair):
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair, damage):
     manager = pair[1]
     before = belongings(manager)
     with stopped(manager) as data:
-        (data / "raft.db-wal").unlink()
+        DAMAGES[damage](data / "raft.db-wal")
     message = manager.docker("service ls", fails="the latest writes may be lost")
     with stopped(manager, gracefully=False):
         manager.shell(quoted_in(message)[0])
