@@ -24,6 +24,10 @@ void FailureDetector::note_leader() {
   // A manager that starts and finds a leader, or that founds the cluster, knows of no outage.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
+  // But that leader may have just ended one, and hand over before it can announce its own restart.
+  const raft::Raft& raft = queue_.member().raft();
+  const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
+  if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;
   if (was_outage) restarts_until_ = now + dispatcher::kRestartLease;
   outage_from_ = std::chrono::nanoseconds::max();
 }

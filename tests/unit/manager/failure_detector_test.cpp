@@ -25,6 +25,10 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
       group.loop, group.queue(2), [&](model::NodeId) { expired = true; }, alive);
   group.run_until([&] { return group.queue(2).member().raft().leader() == raft::RaftId{1}; });
   detector.stop();  // it follows a leader, so the next election ends no outage
+  // Regression: a manager that had just started didn't allow for an outage that it had missed.
+  const bool has_just_started = GENERATE(false, true);
+  if (!has_just_started)
+    CHECK_FALSE(group.reaches([&] { return expired; }, dispatcher::kLeaderlessMax));
   group.run_until([&] {
     RaftMember& first = group.queue(1).member();
     if (first.raft().is_leader() && !first.raft().transferring()) first.transfer(raft::RaftId{2});
@@ -32,7 +36,7 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
   });
   detector.start();
   CHECK_FALSE(group.reaches([&] { return expired; }, dispatcher::kBeatDeadlineMin));
-  CHECK(group.reaches([&] { return expired; }, dispatcher::kRestartLease / 2));
+  CHECK(group.reaches([&] { return expired; }, dispatcher::kRestartLease / 3) != has_just_started);
 }
 
 // Regression: a session that changed no row needed no majority, so a deposed leader accepted it.
