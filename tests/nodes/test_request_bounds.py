@@ -82,3 +82,10 @@ def test_a_body_with_countless_values_is_not_built(node):
     spec["TaskTemplate"]["ContainerSpec"]["Mounts"] = [None] * 300_000
     with little_memory(node):
         assert "more than 100000 values" in refusal(node, "POST", "/services/create", spec)
+
+
+def test_a_log_pattern_is_bounded_together_with_the_names_that_it_reads(node):
+    command = f"run --rm -e {'ab' * 10_000}=1 --log-opt"
+    node.docker(command, "env-regex=" + "[ab]{1000}" * 40, BUSYBOX, "true", fails="too large")
+    node.docker(command, "env-regex=a[ab]{1000}c", BUSYBOX, "true", fails="too complex for these names")
+    node.docker(command, "env-regex=^(APP|DB)_", BUSYBOX, "true")

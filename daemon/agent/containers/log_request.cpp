@@ -7,6 +7,7 @@
 
 #include <algorithm>
 
+#include <set>
 #include "core/model/printable.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -15,16 +16,31 @@ namespace {
 
 constexpr size_t kLogProblemBytesMax = 600;
 
-void choose_attributes(const model::LogAttributes& wanted, const model::Labels& all,
-                       model::Labels* chosen) {
+// Matching runs on the event loop. At worst it takes each step of a pattern for each byte of a name.
+constexpr int64_t kLogPatternStepsMax = 10'000'000;
+
+RE2::Options log_pattern_options() {
+  RE2::Options options(RE2::Quiet);
+  options.set_max_mem(128 << 10);  // compiling a larger program can take quadratic time
+  return options;
+}
+
+Status choose_attributes(const model::LogAttributes& wanted, const model::Labels& all,
+                         model::Labels* chosen) {
   std::optional<RE2> pattern;
-  if (!wanted.pattern.empty()) pattern.emplace(wanted.pattern, RE2::Quiet);
+  if (!wanted.pattern.empty()) pattern.emplace(wanted.pattern, log_pattern_options());
+  const std::set<std::string> names(wanted.names.begin(), wanted.names.end());
+  int64_t steps = 0;
   for (const auto& [name, value] : all) {
-    if (std::ranges::count(wanted.names, name) > 0 ||
-        (pattern && RE2::PartialMatch(name, *pattern))) {
+    if (pattern) steps += pattern->ProgramSize() * std::ssize(name);
+    if (steps > kLogPatternStepsMax)
+      return fail(ErrorKind::invalid,
+                  "the log option env-regex or labels-regex is too complex for these names; "
+                  "use a simpler one, or list the names with env or labels");
+    if (names.contains(name) || (pattern && RE2::PartialMatch(name, *pattern)))
       (*chosen)[name] = value;
-    }
   }
+  return {};
 }
 
 }  // namespace
@@ -32,7 +48,7 @@ void choose_attributes(const model::LogAttributes& wanted, const model::Labels& 
 Status check_log_patterns(const std::string& field, const model::LogDriver& driver) {
   for (const auto& [name, text] : driver.options) {
     if (!name.ends_with("-regex")) continue;
-    const RE2 pattern(text, RE2::Quiet);
+    const RE2 pattern(text, log_pattern_options());
     if (pattern.ok()) continue;
     return fail(ErrorKind::invalid,
                 field + ".Options: " + name + " is not a regular expression: " + pattern.error());
@@ -57,8 +73,8 @@ Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& 
     const size_t equals = entry.find('=');
     if (equals != entry.npos) env[entry.substr(0, equals)] = entry.substr(equals + 1);
   }
-  choose_attributes(settings.labels, facts.labels, &extras.attrs);
-  choose_attributes(settings.env, env, &extras.attrs);
+  SKEP_TRY(choose_attributes(settings.labels, facts.labels, &extras.attrs));
+  SKEP_TRY(choose_attributes(settings.env, env, &extras.attrs));
   extras.forward = settings.server;
   if (!extras.forward) {
     extras.buffer_bytes = settings.buffer_bytes;
