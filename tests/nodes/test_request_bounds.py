@@ -3,8 +3,10 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
+import fcntl
 import pathlib
 import re
+import signal
 
 import pytest
 
@@ -89,3 +91,13 @@ def test_a_log_pattern_is_bounded_together_with_the_names_that_it_reads(node):
     node.docker(command, "env-regex=" + "[ab]{1000}" * 40, BUSYBOX, "true", fails="too large")
     node.docker(command, "env-regex=a[ab]{1000}c", BUSYBOX, "true", fails="too complex for these names")
     node.docker(command, "env-regex=^(APP|DB)_", BUSYBOX, "true")
+
+
+def test_a_lease_on_a_containers_hosts_file_does_not_block_skepd(node):
+    container = node.docker(f"run -d {BUSYBOX} sleep 600")
+    node.docker("network create second")
+    with open(node.folder / "data/containers" / container / "hosts") as hosts:  # as the container's root can
+        fcntl.fcntl(hosts, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(hosts, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        node.docker("network connect second", container, timeout_s=20)
+        node.docker("network disconnect bridge", container, timeout_s=20)

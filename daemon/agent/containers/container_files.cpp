@@ -7,17 +7,26 @@
 #include <sstream>
 #include <system_error>
 
+#include <fcntl.h>
+#include <unistd.h>
+#include <cstring>
 #include "daemon/base/folders.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
 namespace {
 
+// The container can take a lease on its file, for which a blocking open would wait 45 s.
 Status write_file(const std::string& path, std::string_view text) {
-  std::ofstream file(path, std::ios::binary | std::ios::trunc);
-  file.write(text.data(), static_cast<std::streamsize>(text.size()));
-  file.close();
-  if (!file) return fail(ErrorKind::internal, "can't write " + path);
-  return {};
+  const Descriptor file(
+      open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NONBLOCK, 0666));
+  while (file && !text.empty()) {
+    const ssize_t written = write(file.get(), text.data(), text.size());
+    if (written <= 0) break;
+    text.remove_prefix(static_cast<size_t>(written));
+  }
+  if (file && text.empty()) return {};
+  return fail(ErrorKind::internal, "can't write " + path + ": " + std::strerror(errno));
 }
 
 // The task's other links never have IPv6.
