@@ -101,3 +101,8 @@ def test_a_lease_on_a_containers_hosts_file_does_not_block_skepd(node):
         fcntl.fcntl(hosts, fcntl.F_SETLEASE, fcntl.F_RDLCK)
         node.docker("network connect second", container, timeout_s=20)
         node.docker("network disconnect bridge", container, timeout_s=20)
+
+
+def test_volumes_come_from_a_bounded_number_of_containers(node):
+    node.docker(f"create --name source -v /data {BUSYBOX} true")
+    node.docker("create", *["--volumes-from=source"] * 33, BUSYBOX, "true", fails="more than 32 containers")

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include <map>
+#include <set>
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
@@ -45,19 +47,25 @@ Result<PlainContainer::Stop> stop_query(const Request& request) {
 // The container's own mounts win, and then those of the first container that is named.
 Status add_volumes_from(const Context& context, agent::PlainRequest& asked) {
   std::vector<model::Mount>& mounts = asked.spec.task.container.mounts;
+  constexpr size_t kVolumesFromMax = 32;  // each may bring a megabyte of paths
+  if (asked.volumes_from.size() > kVolumesFromMax)
+    return fail(ErrorKind::invalid,
+                "VolumesFrom: more than 32 containers; mount their volumes by name");
+  std::set<std::string> targets;
+  for (const model::Mount& mount : mounts) targets.insert(model::clean_path(mount.target));
   for (const std::string& text : asked.volumes_from) {
     const std::string name = text.substr(0, text.find(':'));
     const std::string mode = text.substr(name.size());
     if (!mode.empty() && mode != ":ro" && mode != ":rw")
       return fail(ErrorKind::invalid, "VolumesFrom: the mode of '" + text + "' is not ro or rw");
     SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(name));
+    std::map<std::string, model::Mount> given;
+    for (const model::Mount& mount : other->spec.mounts)
+      given[model::clean_path(mount.target)] = mount;
     for (const agent::ContainerMount& shown : other->mounts) {
-      const auto is_there = [&shown](const model::Mount& one) {
-        return model::clean_path(one.target) == model::clean_path(shown.target);
-      };
-      if (shown.type == model::MountType::tmpfs || std::ranges::any_of(mounts, is_there)) continue;
-      const auto given = std::ranges::find_if(other->spec.mounts, is_there);
-      model::Mount mount = given == other->spec.mounts.end() ? model::Mount() : *given;
+      const std::string target = model::clean_path(shown.target);
+      if (shown.type == model::MountType::tmpfs || !targets.insert(target).second) continue;
+      model::Mount mount = given[target];
       if (shown.type == model::MountType::volume) mount.source = shown.name;
       mount.target = shown.target;
       mount.read_only = shown.read_only || mode == ":ro";
