@@ -10,20 +10,21 @@ namespace skep::agent {
 namespace {
 
 // The result refers to both arguments. Requires: `files` has all that `container` refers to.
+// The maps are shared, because a template copies a function for each use.
 templates::Functions file_functions(const model::ContainerSpec& container,
                                     const AssignedFiles& files) {
   templates::Functions functions = templates::spec_functions();
   for (const model::FileKind* kind : model::kFileKinds) {
-    functions[std::string(kind->noun)] = templates::text_function(
-        [kind, &container, &files](const std::string& target) -> Result<std::string> {
-          const std::string path = model::target_path(*kind, {.target = target});
-          for (const model::FileReference& reference : container.*kind->references) {
-            if (model::target_path(*kind, reference) == path) return files.at(reference.id)->data;
-          }
+    const auto by_path = std::make_shared<std::map<std::string, std::string_view>>();
+    for (const model::FileReference& reference : container.*kind->references)
+      by_path->emplace(model::target_path(*kind, reference), files.at(reference.id)->data);
+    functions[std::string(kind->noun)] =
+        templates::text_function([kind, by_path](const std::string& target) -> Result<std::string> {
+          const auto found = by_path->find(model::target_path(*kind, {.target = target}));
+          if (found != by_path->end()) return std::string(found->second);
           return fail(ErrorKind::invalid, "the service has none with that target");
         });
   }
-  // Shared, because a template copies the function for each use.
   const auto variables = std::make_shared<std::map<std::string_view, std::string_view>>();
   for (const std::string_view variable : container.env) {
     const size_t equals = variable.find('=');
