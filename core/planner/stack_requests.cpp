@@ -118,6 +118,8 @@ class StackSwitch {
   // A spec may be valid only after another one has changed, as when a dependency is reversed. So those
   // that fail are tried again while any succeeds.
   Status put_services() {
+    constexpr size_t kRetriesMax = 256;  // each validates a spec on the leader's event loop
+    size_t retries = 0;
     std::vector<model::ServiceSpec> left = change_.services;
     for (;;) {
       Status first;
@@ -127,6 +129,10 @@ class StackSwitch {
         return put.has_value();
       });
       if (first || done == 0) return first;
+      retries += left.size();
+      if (retries > kRetriesMax)
+        return fail(first.error().within(
+            "too many of these changes wait for each other, so deploy them in several steps"));
     }
   }
 

@@ -106,3 +106,13 @@ def test_a_lease_on_a_containers_hosts_file_does_not_block_skepd(node):
 def test_volumes_come_from_a_bounded_number_of_containers(node):
     node.docker(f"create --name source -v /data {BUSYBOX} true")
     node.docker("create", *["--volumes-from=source"] * 33, BUSYBOX, "true", fails="more than 32 containers")
+
+
+def test_a_deploy_retries_its_services_a_bounded_number_of_times(node):
+    def chain(step):
+        names = {number: f"link{number}" for number in reversed(range(30))}
+        return {"ResolveImage": "never", "Services": [
+            service_spec(name, 0) | {"Labels": {"skep.depends-on": names[number + step]} if number + step in names else {}}
+            for number, name in names.items()]}
+    assert node.api.call("POST", "/skep/v1/stacks/chain/deploy", chain(1))[0] < 300
+    assert "in several steps" in refusal(node, "POST", "/skep/v1/stacks/chain/deploy", chain(-1))
