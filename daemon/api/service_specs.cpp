@@ -8,6 +8,8 @@
 #include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/log_drivers.hpp"
+#include "core/model/roles.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
@@ -47,6 +49,17 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
   const std::optional<agent::RegistryAuth> login = agent::registry_auth(stored.registry_auth);
   if (login && !login->server_address.empty()) return stored.registry_auth;
   return registry_of(stored.container.image) == registry_of(image) ? stored.registry_auth : "";
+}
+
+Status may_change_service(const model::Principal& principal, const store::View& store,
+                          const model::Service& service) {
+  SKEP_TRY(model::may_change(principal, *store.spec_of(service)));
+  const bool has_succeeded =
+      service.update_status ? service.update_status->reached : !model::is_waiting(service);
+  const auto previous = store.spec({service.id, service.previous_spec_version});
+  if (has_succeeded || !previous) return {};
+  const Status may = model::may_change(principal, *previous);
+  return may ? may : fail(may.error().within("until its last update has succeeded"));
 }
 
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

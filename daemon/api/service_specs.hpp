@@ -8,7 +8,9 @@
 #include <vector>
 
 #include "core/model/objects.hpp"
+#include "core/model/principal.hpp"
 #include "core/model/result.hpp"
+#include "core/store/view.hpp"
 
 namespace skep::api {
 
@@ -19,6 +21,11 @@ Status login_is_usable(const std::string& registry_auth);
 // The login that a service keeps when an update to `image` brings none. A login that names no registry
 // was given for the registry of the `stored` image, so the result is empty for any other registry.
 std::string inherited_login(const model::TaskSpec& stored, const std::string& image);
+
+// model::may_change() for the service's spec. Until an update has succeeded, it also asks that for the
+// spec before it: those tasks may still run, and a failure would bring that spec back. Errors: denied.
+Status may_change_service(const model::Principal& principal, const store::View& store,
+                          const model::Service& service);
 
 // The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
 // service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.

@@ -137,3 +137,9 @@ def test_deploy_changes_no_privileged_service(node, deploy):
 def test_deploy_does_not_replace_the_ingress_network(deploy):
     deploy("network rm ingress", input="y\n", fails="needs the role admin")
     deploy("network create -d overlay --ingress second", fails="needs the role admin")
+
+
+def test_a_failing_update_brings_back_no_privilege_that_an_administrator_has_dropped(node, deploy):
+    node.docker(f"{CREATE} --name tamed --cap-add SYS_ADMIN {BUSYBOX}")
+    node.docker("service update -d --cap-drop SYS_ADMIN --update-monitor 1h tamed")
+    deploy("service update -d --update-failure-action rollback --entrypoint /nope tamed", fails="until its last update has succeeded")

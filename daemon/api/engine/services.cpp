@@ -135,7 +135,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
                      find_service(*store, request.parameter("id")));
   const auto before = store->spec_of(*service);
   if (!before) co_return fail(ErrorKind::internal, "the service's spec is missing");
-  SKEP_CO_TRY(model::may_change(request.principal, *before));
+  SKEP_CO_TRY(may_change_service(request.principal, *store, *service));
   const std::string_view rollback = request.query_value("rollback");
   if (rollback == "previous") {  // the body only echoes what the client saw
     SKEP_CO_TRY(may_roll_back(*store, *service, version, request.principal));

@@ -3,9 +3,9 @@
 //   POST /services/ID/promote?version=    lets an update go on after its canaries
 //   POST /services/ID/rebalance           {"Moves"}: how many tasks will move
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/roles.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/lookup.hpp"
+#include "daemon/api/service_specs.hpp"
 
 namespace skep::api {
 namespace {
@@ -14,7 +14,7 @@ asio::awaitable<Result<Response>> promote_canary(Context& context, const Request
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
-  SKEP_CO_TRY(model::may_change(request.principal, *store->spec_of(*service)));
+  SKEP_CO_TRY(may_change_service(request.principal, *store, *service));
   const manager::PromoteCanary write{service->id};
   SKEP_CO_TRY(co_await context.control.write(write));
   co_return Response::json("{}").about("service", service->name);
@@ -24,7 +24,7 @@ asio::awaitable<Result<Response>> rebalance_service(Context& context, const Requ
                                                     Exchange&) {
   SKEP_CO_TRY_ASSIGN(const store::View* store, need_store(context));
   SKEP_CO_TRY_ASSIGN(const auto service, find_service(*store, request.parameter("id")));
-  SKEP_CO_TRY(model::may_change(request.principal, *store->spec_of(*service)));
+  SKEP_CO_TRY(may_change_service(request.principal, *store, *service));
   const manager::RebalanceService write{service->id};
   SKEP_CO_TRY_ASSIGN(const std::string moves, co_await context.control.write(write));
   co_return Response::json("{\"Moves\":" + moves + "}").about("service", service->name);

@@ -174,7 +174,7 @@ Result<StackPreview> preview_change(const store::View& store, const model::Princ
     switches = switches || action != "retry";
     Status may = model::admin_only(principal, model::host_access(spec));
     if (const auto& present = before.services[spec.name]; may && present)
-      may = model::may_change(principal, *store.spec_of(*present));
+      may = may_change_service(principal, store, *present);
     if (!may) return fail(may.error().within("service " + spec.name));
     if (change.rollback_to != 0 && service.job)
       warnings.push_back("the job " + spec.name + " isn't run again, and what it did isn't undone");
