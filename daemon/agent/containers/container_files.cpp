@@ -29,6 +29,17 @@ Status write_file(const std::string& path, std::string_view text) {
   return fail(ErrorKind::internal, "can't write " + path + ": " + std::strerror(errno));
 }
 
+Status copy_container_file(const std::string& from, const std::string& to) {
+  std::string text(1 << 20, '\0');  // the container can make its file as large as it likes
+  const Descriptor file(open(from.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  const ssize_t count = file ? read(file.get(), text.data(), text.size()) : -1;
+  if (count < 0)
+    return fail(ErrorKind::internal, "can't read " + from + ": " + std::strerror(errno));
+  if (count == std::ssize(text))
+    return fail(ErrorKind::invalid, from + " has 1 MiB or more; restart its container");
+  return write_file(to, std::string_view(text).substr(0, static_cast<size_t>(count)));
+}
+
 // The task's other links never have IPv6.
 bool has_ipv6_loopback(const model::ContainerSpec& spec) {
   for (const char* name : {"net.ipv6.conf.lo.disable_ipv6", "net.ipv6.conf.all.disable_ipv6"}) {
@@ -78,6 +89,11 @@ std::string hosts_text(const model::ContainerSpec& spec, std::string_view hostna
     text.append("\n");
   }
   return text;
+}
+
+Status copy_network_files(const ContainerFiles& from, const ContainerFiles& to) {
+  SKEP_TRY(copy_container_file(from.hosts(), to.hosts()));
+  return copy_container_file(from.resolv(), to.resolv());
 }
 
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,

@@ -38,4 +38,7 @@ Status copy_node_hosts(const ContainerFiles& files, const model::ContainerSpec& 
 // Removes a folder recursively. Succeeds if it doesn't exist.
 Status remove_folder(const std::string& folder);
 
+// Copies /etc/hosts and resolv.conf in place. Blocks. Errors: invalid if one is too large; internal.
+Status copy_network_files(const ContainerFiles& from, const ContainerFiles& to);
+
 }  // namespace skep::agent

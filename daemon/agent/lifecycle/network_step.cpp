@@ -6,8 +6,6 @@
 // A container that uses another's network has no namespace and no endpoints. It gets copies of the
 // other's /etc/hosts and resolv.conf, and its process keeps the namespace alive.
 // SPDX-License-Identifier: Apache-2.0
-#include <filesystem>
-
 #include "core/model/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
@@ -22,13 +20,6 @@ namespace {
 constexpr std::chrono::milliseconds kSendPauseFirst{5};
 constexpr std::chrono::milliseconds kSendPauseMax{200};
 
-Status copy_in_place(const std::string& from, const std::string& to) {
-  std::error_code error;
-  std::filesystem::copy_file(from, to, std::filesystem::copy_options::overwrite_existing, error);
-  if (error) return fail(ErrorKind::internal, "can't copy " + from + ": " + error.message());
-  return {};
-}
-
 class NetworkStep final : public ContainerStep {
  public:
   using ContainerStep::ContainerStep;
@@ -40,11 +31,7 @@ class NetworkStep final : public ContainerStep {
     SKEP_CO_TRY(namespace_of(container_));
     const ContainerFiles from{container_files_folder(container_.node.options, config.network_of)};
     const ContainerFiles to{container_files_folder(container_.node.options, config.id)};
-    std::function<Status()> copy = [from, to] {
-      return copy_in_place(from.hosts(), to.hosts()).and_then([&] {
-        return copy_in_place(from.resolv(), to.resolv());
-      });
-    };
+    std::function<Status()> copy = [from, to] { return copy_network_files(from, to); };
     co_return co_await container_.node.disk.run(std::move(copy));
   }
 
