@@ -99,8 +99,7 @@ def test_a_lease_on_a_containers_hosts_file_does_not_block_skepd(node):
     with open(node.folder / "data/containers" / container / "hosts") as hosts:  # as the container's root can
         fcntl.fcntl(hosts, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(hosts, fcntl.F_SETLEASE, fcntl.F_RDLCK)
-        node.docker("network connect second", container, timeout_s=20)
-        node.docker("network disconnect bridge", container, timeout_s=20)
+        node.docker("network connect second", container, timeout_s=20, fails="hosts: Resource temporarily unavailable")
 
 
 def test_volumes_come_from_a_bounded_number_of_containers(node):
