@@ -72,7 +72,8 @@ playground() {
 on() {
   local node=$1
   shift
-  playground exec "$node" -- "$@"
+  # LeakSanitizer never ends in a process that has entered another PID namespace.
+  ASAN_OPTIONS=${ASAN_OPTIONS:-}:detect_leaks=0 playground exec "$node" -- "$@"
 }
 
 # at NODE ARGUMENTS...: runs the skep CLI against that node's daemon.
