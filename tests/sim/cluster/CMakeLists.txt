@@ -1,5 +1,5 @@
 # disk.cpp and rpc.cpp define all that skep_persister and skep_rpc would, so the linker takes nothing from those.
-set(SKEP_HEADERS daemon)
+set(SKEP_HEADERS leader)
 find_package(spdlog REQUIRED)
 add_executable(skep_sim_cluster checks.cpp disk.cpp faults.cpp machines.cpp main.cpp node.cpp rpc.cpp service_checks.cpp
   storage.cpp tasks.cpp users.cpp world.cpp)
