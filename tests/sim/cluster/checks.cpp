@@ -5,11 +5,15 @@
 #include <algorithm>
 
 #include "core/model/codec/common.hpp"
+#include "core/store/transaction_codec.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "tests/sim/cluster/names.hpp"
 
 namespace skep::sim::cluster {
 namespace {
+
+// A step of the clock is just two times, so larger entries need not be decoded.
+constexpr size_t kClockStepBytesMax = 64;
 
 std::string task_text(const model::Task& task) {
   return short_name(task) + " v" + std::to_string(task.spec_version) + " " +
@@ -54,6 +58,11 @@ Checks::Checks(Machines& machines) : machines_(machines), nodes_(machines.count(
     std::optional<Time>& until = nodes_[host].excused_until;
     if (method == identity::Method::heartbeat && until < sent_at) until.reset();
   };
+  machines.tap.written = [this](const std::string& entry) {
+    if (entry.size() > kClockStepBytesMax) return;
+    const store::Transaction transaction = store::decode_transaction(entry).value();
+    if (transaction.stepped_from) clock_steps_.insert(transaction.time);
+  };
   machines.tap.item = [this](size_t host, identity::Method method, const std::string& payload) {
     if (method == identity::Method::assignments) check_item(host, payload);
   };
@@ -71,12 +80,10 @@ void Checks::observe(const store::Store& store) {
   if (store.applied_index() <= index_) return;
   const std::shared_ptr<const store::View> after = store.snapshot();
   time_ = store.last_time();
-  // An entry that only moves the cluster's time is no decision: the planner runs after it.
-  const bool erased = std::exchange(task_count_, store.task_count()) > store.task_count();
-  const bool is_decision = note_changes(*after) || erased;
+  note_changes(*after);
   check_evictions(*after);
   after->each_service([&](const store::Row<model::Service>& service) {
-    if (!is_decision) return;
+    if (clock_steps_.contains(time_)) return;  // the planner runs only after that entry
     const Status good = services_[service->id].check({*rows_, *after, *service, time_});
     if (!good) fail(service->name + ": " + good.error().message);
   });
@@ -84,12 +91,8 @@ void Checks::observe(const store::Store& store) {
   index_ = store.applied_index();
 }
 
-bool Checks::note_changes(const store::View& after) {
-  bool any = false;
-  const auto changed = [&](const model::Meta& meta) {
-    any |= meta.version > index_;
-    return meta.version > index_;
-  };
+void Checks::note_changes(const store::View& after) {
+  const auto changed = [&](const model::Meta& meta) { return meta.version > index_; };
   after.each_node([&](const store::Row<model::Node>& node) {
     if (changed(node->meta)) machines_.note(What::node, host_of(node->id), node_text(*node));
   });
@@ -105,7 +108,6 @@ bool Checks::note_changes(const store::View& after) {
     machines_.note(What::task, {}, task_text(*task));
     if (task->node) nodes_[host_of(task->node)].placed.insert(task->id);
   });
-  return any;
 }
 
 void Checks::check_evictions(const store::View& after) {

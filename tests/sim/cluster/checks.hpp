@@ -62,8 +62,7 @@ class Checks {
     std::set<std::string> secrets;  // ids: sent, and not taken back
   };
 
-  // Returns whether there are any.
-  bool note_changes(const store::View& after);
+  void note_changes(const store::View& after);
   void check_evictions(const store::View& after);
   void check_item(size_t host, const std::string& payload);
   void check_secrets(size_t host, const agent::AssignmentSet& set);
@@ -75,8 +74,8 @@ class Checks {
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
   Time last_worker_until_{};
   uint64_t index_ = 0;
-  model::WallTime time_;  // the leader's, at the last entry
-  size_t task_count_ = 0;
+  model::WallTime time_;                   // the leader's, at the last entry
+  std::set<model::WallTime> clock_steps_;  // the times of the entries that only move the clock
   std::optional<std::string> failure_;
 };
 

@@ -41,6 +41,9 @@ void Persister::persist(raft::Persist batch, Done done) {
   auto& machines = sim::cluster::Machines::get();
   const auto& process = machines.running();
   const sim::cluster::Host& host = machines.host(process->host);
+  for (const raft::Entry& entry : batch.entries) {
+    if (entry.kind == raft::EntryKind::normal) machines.tap.written(*entry.bytes);
+  }
   const auto begins = std::max(machines.now(), host.disk_stuck_until);
   machines.deliver(
       process, begins + machines.draw(200us, begins < host.disk_slow_until ? 100ms : 8ms),

@@ -54,10 +54,11 @@ struct Host {
   std::vector<Time> cut_until;  // for each other host
 };
 
-// Lets the checks see what a host's RPC clients receive.
+// Lets the checks see what a host's RPC clients receive, and what the managers write.
 struct Tap {
   std::function<void(size_t host, identity::Method, Time sent_at)> answered;  // without an error
   std::function<void(size_t host, identity::Method, const std::string& payload)> item;
+  std::function<void(const std::string& transaction)> written;  // to a log, perhaps never committed
 };
 
 class Machines {
