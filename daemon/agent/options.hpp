@@ -38,7 +38,7 @@ struct AgentOptions {
   std::string api_socket;
   std::string read_api_socket;  // with the label skep.api=read
   std::string local_volumes;
-  std::string archive_program;      // the path of skep-archive
+  std::string archive_program;      // the path of skep-archive; empty: no restores
   std::vector<std::string> grants;  // those of model::kHostGrants that tasks may use
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();

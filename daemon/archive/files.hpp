@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "daemon/archive/streams.hpp"
 #include "sdk/os/descriptor.hpp"
@@ -34,6 +35,8 @@ Status unpack(Decompressor& input);
 bool is_data(const std::string& name);
 // Replaces all files with those that `fill` makes in an empty root. Call tidy() afterwards.
 Status replace_files(const std::string& id, const std::function<Status()>& fill);
+// The ids of the copies that have a staging folder in the volume at `path`.
+Result<std::vector<std::string>> interrupted_copies(const std::string& path);
 // Completes or undoes replace_files(), wherever that has stopped. Idempotent.
 Status tidy(const std::string& id);
 

@@ -78,6 +78,11 @@ Status stage_archive(const std::string& action) {
 }
 
 Status work(const std::string& action, const char* folder, const std::string& id) {
+  std::vector<std::string> interrupted;
+  if (action == "recover") {
+    SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
+    if (interrupted.empty()) return {};  // the usual case, which must work before Linux 5.12 too
+  }
   // Otherwise libarchive marks names in UTF-8 as binary. When it reads, it would normalise them.
   if (action == "pack") std::setlocale(LC_CTYPE, "C.UTF-8");
   const bool reads = action == "measure" || action == "pack";
@@ -91,6 +96,8 @@ Status work(const std::string& action, const char* folder, const std::string& id
       must(mount_setattr(tree.get(), "", AT_EMPTY_PATH | below, &rules, sizeof rules), folder));
   SKEP_TRY(enter_root(tree));
   if (reads) return action == "pack" ? pack() : measure();
+  for (const std::string& other : interrupted) SKEP_TRY(tidy(other));
+  if (action == "recover") return {};
   if (action == "tidy") return tidy(id).and_then(&send_room);
   const Status replaced = replace_files(id, [&] { return stage_archive(action); });
   const Status tidied = tidy(id);

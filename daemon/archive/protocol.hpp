@@ -8,6 +8,7 @@
 //   unpack    receives `data` up to an empty one, sends `staged`, and waits for `commit`
 //   verify    the same, but before `staged` it compares the disk with the archive's digest
 //   tidy      cleans up after an interrupted unpack with this ID, if there was one, and sends `room`
+//   recover   cleans up after every interrupted unpack. Requires: no other node is unpacking
 //
 // Each ends with `done` or `failed`.
 // SPDX-License-Identifier: Apache-2.0

@@ -27,6 +27,7 @@ namespace skep::archiver {
 namespace {
 
 constexpr char kStagingPrefix[] = ".skep-restore-";
+constexpr char kGarbageSuffix[] = ".garbage";
 constexpr size_t kCopyIdBytesMin = 25;
 
 bool is_staging(const std::string& name) {
@@ -125,7 +126,7 @@ Status remove_staging(const std::string& staging) {
   std::error_code error;
   std::filesystem::remove_all(staging, error);
   if (!error) return {};
-  const std::string garbage = staging + ".garbage";
+  const std::string garbage = staging + kGarbageSuffix;
   SKEP_TRY(must(rename(staging.c_str(), garbage.c_str()), "removing " + staging));
   return fail(ErrorKind::internal,
               "its folder " + garbage + " can't be deleted: " + error.message());
@@ -166,6 +167,18 @@ Status replace_files(const std::string& id, const std::function<Status()>& fill)
   SKEP_TRY(move_files(".", old, staging));
   SKEP_TRY(must(rename(fresh.c_str(), (staging + "/ready").c_str()), staging));
   return sync_folder(staging);
+}
+
+Result<std::vector<std::string>> interrupted_copies(const std::string& path) {
+  std::vector<std::string> ids;
+  Descriptor folder(open(path.c_str(), O_DIRECTORY));
+  if (!folder && errno == EACCES) return ids;  // a share that refuses root has had no restore
+  SKEP_TRY(each_name(std::move(folder), path, [&](const std::string& name) {
+    if (is_staging(name) && !name.ends_with(kGarbageSuffix))
+      ids.push_back(name.substr(sizeof kStagingPrefix - 1));
+    return Status();
+  }));
+  return ids;
 }
 
 Status tidy(const std::string& id) {

@@ -398,6 +398,13 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
     co_return fail(ErrorKind::internal,
                    where + " returned a path that is not absolute: '" + *path + "'");
   }
+  if (row.cluster) {
+    const Status whole = co_await recover_files(*path, container);
+    // A new restore is the cure, so it goes on. Its mount has no target.
+    if (!whole && (mount.read_only || !mount.target.empty()))
+      co_return fail(whole.error().within("volume " + name));
+    if (!whole) base::log_warning("agent", "volume " + name + ": " + whole.error().message);
+  }
   if (row.path != *path) {
     row.path = *path;
     SKEP_CO_TRY(keep(row));

@@ -173,6 +173,8 @@ class NodeVolumes final : public Volumes {
 
   // Enforces reserve(). A spare copy loses its label, unless the mount is a copy's, without a target.
   boost::asio::awaitable<Status> admit(std::string holder, model::Mount mount);
+  // Completes or undoes a restore that was interrupted in the cluster volume at `path`, on any node.
+  boost::asio::awaitable<Status> recover_files(std::string path, std::string holder);
 
   boost::asio::awaitable<void> restore(Driver& driver);
   boost::asio::awaitable<Status> restore_first(Driver& driver);

@@ -1,5 +1,6 @@
 // What backups, restores and moves need of a node's volumes: reservations, and the label of a spare copy.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/copies/archive_process.hpp"
 #include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/log.hpp"
@@ -30,6 +31,17 @@ asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount moun
     base::log_info("agent",
                    "volume " + name + " is no longer a spare copy: " + holder + " mounts it");
   co_return co_await relabel(name, volume->labels);
+}
+
+// The managers grant the volume to no other user during a restore, so none is in progress.
+asio::awaitable<Status> NodeVolumes::recover_files(std::string path, std::string holder) {
+  if (options_.archive_program.empty()) co_return Status();
+  ArchiveProcess process(loop_);
+  SKEP_CO_TRY(process.start({options_.archive_program, "recover", path, holder}));
+  const Result<archiver::Head> done =
+      co_await process.wait_for(archiver::Kind::done, ArchiveProcess::kStepMax);
+  co_await process.end();
+  co_return done ? Status() : fail(done.error().within("checking for an interrupted restore"));
 }
 
 }  // namespace skep::agent
