@@ -234,6 +234,7 @@ struct VolumeReport {
   StepOutcome outcome = StepOutcome::done;
   std::string text{};          // the error; else the JSON that create or attach returned
   int64_t capacity_bytes = 0;  // from create and expand; 0: unknown
+  bool staged_late = false;    // discard: a stage may have taken the disk from its next node
 };
 
 }  // namespace skep::model

@@ -53,6 +53,14 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
   });
+  // The next node may have a mount without a disk. It drops that as after a fence, and mounts again.
+  if (step.action == VolumeAction::discard && report.staged_late) {
+    for (VolumeAttachment& next : volume.attachments) {
+      if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
+          (next.state == AttachmentState::staging || next.state == AttachmentState::attached))
+        enter(volume, next, AttachmentState::fencing, now);
+    }
+  }
   if (step.action == VolumeAction::attach) attachment.context = report.text;
   if (step.action == VolumeAction::stage) {
     attachment.capacity_bytes = step.capacity_bytes;

@@ -732,6 +732,7 @@ void fields(auto& visit, Is<model::VolumeReport> auto& value) {
   SKEP_FIELD(outcome);
   SKEP_FIELD(text);
   SKEP_FIELD(capacity_bytes);
+  SKEP_FIELD(staged_late);
 }
 
 // --- configs and secrets

@@ -201,6 +201,10 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
   boost::asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
                                                               model::VolumeStep step);
+  // For a driver whose stage may take the disk from another node. Errors: busy, if that may have
+  // happened; the driver's.
+  boost::asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(
+      Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step);
   boost::asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   boost::asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Hold : uint8_t { keep_reference, release };

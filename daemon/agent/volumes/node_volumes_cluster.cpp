@@ -16,6 +16,9 @@ namespace {
 
 using model::VolumeAction;
 
+// Marks a volume's row from before a stage until a manager has confirmed that it came in time.
+constexpr const char* kUnconfirmedStageLabel = "skep.unconfirmed-stage";
+
 bool stands_for(const std::string& holder, model::TaskId user) {
   return holder == container_id_of(user) || holder == user.str();
 }
@@ -124,9 +127,35 @@ asio::awaitable<Result<model::VolumeReport>> NodeVolumes::perform(
     row.cluster = true;
     SKEP_CO_TRY(keep(std::move(row)));
   }
+  const std::optional<model::ClusterDriver>& traits = (*owner)->cluster;
+  if (step.action == VolumeAction::stage && traits && traits->single_node &&
+      traits->fence == model::VolumeFence::volume)
+    co_return co_await stage_and_confirm(**owner, volume, step);
   SKEP_CO_TRY_ASSIGN(model::VolumeReport report,
                      co_await (*owner)->named.driver->perform(volume, step));
-  if (unstages && is_ours) SKEP_CO_TRY(forget(name));
+  if (unstages && is_ours) {
+    report.staged_late = rows_.at(name).labels.contains(kUnconfirmedStageLabel);
+    SKEP_CO_TRY(forget(name));
+  }
+  co_return report;
+}
+
+// A node that was paused still believes in its attachment. But a node that is down has lost its
+// session, so a report that the leader accepts proves that the volume wasn't taken for its silence.
+asio::awaitable<Result<model::VolumeReport>> NodeVolumes::stage_and_confirm(
+    Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
+  StoredVolume row = rows_.at(volume.spec.name);
+  row.labels[kUnconfirmedStageLabel] = "";
+  SKEP_CO_TRY(keep(row));
+  SKEP_CO_TRY_ASSIGN(const model::VolumeReport report,
+                     co_await driver.named.driver->perform(volume, step));
+  const model::VolumeReport never_due{{volume.id, VolumeAction::confirm_unmount, step.node}};
+  const Status accepted = co_await options_.report_volume(never_due);
+  const model::VolumeAttachment* own = queues_.own_attachment(row.name);
+  if (!accepted || !queues_.is_current() || !own || own->is_revoked())
+    co_return fail(ErrorKind::busy, "waiting for a manager to confirm that this node still has it");
+  row.labels.erase(kUnconfirmedStageLabel);
+  SKEP_CO_TRY(keep(std::move(row)));
   co_return report;
 }
 

@@ -13,8 +13,8 @@ using model::VolumeAction;
 
 // A task that has been granted the volume "data", once send() is called.
 struct GrantedTask {
-  GrantedTask() {
-    world.nfs.cluster = {.single_node = true, .fence = model::VolumeFence::node};
+  explicit GrantedTask(model::VolumeFence fence = model::VolumeFence::node) {
+    world.nfs.cluster = {.single_node = true, .fence = fence};
     task.task.volumes = {{rows[0].id, "data", 0}};
     own().users = {{task.task.id, model::VolumeUse::writes, model::UserState::granted}};
     world.start_agent();
@@ -95,6 +95,15 @@ TEST_CASE_METHOD(GrantedTask, "a fenced node kills the container and flushes not
   CHECK(world.runtime.stop_signal == "SIGKILL");
   CHECK(world.nfs.steps.back() == VolumeAction::discard);
   CHECK_FALSE(volumes(world).find("data"));
+}
+
+TEST_CASE("a mount that may preempt starts no container until a manager has answered") {
+  GrantedTask one(model::VolumeFence::volume);
+  one.world.volume_report_answer = fail(ErrorKind::not_found, "no such session");
+  one.send();
+  REQUIRE(one.shows("volume data: waiting for a manager to confirm that this node still has it"));
+  one.world.volume_report_answer = {};
+  CHECK(one.world.is(one.task, TaskState::running));
 }
 
 TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is reported") {
