@@ -249,7 +249,7 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
 
 // The managers know a local volume only once a task has used it. One that was restored or filled
 // beforehand is on some node, and its first task must start there. The same holds for the volume of a
-// renamed service, which the managers find by its name only with the label skep.volumes=share.
+// renamed service, which the managers find by its name only once the old service is removed.
 Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
   std::map<std::string, std::set<std::string>> users;  // the services that have had each volume

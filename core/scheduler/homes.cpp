@@ -23,6 +23,17 @@ std::string obstacle_of(const Home& home, const std::string& refusal) {
   return refusal;
 }
 
+// Adds the node and the policy to a home that has only its claims.
+std::optional<Home> completed(const store::View& view, const model::Task& task, Home home) {
+  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
+  if (!service) return std::nullopt;
+  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
+  home.node = node_of(view, *home.claim);
+  home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
+  home.grace_label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
+  return home;
+}
+
 }  // namespace
 
 // A namesake that was a member already is another machine.
@@ -43,13 +54,17 @@ std::optional<Home> home_of(const store::View& view, const model::Task& task) {
     if (!home.claim) home.claim = claim;
     if (claim && node_of(view, *claim) != node_of(view, *home.claim)) home.apart = claim;
   }
-  const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
-  if (!service) return std::nullopt;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
-  home.node = node_of(view, *home.claim);
-  home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
-  home.grace_label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
-  return home;
+  return completed(view, task, std::move(home));
+}
+
+std::optional<Home> inherited_home(const store::View& view, const model::Task& task,
+                                   const Demand& demand, model::VolumeClaim claim) {
+  const store::Row<model::Node> node = node_of(view, claim);
+  if (view.service_by_name(claim.service) || store::volume_named(view, claim.volume) ||
+      has_left(node) || !model::matches_all(demand.constraints, *node))
+    return std::nullopt;
+  claim.service = task.service_name;
+  return completed(view, task, {.claim = std::make_shared<model::VolumeClaim>(std::move(claim))});
 }
 
 model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,

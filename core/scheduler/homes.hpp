@@ -35,6 +35,12 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 // Nullopt if the slot has never used any of this task's local volumes.
 std::optional<Home> home_of(const store::View& view, const model::Task& task);
 
+// The home that a slot without one takes over from `claim`, if that is a removed service's: this may be
+// the same service under a new name. It may also be a stranger, so there is none on a node that has
+// left, or that the task's constraints rule out.
+std::optional<Home> inherited_home(const store::View& view, const model::Task& task,
+                                   const Demand& demand, model::VolumeClaim claim);
+
 // Until when a task with the policy `move` waits for a home that refuses it. Zero: not at all.
 model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
                             model::WallTime now);

@@ -94,12 +94,13 @@ class GroupPass {
       : draft_(draft),
         loads_(indexes.loads),
         pools_(indexes.pools),
+        shared_(indexes.shared),
         demand_(std::move(demand)),
         now_(now),
         budget_(budget) {}
 
   // Tasks with a home go first, so that no other takes their room.
-  Placed run(const std::vector<store::Row<Task>>& tasks, const SharedVolumes& shared) {
+  Placed run(const std::vector<store::Row<Task>>& tasks) {
     std::optional<VolumeGroup> sharers;
     std::vector<store::Row<Task>> free;
     VolumeChooser chooser(draft_, now_);
@@ -116,12 +117,13 @@ class GroupPass {
       }
       budget_.charge(fit->users / kNodesPerRead);
       demand_.volumes = std::move(*fit);
-      if (!sharers) sharers = shared.group_of(draft_, volumes_shared_by(draft_, *task));
+      if (!sharers) sharers = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
       if (!sharers->home && !sharers->services.empty()) {
         if (place_first_sharer(task, *sharers)) sharers.reset();  // they have a home now
         continue;
       }
-      const std::optional<Home> home = home_in(draft_, *sharers, *task);
+      std::optional<Home> home = home_in(draft_, *sharers, *task);
+      if (!home) home = home_under_former_name(*task);
       if (home && keep_at_home(task, *home)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
@@ -138,6 +140,15 @@ class GroupPass {
   }
 
  private:
+  std::optional<Home> home_under_former_name(const Task& task) {
+    for (const std::string& volume : model::slot_volumes(task, *demand_.spec)) {
+      const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
+      if (!claim) continue;
+      if (std::optional<Home> home = inherited_home(draft_, task, demand_, *claim)) return home;
+    }
+    return std::nullopt;
+  }
+
   // Places the task on `node` if that passes the filters.
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused) {
     const auto load = loads_.all().find(node);
@@ -243,6 +254,7 @@ class GroupPass {
   store::Draft& draft_;
   NodeLoads& loads_;
   NodePools& pools_;
+  const SharedVolumes& shared_;
   Demand demand_;
   model::WallTime now_;
   store::Budget& budget_;
@@ -271,7 +283,7 @@ Placed place_group(store::Draft& draft, Indexes& indexes,
   SKEP_ASSERT(spec != nullptr, "a task's spec is in the store as long as the task");
   Demand demand = demand_of(draft, *spec, {first->service, first->spec_version});
   demand.cut_off = cut_off_nodes(draft, first->service, spec->task);
-  return GroupPass(draft, indexes, std::move(demand), now, budget).run(tasks, indexes.shared);
+  return GroupPass(draft, indexes, std::move(demand), now, budget).run(tasks);
 }
 
 bool share_place(store::Draft& draft, const Task& old, const Task& next, model::WallTime now) {

@@ -50,8 +50,9 @@ void add_to_home(const store::View& view, VolumeClaim claim, std::optional<Home>
 
 SharedVolumes::SharedVolumes(const store::View& view) {
   view.each_service([&](const store::Row<model::Service>& one) { follow_service(view, one->id); });
-  view.each<VolumeClaim>(
-      [&](const store::Row<VolumeClaim>& one) { users_[one->volume].claims.insert(one->id); });
+  view.each<VolumeClaim>([&](const store::Row<VolumeClaim>& one) {
+    users_[one->volume].claims.emplace(one->slot, one->id);
+  });
 }
 
 bool SharedVolumes::follow(const store::View& view, const store::RowChange& change) {
@@ -63,8 +64,9 @@ bool SharedVolumes::follow(const store::View& view, const store::RowChange& chan
   if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
     const VolumeClaim& row = claim->after ? *claim->after : *claim->before;
     Users& users = users_[row.volume];
-    if (claim->after) return users.claims.insert(row.id).second && !users.sharers.empty();
-    users.claims.erase(row.id);
+    if (claim->after)
+      return users.claims.emplace(row.slot, row.id).second && !users.sharers.empty();
+    users.claims.erase({row.slot, row.id});
     forget_if_unused(row.volume);
     return true;
   }
@@ -118,7 +120,7 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
   if (!claimed.empty()) return claimed;
   if (!is_local) return std::nullopt;
   if (!placed.empty()) return placed;
-  for (const model::VolumeClaimId id : users.claims) former.push_back(view.get(id));
+  for (const auto& [slot, id] : users.claims) former.push_back(view.get(id));
   return former;
 }
 
@@ -144,6 +146,22 @@ VolumeGroup SharedVolumes::group_of(const store::View& view,
     }
   }
   return group;
+}
+
+store::Row<VolumeClaim> SharedVolumes::nearest_claim(const store::View& view, const Task& task,
+                                                     const std::string& volume,
+                                                     store::Budget& budget) const {
+  store::Row<VolumeClaim> found = view.get(model::claim_id(task, volume));
+  const auto users = users_.find(volume);
+  if (found || users == users_.end()) return found;
+  const auto& claims = users->second.claims;
+  for (auto at = claims.lower_bound({task.slot.number, {}});
+       at != claims.end() && at->first == task.slot.number; ++at) {
+    budget.charge(1);
+    const store::Row<VolumeClaim> claim = view.get(at->second);
+    if (!found || claim->meta.version > found->meta.version) found = claim;
+  }
+  return found;
 }
 
 std::vector<std::string> volumes_shared_by(const store::View& view, const Task& task) {

@@ -17,6 +17,7 @@
 #pragma once
 
 #include "core/scheduler/homes.hpp"
+#include "core/store/budget.hpp"
 
 namespace skep::scheduler {
 
@@ -40,10 +41,16 @@ class SharedVolumes {
   // The group around these volumes. Leaves out those that aren't local. Linear in its size.
   VolumeGroup group_of(const store::View& view, std::vector<std::string> volumes) const;
 
+  // The claim of the task's slot on `volume`, or else the newest that any service's slot of that
+  // number has. Null if there is none.
+  store::Row<model::VolumeClaim> nearest_claim(const store::View& view, const model::Task& task,
+                                               const std::string& volume,
+                                               store::Budget& budget) const;
+
  private:
   struct Users {
     std::set<model::ServiceId> sharers;
-    std::set<model::VolumeClaimId> claims;
+    std::set<std::pair<uint64_t, model::VolumeClaimId>> claims;  // by slot
   };
   using Claims = std::vector<store::Row<model::VolumeClaim>>;
 
