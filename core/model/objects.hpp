@@ -684,6 +684,8 @@ struct Task {
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool must_move = false;  // a rebalance chose it, so the rolling update replaces it
   bool gave_up = false;    // its restart policy allowed no successor
+  // Its local volumes whose current data the managers expect on its node; set at placement.
+  std::vector<std::string> expected_volumes{};
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.

@@ -27,6 +27,7 @@ struct ContainerConfig {
   std::string network_of{};  // the id of the container whose namespace it uses; it has none then
   // If set, its anonymous volumes get names that begin so, and outlive it.
   std::string anonymous_volume_prefix{};
+  std::vector<std::string> expected_volumes{};  // as in model::Task
 };
 
 // The container's hostname: the spec's, or else the first 12 digits of the id.

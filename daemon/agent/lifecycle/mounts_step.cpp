@@ -12,6 +12,7 @@
 #include "core/model/docker_paths.hpp"
 #include "core/model/mounts.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 namespace {
@@ -51,6 +52,7 @@ class MountsStep final : public ContainerStep {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {
         SKEP_CO_TRY(check_not_spare(mount.source));
+        warn_if_removed(mount);
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
                            co_await container_.node.volumes.publish(container_.config.id, mount));
         made.source = std::move(volume.path);
@@ -76,20 +78,36 @@ class MountsStep final : public ContainerStep {
     for (const std::string& more : {binds, split_warning_}) {
       if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
     }
+    for (const std::string& more : removal_warnings_) text += (text.empty() ? "" : "; ") + more;
     return text;
   }
 
  private:
-  // A task may mount a spare copy: the managers send it there at the end of a move, or when the newer
-  // copy is lost.
+  bool is_expected(const std::string& volume) const {
+    return std::ranges::count(container_.config.expected_volumes, volume) > 0;
+  }
+
+  // The managers expect the data in a spare copy at the end of a move, and after `move --no-copy`.
   Status check_not_spare(const std::string& name) const {
-    const bool is_plain = container_.config.keeps_files;
     const Result<Volume> volume = container_.node.volumes.find(name);
-    if (!is_plain || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
+    if (is_expected(name) || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
     return fail(ErrorKind::conflict,
                 "volume " + name +
-                    " is a spare copy that a move has left here, with old data: run the container "
-                    "on the volume's node, or bring the volume back with `skep volume move`");
+                    " is a spare copy that a move has left here, with old data: bring the volume "
+                    "back with `skep volume move` (--no-copy if its node is lost), or remove this "
+                    "copy to start empty");
+  }
+
+  // Only a warning, because removing a volume is the usual way to reset a database.
+  void warn_if_removed(const model::Mount& mount) {
+    const NodeVolumes& volumes = container_.node.volumes;
+    if (mount.type != model::MountType::volume || !is_expected(mount.source) ||
+        volumes.find(mount.source) || volumes.inventory_incomplete())
+      return;
+    const std::string text =
+        "volume " + mount.source + " is new: the former one was removed from this node";
+    if (removal_warnings_.insert(text).second)
+      base::log_warning("agent", container_.config.name + ": " + text);
   }
 
   asio::awaitable<Status> release_volumes() {
@@ -163,6 +181,7 @@ class MountsStep final : public ContainerStep {
 
   bool unmounted_ = false;
   std::string split_warning_;
+  std::set<std::string> removal_warnings_;
 };
 
 }  // namespace

@@ -210,6 +210,7 @@ inline model::Task task() {
   t.lost_node = true;
   t.must_move = true;
   t.gave_up = true;
+  t.expected_volumes = {"data"};
   t.volumes = {{{{1, 2}}, "data", 1}};
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
