@@ -203,8 +203,12 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
   }
   const bool is_placed = service.node["deploy.placement.constraints"] ||
                          service.node["deploy.mode"].text.starts_with("global");
-  if (type == "bind" && !is_placed &&
-      !starts_with_any(source, "/etc/localtime /etc/timezone /proc /sys /lib/modules")) {
+  if (type == "bind" && !is_placed && !mount["read_only"].is_true() &&
+      model::is_data_path(source) && service.labels[model::kWrittenForLabel] == "machine") {
+    service.note("stays on the first node where it starts with " + source +
+                 "; a placement constraint chooses that node");
+  } else if (type == "bind" && !is_placed &&
+             !starts_with_any(source, "/etc/localtime /etc/timezone /proc /sys /lib/modules")) {
     service.note(source.ends_with("/docker.sock")
                      ? "gets the API of whichever node runs it; constrain it to node.role==manager "
                        "to see services"

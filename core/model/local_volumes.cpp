@@ -10,11 +10,17 @@
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/shared_volumes.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
 
 namespace skep::model {
 namespace {
+
+// Every machine has its own, and they hold no service's data.
+constexpr std::string_view kSystemPaths[] = {
+    "/dev/",         "/proc/",           "/sys/",           "/run/",         "/var/run/",
+    "/lib/modules/", "/var/lib/docker/", "/etc/localtime/", "/etc/timezone/"};
 
 uint64_t fnv1a(std::string_view text) {
   uint64_t hash = 0xcbf29ce484222325;
@@ -73,6 +79,24 @@ bool may_be_local(const Mount& mount) {
          (!mount.volume || !mount.volume->driver || is_local(*mount.volume->driver));
 }
 
+bool is_data_path(const std::string& path) {
+  const std::string folder = path + "/";
+  return !path.ends_with(".sock") &&
+         std::ranges::none_of(kSystemPaths,
+                              [&](std::string_view system) { return folder.starts_with(system); });
+}
+
+std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels) {
+  std::vector<std::string> paths;
+  for (const Mount& mount : task.container.mounts) {
+    if (mount.type != MountType::bind || mount.read_only) continue;
+    const auto label = service_labels.find(kWrittenForLabel);
+    if (label == service_labels.end() || label->second != "machine") break;
+    if (is_data_path(mount.source)) paths.push_back(mount.source);
+  }
+  return paths;
+}
+
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node) {
   if (!node || !templates::is_template(text)) return slot_volume_name(text, task, spec.labels);
@@ -90,7 +114,12 @@ std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec)
     if (!name.empty() && std::ranges::count(task.volumes, name, &TaskVolume::name) == 0)
       names.push_back(std::move(name));
   }
-  if (!task.slot.node) std::ranges::copy(task.status.anonymous_volumes, std::back_inserter(names));
+  if (task.slot.node) return names;
+  std::ranges::copy(task.status.anonymous_volumes, std::back_inserter(names));
+  for (const std::string& source : data_binds(spec.task, spec.labels)) {
+    const std::string path = slot_volume_name(source, task, spec.labels);
+    if (names_a_bind(path)) names.push_back(path.substr(0, kVolumeNameLengthMax));
+  }
   return names;
 }
 

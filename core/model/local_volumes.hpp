@@ -34,6 +34,15 @@ bool is_local(const VolumeDriverConfig& driver);
 // Whether the mount's volume is local, as far as the mount tells. Only its node knows for sure.
 bool may_be_local(const Mount& mount);
 
+// Whether a writable bind of this path may hold a service's data, unlike /run or a socket.
+bool is_data_path(const std::string& path);
+// The paths of such binds, if the service was written for one machine. Each counts as a local volume
+// whose name is its path (docs/decisions/0098).
+std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
+inline bool names_a_bind(std::string_view volume) {
+  return volume.starts_with('/');
+}
+
 // A text of one of the task's mounts, with its template expanded. `node` is the task's, or null if
 // it has none yet. The result is then empty if it depends on the task or the node.
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,

@@ -628,7 +628,7 @@ struct TaskStatus {
   bool unhealthy = false;
   // The host-mode ports that lead to the task, each with its number. Void once it has ended.
   std::vector<PortConfig> host_ports = {};
-  // Its named volumes that its node found not to be local (local_volumes.hpp). A mount doesn't
+  // Its volumes and binds that its node found not to be local (local_volumes.hpp). A mount doesn't
   // show that of a volume which was created beforehand.
   std::vector<std::string> nonlocal_volumes = {};
   // The names of its local anonymous volumes, if its service keeps them (anonymous_volumes.hpp).

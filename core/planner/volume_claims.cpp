@@ -112,7 +112,8 @@ void VolumeClaims::follow_task(const store::View& view, const Task& task) {
   if (task.status.state < TaskState::starting) return;
   const store::Row<model::ServiceSpec> spec = view.spec_of(task);
   if (!spec) return;
-  size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local);
+  size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
+                   model::data_binds(spec->task, spec->labels).size();
   if (model::keeps_anonymous_volumes(spec->labels))
     volumes += task.status.anonymous_volumes.size() + store::slot_claims(view, task).size();
   if (volumes > kUrgentVolumesMax) {

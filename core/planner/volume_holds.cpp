@@ -136,6 +136,13 @@ Status check_can_run(const store::View& view, const model::Service& service,
                                        node->description.hostname + ": " + refused.reasons());
 }
 
+Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& path) {
+  if (model::volume_policy(spec) == model::VolumePolicy::move) return {};
+  return fail(ErrorKind::conflict, "service " + spec.name + " also has data in " + path +
+                                       ", which a move leaves behind: copy that yourself, and add "
+                                       "the service label skep.volumes=move");
+}
+
 // Adds the volumes that sharers tie to `names`, as far as `claims` have them. A sharer that has never
 // run has no claim, but must be able to follow too.
 Status add_shared_volumes(const store::View& view,
@@ -259,7 +266,11 @@ Result<std::vector<std::string>> volumes_to_move(const store::View& view, const 
       const store::Row<model::Service> service = view.service_by_name(claim->service);
       if (service && !companions.empty()) SKEP_TRY(check_can_run(view, *service, target));
       for (const std::string& other : companions) {
-        if (std::ranges::count(names, other) == 0) names.push_back(other);
+        if (model::names_a_bind(other)) {
+          if (service) SKEP_TRY(check_may_leave_bind(*view.spec_of(*service), other));
+        } else if (std::ranges::count(names, other) == 0) {
+          names.push_back(other);
+        }
       }
     }
   }

@@ -98,6 +98,11 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
   std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
                      "), where volume " + home.claim->volume + " was last used";
   if (home.policy == model::VolumePolicy::move) return text;
+  if (model::names_a_bind((home.apart ? home.apart : home.claim)->volume)) {
+    return text +
+           "; to run elsewhere, copy the bind's files there and add the service label "
+           "skep.volumes=move";
+  }
   if (home.node && home.node->status.state == model::NodeState::ready) {
     text += "; to take the data along: skep volume move " + home.claim->volume + " NODE";
   } else {

@@ -137,8 +137,9 @@ class GroupPass {
     }
     demand_.volumes = {};
     // Tasks with volumes each wait for a reason of their own.
-    placed_.full = !spread(free) && std::ranges::none_of(demand_.spec->task.container.mounts,
-                                                         &model::Mount::is_volume);
+    placed_.full =
+        !spread(free) && model::data_binds(demand_.spec->task, demand_.spec->labels).empty() &&
+        std::ranges::none_of(demand_.spec->task.container.mounts, &model::Mount::is_volume);
     return std::move(placed_);
   }
 

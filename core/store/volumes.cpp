@@ -59,6 +59,8 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
         model::is_anonymous_volume_of(task, *spec, claim->volume))
       names.push_back(claim->volume);
   }
+  // The first names the home, and a move takes only the volumes along.
+  std::ranges::stable_sort(names, {}, &model::names_a_bind);
   return names;
 }
 

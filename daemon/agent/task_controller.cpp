@@ -106,6 +106,18 @@ std::vector<std::string> nonlocal_volumes(const model::ContainerSpec& spec,
   return names;
 }
 
+// A path that can't be checked counts as local, which risks no data.
+asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> paths,
+                                                       PathProbes& probes) {
+  std::vector<std::string> shared;
+  for (const std::string& path : paths) {
+    const Result<PathKind> kind = co_await probes.kind_of(path, PathQuestion::sharing);
+    if (!kind) base::log_warning("agent", "bind source path " + path + ": " + kind.error().message);
+    if (kind == PathKind::shared) shared.push_back(path);
+  }
+  co_return shared;
+}
+
 bool has_process(const model::TaskStatus& status) {
   return status.container && status.container->pid != 0;
 }
@@ -256,10 +268,13 @@ asio::awaitable<void> TaskController::step() {
 
 asio::awaitable<void> TaskController::prepare_step() {
   const Status prepared = co_await prepare();
+  const std::vector<std::string> shared = co_await shared_binds(
+      model::data_binds(container_.config().spec, stored_.assigned.service_labels), node_.paths);
   model::TaskStatus& status = stored_.status;
   status.local_address = TaskNetworks::local_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
   status.nonlocal_volumes = nonlocal_volumes(container_.config().spec.container, node_.volumes);
+  std::ranges::copy(shared, std::back_inserter(status.nonlocal_volumes));
   if (was_prepared()) status.anonymous_volumes = kept_anonymous_volumes(container_);
   status.health_checked = stored_.container.health.has_value();
   if (unwanted()) co_return;

@@ -122,6 +122,10 @@ const std::map<std::string, Setting> kSettings = {
      [](ServiceSpec& s, const std::string&) { s.task.container.mounts.at(0).read_only = true; }},
     {"anonymous", [](ServiceSpec& s, const std::string& v) { s.labels["skep.anonymous-volumes"] = v; }},
     {"volumes", [](ServiceSpec& s, const std::string& v) { s.labels["skep.volumes"] = v; }},
+    {"written-for", [](ServiceSpec& s, const std::string& v) { s.labels["skep.written-for"] = v; }},
+    {"and-bind", [](ServiceSpec& s, const std::string& v) {
+       s.task.container.mounts.push_back({model::MountType::bind, v, v});
+     }},
     {"bind",  // rw or ro
      [](ServiceSpec& s, const std::string& v) {
        s.task.container.mounts = {{model::MountType::bind, "/srv", "/data", v == "ro"}};

@@ -1,11 +1,13 @@
-// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, or the errno of statx(2).
+// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, kShared, or an errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <linux/sched.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -31,14 +33,27 @@ namespace asio = boost::asio;
 namespace {
 
 constexpr int kNoFolder = 255;  // above every errno
+constexpr int kShared = 254;
+
+// FUSE stands for GlusterFS and object stores. The numbers are those of GFS2, Lustre, GPFS and BeeGFS.
+constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, SMB2_SUPER_MAGIC,
+                                           CEPH_SUPER_MAGIC, FUSE_SUPER_MAGIC, OCFS2_SUPER_MAGIC,
+                                           V9FS_MAGIC,       0x01161970,       0x0bd00bd0,
+                                           0x47504653,       0x19830326};
 
 // Runs in the child. It was forked from a multithreaded process, so locks may be held forever. Only
 // raw system calls are safe, without libc or sanitizer wrappers. Closes all descriptors so that it
 // keeps none of the daemon's sockets or locks alive.
-[[noreturn]] void probe_and_exit(const char* path) {
+[[noreturn]] void probe_and_exit(const char* path, PathQuestion question) {
   syscall(SYS_close_range, 0U, ~0U, 0U);
   syscall(SYS_prctl, PR_SET_NAME, "skepd-look", 0L, 0L, 0L);
   syscall(SYS_prctl, PR_SET_PDEATHSIG, SIGKILL, 0L, 0L, 0L);
+  struct statfs system {};
+  if (question == PathQuestion::sharing && syscall(SYS_statfs, path, &system) == 0) {
+    for (const uint32_t type : kSharedFileSystems) {
+      if (type == static_cast<uint32_t>(system.f_type)) syscall(SYS_exit_group, kShared);
+    }
+  }
   struct statx about {};
   // The kernel's cache would go on answering for a server that has died.
   const long missed = syscall(SYS_statx, AT_FDCWD, path, AT_STATX_FORCE_SYNC, STATX_TYPE, &about);
@@ -48,14 +63,14 @@ constexpr int kNoFolder = 255;  // above every errno
 
 // Returns the pidfd of a process that checks `path`, or -1 with errno. Unlike fork(), this creates
 // the process and its descriptor atomically, and no signal handler is inherited.
-int start_process(const char* path) {
+int start_process(const char* path, PathQuestion question) {
   int descriptor = -1;
   clone_args plan{};
   plan.flags = CLONE_PIDFD | CLONE_CLEAR_SIGHAND;
   plan.pidfd = reinterpret_cast<uint64_t>(&descriptor);
   plan.exit_signal = SIGCHLD;
   const long pid = syscall(SYS_clone3, &plan, sizeof plan);
-  if (pid == 0) probe_and_exit(path);
+  if (pid == 0) probe_and_exit(path, question);
   return pid < 0 ? -1 : descriptor;
 }
 
@@ -74,6 +89,8 @@ Result<PathKind> answer_of(int number) {
       return PathKind::folder;
     case kNoFolder:
       return PathKind::other;
+    case kShared:
+      return PathKind::shared;
     case ENOENT:
     case ENOTDIR:
       return PathKind::missing;
@@ -113,7 +130,7 @@ struct PathProbes::State {
   explicit State(asio::any_io_executor on) : loop(std::move(on)), freed(loop) {}
 
   asio::any_io_executor loop;
-  std::map<std::string, std::shared_ptr<Probe>> running;  // by path
+  std::map<Query, std::shared_ptr<Probe>> running;
   async::Signal freed;
 };
 
@@ -122,12 +139,12 @@ PathProbes::PathProbes(asio::any_io_executor loop, std::chrono::milliseconds lim
 
 PathProbes::~PathProbes() {
   // The release aborts the pending waits, whose handlers then don't touch the table.
-  for (const auto& [path, probe] : state_->running) end_process(probe->process.release());
+  for (const auto& [query, probe] : state_->running) end_process(probe->process.release());
   state_->running.clear();
 }
 
-Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& path) {
-  const int descriptor = start_process(path.c_str());
+Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const Query& query) {
+  const int descriptor = start_process(query.first.c_str(), query.second);
   if (descriptor < 0) {
     return fail(unavailable_error("can't start a process to check it: " +
                                   std::string(std::strerror(errno))));
@@ -140,31 +157,31 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const std::string& 
     return fail(
         unavailable_error("can't wait for the process that checks it: " + refused.message()));
   }
-  state_->running[path] = probe;
-  watch(state_, probe, path);
+  state_->running[query] = probe;
+  watch(state_, probe, query);
   return probe;
 }
 
 // A wake-up doesn't prove the end. Asio reuses its record of a closed descriptor, with any event
 // that is still queued for it, and reaping the previous process queues one.
-void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe,
-                       std::string path) {
+void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query) {
   probe->process.async_wait(asio::posix::stream_descriptor::wait_read,
-                            [state, probe, path](const boost::system::error_code& aborted) {
+                            [state, probe, query](const boost::system::error_code& aborted) {
                               if (aborted || !probe->process.is_open()) return;
                               probe->answer = answer_of_process(probe->process.native_handle());
-                              if (!probe->answer) return watch(state, probe, path);
-                              state->running.erase(path);
+                              if (!probe->answer) return watch(state, probe, query);
+                              state->running.erase(query);
                               probe->ended.notify();
                               state->freed.notify();
                             });
 }
 
-asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path) {
+asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path, PathQuestion question) {
+  const Query query(std::move(path), question);
   const auto limit = base::mono_time() + limit_;
   const auto left = [limit] { return limit - base::mono_time(); };
   auto& running = state_->running;
-  while (running.size() >= kProbesMax && !running.contains(path)) {
+  while (running.size() >= kProbesMax && !running.contains(query)) {
     if (left() <= left().zero()) {
       co_return fail(unavailable_error("it can't be checked, because " +
                                        std::to_string(kProbesMax) + " other paths do not answer"));
@@ -172,10 +189,10 @@ asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path) {
     co_await state_->freed.changed_within(left());
   }
   std::shared_ptr<Probe> probe;
-  if (const auto at = running.find(path); at != running.end()) {
+  if (const auto at = running.find(query); at != running.end()) {
     probe = at->second;
   } else {
-    Result<std::shared_ptr<Probe>> begun = begin(path);
+    Result<std::shared_ptr<Probe>> begun = begin(query);
     if (!begun) co_return fail(std::move(begun).error());
     probe = std::move(*begun);
   }

@@ -26,7 +26,10 @@
 namespace skep::agent {
 
 // `other` is a file, a socket or a device. `disconnected` is in a FUSE mount whose server has died.
-enum class PathKind { missing, folder, other, disconnected };
+// `shared` is anything on a file system that several machines may mount.
+enum class PathKind { missing, folder, other, disconnected, shared };
+// Only `sharing` can have the answer `shared`. It costs the path's server a second request.
+enum class PathQuestion { kind, sharing };
 
 class PathProbes {
  public:
@@ -45,15 +48,17 @@ class PathProbes {
   // What is at the path, following symlinks. Requires: an absolute path. Runs on the loop;
   // cancellable. Errors (the caller adds the path): invalid for a malformed path; unavailable on
   // timeout or if the path can't be checked right now.
-  boost::asio::awaitable<Result<PathKind>> kind_of(std::string path);
+  boost::asio::awaitable<Result<PathKind>> kind_of(std::string path,
+                                                   PathQuestion question = PathQuestion::kind);
 
  private:
   struct Probe;
   struct State;
+  using Query = std::pair<std::string, PathQuestion>;
   // Errors: unavailable.
-  Result<std::shared_ptr<Probe>> begin(const std::string& path);
+  Result<std::shared_ptr<Probe>> begin(const Query& query);
   // Reaps the process when it has ended, and passes its answer on.
-  static void watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, std::string path);
+  static void watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query);
 
   std::chrono::milliseconds limit_;
   std::shared_ptr<State> state_;  // shared with the process waiters
