@@ -19,8 +19,7 @@ namespace skep::endpoints {
 namespace {
 
 bool has_balancer(const store::Row<model::Node>& node) {
-  const auto balances = [](const model::EnginePlugin& one) { return one.type == "Balancer"; };
-  return node && std::ranges::any_of(node->description.plugins, balances);
+  return node && model::has_balancer(*node);
 }
 
 // Whether the node was set up without an overlay driver. One that has failed shows as trouble.

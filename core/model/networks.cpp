@@ -248,6 +248,10 @@ Status validate_host_network(const ServiceSpec& spec) {
   return {};
 }
 
+bool has_balancer(const Node& node) {
+  return std::ranges::count(node.description.plugins, "Balancer", &EnginePlugin::type) > 0;
+}
+
 Status validate_guest_names(const std::vector<std::string>& names) {
   const auto is_plain = [](char letter) { return letter > ' ' && letter <= '~'; };
   size_t bytes = 0;

@@ -69,6 +69,9 @@ Status validate_host_network(const ServiceSpec& spec);
 // Checks the names under which a plain container is found on one network.
 Status validate_guest_names(const std::vector<std::string>& names);
 
+// A published port reaches only the tasks on such nodes.
+bool has_balancer(const Node& node);
+
 // Whether `name` is kHostNetwork or kBridgeNetwork.
 bool is_node_network(std::string_view name);
 // Errors: denied for "none", Docker's third predefined network, which a service can't have.

@@ -102,8 +102,7 @@ bool has_overlay(const Demand& demand, const Offer& offer) {
 }
 
 bool has_balancer(const Demand& demand, const Offer& offer) {
-  return !demand.publishes || std::ranges::count(description_of(offer).plugins, "Balancer",
-                                                 &model::EnginePlugin::type) > 0;
+  return !demand.publishes || model::has_balancer(*offer.load.node);
 }
 
 bool has_encryption(const Demand& demand, const Offer& offer) {

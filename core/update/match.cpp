@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "core/model/constraint.hpp"
+#include "core/model/local_volumes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
 
 namespace skep::update {
@@ -28,6 +30,18 @@ bool meets_constraints(const store::View& view, const model::Task& task, const T
     const auto constraint = model::parse_constraint(text);
     return constraint && model::matches_all({*constraint}, *node);
   });
+}
+
+// A task that is tied to its node stays, because its replacement could run nowhere.
+bool must_move_to_a_balancer(const store::View& view, const model::Service& service,
+                             const model::Task& task) {
+  const store::Row<model::Node> node = view.node(task.node);
+  if (service.ports.empty() || !node || model::has_balancer(*node)) return false;
+  const auto holds_data = [](const model::Mount& mount) {
+    return model::may_be_local(mount) || (mount.type == model::MountType::bind && !mount.read_only);
+  };
+  return !task.slot.node && task.status.anonymous_volumes.empty() &&
+         std::ranges::none_of(view.spec_of(task)->task.container.mounts, holds_data);
 }
 
 }  // namespace
@@ -66,12 +80,15 @@ Match::Verdict Match::judge(const model::Task& task) {
     case Difference::none:
       return Verdict::current;
     case Difference::ports:
+      if ((!task.ended() || task.outgoing) && must_move_to_a_balancer(view_, service_, task))
+        return Verdict::outdated;
       return task.ended() ? Verdict::current : Verdict::takes_over;
     case Difference::constraints_or_credentials: {
       // A failed task should be retried, because the new credentials may fix it.
       const bool has_image =
           task.status.state >= TaskState::ready && task.status.state <= TaskState::complete;
-      const bool stays = has_image && meets_constraints(view_, task, present_->task);
+      const bool stays = has_image && meets_constraints(view_, task, present_->task) &&
+                         !must_move_to_a_balancer(view_, service_, task);
       return stays ? Verdict::takes_over : Verdict::outdated;
     }
     case Difference::template_:

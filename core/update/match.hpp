@@ -5,6 +5,7 @@
 // constraints that its node still meets, and registry credentials once the image is pulled. Such a
 // task adopts the new spec in place. So does a task whose service changed only its ingress ports:
 // after a later update, its spec says on which ports it serves (core/endpoints/entries.hpp).
+// Such ports need a balancer on the task's node, which counts like a constraint.
 //
 // Compares each version of the spec once, however many tasks have it.
 //

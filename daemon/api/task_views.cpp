@@ -7,6 +7,7 @@
 
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "core/store/volumes.hpp"
 
@@ -101,6 +102,8 @@ std::string TaskViews::port_warning(const model::Task& task, const model::Servic
     const auto found = warnings_->find({port.published, port.protocol});
     if (found != warnings_->end()) return found->second;
   }
+  if (const auto node = store_.node(task.node); node && !model::has_balancer(*node))
+    return "published ports don't reach this task: its node has no load balancer";
   return "";
 }
 

@@ -254,6 +254,14 @@ TEST_CASE("a replicated service counts no completed tasks, which Docker counts f
   CHECK(world.get("/services?status=true")[0]["ServiceStatus"]["CompletedTasks"] == 0);
 }
 
+TEST_CASE("a running task says that its node has no balancer for its service's port") {
+  ClusterWorld world;
+  world.put_node('1', model::NodeState::ready, {1});
+  world.task.node = id_of_digit<model::NodeId>('1');
+  world.put(world.task);
+  CHECK(world.get("/tasks")[0]["Status"].value("Err", "").ends_with("has no load balancer"));
+}
+
 TEST_CASE("a running task lists the live nodes where a process holds its service's port") {
   ClusterWorld world;
   const auto error = [&] { return world.get("/tasks")[0]["Status"].value("Err", ""); };

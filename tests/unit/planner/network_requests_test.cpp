@@ -372,6 +372,26 @@ TEST_CASE("tasks wait for a node with an overlay driver or a balancer, and repor
   CHECK(world.tasks(db)[0]->node);
 }
 
+TEST_CASE(
+    "a service's first port moves the tasks of a node without a balancer, unless they have data") {
+  NetworkWorld world(2);
+  world.edit(world.node(0), [](model::Node& node) { node.description.plugins.clear(); });
+  model::ServiceSpec spec = World::spec("web", 2);
+  const bool has_data = GENERATE(false, true);
+  if (has_data)
+    spec.task.container.mounts = {
+        {.type = model::MountType::volume, .source = "data", .target = "/data"}};
+  const model::ServiceId web = world.create(spec);
+  world.agents_obey();
+  REQUIRE(world.spread(web)[0] == 1);
+  spec.endpoint = publishing("web", {port(80)}).endpoint;
+  REQUIRE(world.update(web, spec));
+  for (int step = 0; step < 4; ++step) world.agents_obey();
+  CHECK(world.spread(web)[0] == (has_data ? 1 : 0));
+  CHECK(world.tasks(web).size() == (has_data ? 2 : 3));
+  CHECK(world.running(web) == 2);
+}
+
 TEST_CASE("a network stays while a canary's other slots may get the version that has it") {
   NetworkWorld world(1);
   const model::NetworkId back = world.add_network("back").value();
