@@ -238,12 +238,13 @@ struct NodeDescription {
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
-  std::vector<Port> ports_in_use;  // published ports held by a process on the machine, sorted
+  std::vector<Port> ports_in_use;  // published, but held by a process or plain container; sorted
   Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
   std::string public_key{};        // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
-  bool low_on_disk = false;  // it gets only the tasks that no other node can take
+  bool low_on_disk = false;         // it gets only the tasks that no other node can take
+  std::vector<Port> plain_ports{};  // of its plain containers, sorted; host-mode tasks avoid them
   bool operator==(const NodeDescription&) const = default;
 };
 

@@ -727,8 +727,7 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
         "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
         "or files there";
   ClusterNetworks& cluster = core_->networks().cluster();
-  const std::set<model::Port> in_use = cluster.reserved().closed(cluster.plane().own_address());
-  node.ports_in_use.assign(in_use.begin(), in_use.end());
+  core_->networks().describe_ports(node);
   if (const std::string outage = core_->runtime_outage(); !outage.empty()) {
     node.takes_no_tasks = true;
     node.trouble += (node.trouble.empty() ? "" : "; ") + outage;

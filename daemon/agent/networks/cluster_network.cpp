@@ -313,10 +313,13 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
     const Status saved = context_.db.put(stored_);
     if (!saved) base::log_warning("agent", "storing the reserved ports: " + saved.error().message);
   }
-  if (!yields_changed) co_return;
-  services_.mark_all();
-  mark_host_ports();
-  if (context_.options.description_changed) context_.options.description_changed();
+  if (yields_changed) {
+    services_.mark_all();
+    mark_host_ports();
+  }
+  const bool had_host_ports = std::exchange(has_host_ports_, !context_.host_ports.empty());
+  if ((yields_changed || had_host_ports || has_host_ports_) && context_.options.description_changed)
+    context_.options.description_changed();
 }
 
 asio::awaitable<Status> ClusterNetwork::create() {

@@ -136,6 +136,7 @@ class ClusterNetwork {
   Way way_ = Way::clear;          // of the last create, which may be behind `entry_`
   bool names_anew_ = false;       // the next change of names is a full one
   bool ports_due_ = true;         // the ports to reserve may have changed
+  bool has_host_ports_ = false;   // at the last reserve_ports(); the node's description lists some
   bool present_ = false;
   bool created_ = false;  // by this skepd, in the running drivers
   uint64_t wakes_ = 0;

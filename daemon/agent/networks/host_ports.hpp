@@ -54,6 +54,7 @@ class HostPorts {
 
   bool empty() const { return tasks_.empty() && kept_.empty(); }
   bool knows(model::TaskId task) const { return tasks_.contains(task); }
+  List ports_of(model::TaskId task) const { return knows(task) ? tasks_.at(task).ports : List(); }
   // None if no open task has it.
   model::TaskId holder_of(model::Port port) const;
   // All that the balancer serves here, also for closed tasks.

@@ -26,6 +26,9 @@ constexpr size_t kShortContainerId = 12;
 // The leader sends an overlay's description along with the address.
 constexpr std::chrono::seconds kDescriptionWaitMax{10};
 
+// In the node's description. A task that needs one of the others fails here, and is restarted.
+constexpr size_t kPlainPortsListedMax = 256;
+
 // A node outside a cluster serves ports as a cluster of one, under these ids.
 constexpr model::NodeId kLoneNode{{1, 1}};
 constexpr model::NetworkId kLoneIngress{{1, 2}};
@@ -87,6 +90,25 @@ bool TaskNetworks::has_plain_ports() const {
   return std::ranges::any_of(tasks_, [](const auto& one) {
     return one.second.plain && !one.second.spec->host_ports.empty();
   });
+}
+
+void TaskNetworks::describe_ports(model::NodeDescription& node) const {
+  std::set<model::Port> held;
+  for (const auto& [id, task] : tasks_) {
+    if (!task.plain) continue;
+    for (const model::PortConfig& port : cluster_.host_ports().ports_of(id))
+      held.insert(port.on_node());
+  }
+  std::set<model::Port> in_use = cluster_.reserved().closed(cluster_.plane().own_address());
+  const auto published = held.empty() ? held : cluster_.ingress_ports();
+  for (const model::Port port : held) {
+    if (published.contains(port)) in_use.insert(port);
+    // Numbers that the node chose change often, and each change is a write on every manager.
+    const bool chosen =
+        port.number >= model::kHostPortChosenMin && port.number <= model::kHostPortChosenMax;
+    if (!chosen && node.plain_ports.size() < kPlainPortsListedMax) node.plain_ports.push_back(port);
+  }
+  node.ports_in_use.assign(in_use.begin(), in_use.end());
 }
 
 void TaskNetworks::send_lone_news() {
@@ -334,7 +356,9 @@ asio::awaitable<Status> TaskNetworks::check_ports(model::TaskId id, ports::Taken
   const HostPorts::List ports = tasks_.at(id).spec->host_ports;
   const bool plain = tasks_.at(id).plain.has_value();
   for (const model::PortConfig& port : ports) {
-    if (!plain && !port.address) continue;
+    const model::TaskId holder = cluster_.host_ports().holder_of(port.on_node());
+    const bool refused = knows(holder) && holder != id && (plain || tasks_.at(holder).plain);
+    if (!plain && !port.address && !refused) continue;
     // Clients look for Docker's words, and then try another port.
     const auto refusal = [&port](const std::string& why) {
       return fail(ErrorKind::conflict,
@@ -345,8 +369,7 @@ asio::awaitable<Status> TaskNetworks::check_ports(model::TaskId id, ports::Taken
     if (plain && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
       co_return refusal("port is already allocated: a service publishes it");
     }
-    const model::TaskId holder = cluster_.host_ports().holder_of(port.on_node());
-    if (plain && knows(holder) && holder != id) {
+    if (refused) {
       const std::optional<PlainName>& other = tasks_.at(holder).plain;
       co_return refusal("port is already allocated to " +
                         (other ? "container " + other->name : "task " + holder.str()));

@@ -101,6 +101,9 @@ class TaskNetworks final : public Networks {
   std::vector<ContainerNetwork> shown_plain(const PlainName& plain, const model::TaskSpec& spec,
                                             const Endpoints& endpoints) const;
 
+  // Sets `ports_in_use` and `plain_ports`.
+  void describe_ports(model::NodeDescription& node) const;
+
   // Whether this node can answer at 127.0.0.11.
   bool has_resolver() const { return cluster_.plane().configured(); }
   bool empty() const { return tasks_.empty(); }
@@ -180,8 +183,7 @@ class TaskNetworks final : public Networks {
   boost::asio::awaitable<Status> attach_plain_again(Reservation& task);
   boost::asio::awaitable<Status> reshape(model::TaskId id,
                                          std::shared_ptr<const model::TaskSpec> wanted);
-  // For the ports of a plain container, and those of a task that have an address. A task waits for
-  // another's port, but the user of a plain container gets an answer.
+  // Refuses ports that are taken. Only a task waits, and only for the port of another task.
   boost::asio::awaitable<Status> check_ports(model::TaskId id, ports::Taken taken);
   // Gives each of `ports` that has a range the first number of it that is free.
   Status choose_in_ranges(const PortRanges& ranges, std::set<model::Port> listening,

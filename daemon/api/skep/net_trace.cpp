@@ -340,7 +340,8 @@ class Tracer {
   Outcome to_published_port(const Network& ingress, const endpoints::ServiceEntry& service) {
     say("Port {} is published by service {}.", port_text(*to_.port), service.names.front());
     if (std::ranges::count(store_.node(here_)->description.ports_in_use, *to_.port) > 0) {
-      say("A process of {} holds that port and gets the connection instead.", hostname(here_));
+      say("A process or plain container of {} holds that port and gets the connection instead.",
+          hostname(here_));
       return Outcome::fails;
     }
     if (!admits(service.allowed_clients)) return Outcome::fails;
