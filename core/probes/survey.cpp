@@ -209,6 +209,8 @@ Losses Survey::losses() const {
   // The managers notice dead nodes and ended tasks, but not a closed tunnel between two live nodes.
   for (const auto& [id, peer] : peers_) {
     if (peer.faulty() && peer.silent() && (withdraws_ || peer.lasting)) all.silent.insert(id);
+    if (managed_ && peer.lasting && peer.silent() && peer.news_until <= round_)
+      all.settled.insert(id);
   }
   if (!withdraws_) return all;
   if (!own_losses_.empty()) all.tasks[self_] = own_losses_;

@@ -60,7 +60,8 @@ struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
   // Of those nodes, the ones whose losses haven't changed for 15 rounds. A silent one counts only
-  // while another answers: otherwise the network may be out, and connections outlive that.
+  // while another node or a manager answers: otherwise the network may be out, and connections
+  // outlive that.
   std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };

@@ -117,7 +117,7 @@ TEST_CASE("with a manager, or during an election, only nodes that stay silent ar
   CHECK(cluster.having({}) == 2);
   cluster.run(20);
   CHECK(cluster.surveys[0].faults() == std::vector<Fault>{{node_at(2), 0, true}});
-  CHECK(cluster.surveys[0].losses() == Losses{NodeSet{node_at(2)}});
+  CHECK(cluster.surveys[0].losses() == Losses{NodeSet{node_at(2)}, {}, NodeSet{node_at(2)}});
   cluster.set_managed(false);
   cluster.run(2);
   CHECK(cluster.having({NodeSet{node_at(2)}}) == 2);
@@ -155,6 +155,18 @@ TEST_CASE("losses settle after 15 rounds, but not for a node that hears nobody")
   CHECK(cluster.surveys[0].losses().settled == NodeSet{node_at(1), node_at(3)});
   CHECK(cluster.surveys[1].losses().settled == NodeSet{node_at(1), node_at(3)});
   CHECK(cluster.surveys[2].losses().settled.empty());
+}
+
+TEST_CASE("with a manager, the loss of a node behind a closed tunnel settles until it answers") {
+  ProbingCluster cluster(2);
+  cluster.closed = [](size_t, size_t) { return true; };
+  cluster.run(14);
+  CHECK(cluster.surveys[0].losses().settled.empty());
+  cluster.run(2);
+  CHECK(cluster.surveys[0].losses().settled == NodeSet{node_at(1)});
+  cluster.closed = [](size_t, size_t) { return false; };
+  cluster.run(1);
+  CHECK(cluster.surveys[0].losses() == Losses());
 }
 
 TEST_CASE("a node whose skepd is down is alive, and its lost tasks stay lost") {
