@@ -22,7 +22,7 @@ skep_library(skep_agent
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
     volumes/node_volumes_cluster.cpp
-    networks/balancer_swap.cpp networks/balancers.cpp
+    networks/balancer_swap.cpp networks/balancers.cpp networks/served_ports.cpp
     networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
     networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/reserved_ports.cpp
     networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp

@@ -26,7 +26,11 @@ def test_published_containers_serve_after_a_reboot_without_a_manager(new_cluster
     # Without a reboot the balancer still has the service, and must not lose it for a new container.
     worker.stop_skepd()
     worker.playground("start")
-    worker.docker(f"run -d -p 8081:80 {HTTPD}", fails="waiting for the managers")
+    with load(8000, [worker]) as client:
+        worker.docker(f"run -d -p 8000:80 {HTTPD}", fails="a service publishes it")
+        worker.docker(f"run -d -p 8081:80 {HTTPD}")
+        eventually(lambda: serves(worker, 8081) and serves(worker, 8080))
+    assert not client.failures
     assert serves(worker, 8000)
 
     worker.playground("crash")

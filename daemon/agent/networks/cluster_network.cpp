@@ -8,6 +8,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "core/model/allowed_clients.hpp"
+#include "daemon/agent/networks/served_ports.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -40,6 +41,7 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
           },
           [this](auto change) {
             if (is_ingress()) {
+              save_served_ports(context_.options.run_dir, change, table_);
               for (auto& service : change.upsert) {
                 context_.reserved.add_exceptions(service);
                 allow_inner_address(service.allow);
@@ -384,6 +386,7 @@ asio::awaitable<Status> ClusterNetwork::send() {
 asio::awaitable<Status> ClusterNetwork::remove() {
   created_ = false;
   gone_.clear();
+  if (is_ingress()) save_served_ports(context_.options.run_dir);
   if (drivers::BalancerDriver* balancer = context_.plane.balancer()) {
     SKEP_CO_TRY(co_await balancer->release(scope()));
   }

@@ -7,6 +7,7 @@
 
 #include "core/model/base64.hpp"
 #include "core/model/networks.hpp"
+#include "daemon/agent/networks/served_ports.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
@@ -22,8 +23,10 @@ namespace {
 constexpr std::chrono::seconds kLocalAddressPeriod{2};
 // WireGuard may come to a node, or leave it, without any event.
 constexpr std::chrono::seconds kKeyPeriod{10};
-// Of nodes and networks. Each change of the directory writes them all, on the loop.
-constexpr size_t kStoredEntriesMax = 1000;
+// The directory is stored as a whole, on the loop. With more nodes and networks than this, that
+// happens once in a period and not at each change.
+constexpr size_t kSmallDirectoryMax = 1000;
+constexpr std::chrono::seconds kLargeDirectoryPeriod{30};
 
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
@@ -70,41 +73,46 @@ asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
   for (const auto& [id, network] : networks_) {
     if (network.is_ingress()) co_await reserved_.restore(network.stored().options);
   }
-  for (const std::string& folder : {no_services_mark_, mark}) {
-    if (!base::make_folder(folder, base::FolderMode::closed))
-      base::log_warning("agent", "can't create " + folder);
-  }
+  save_served_ports(context_.options.run_dir);
+  if (!base::make_folder(mark, base::FolderMode::closed))
+    base::log_warning("agent", "can't create " + mark);
 }
 
 void ClusterNetworks::store_directory() {
   using endpoints::NetworkEntry;
   using endpoints::NodeEntry;
   const endpoints::Table& directory = plane_.directory();
-  const bool in_cluster = model::is_remote_unicast(plane_.own_address());
+  if (directory.count<NodeEntry, NetworkEntry>() > kSmallDirectoryMax) {
+    if (!directory_changed_ || base::mono_time() < next_large_store_) return;
+    next_large_store_ = base::mono_time() + kLargeDirectoryPeriod;
+  }
+  directory_changed_ = false;
   std::string page;
-  if (in_cluster && directory.count<NodeEntry, NetworkEntry>() <= kStoredEntriesMax) {
+  if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) page += transport::encode_entry(*one);
   }
   const StoredNetwork row{directory_row_.id, plane_.self().str(), model::to_base64(page)};
   if (row.handle == directory_row_.handle) return;
   const Status stored = context_.db.put(row);
+  directory_changed_ = !stored;
   if (stored) directory_row_ = row;
   if (!stored) base::log_warning("agent", "storing the list of nodes: " + stored.error().message);
 }
 
 void ClusterNetworks::use_stored_directory() {
-  std::error_code missing;
-  if (informed_ || ingress_ || !std::filesystem::exists(no_services_mark_, missing)) return;
+  if (informed_ || ingress_) return;
+  auto served = load_served_ports(context_.options.run_dir);
   const auto self = model::NodeId::parse(directory_row_.name);
   const auto page = transport::decode_page(model::from_base64(directory_row_.handle).value_or(""));
-  if (!self || !page || page->change.upsert.empty()) return;
+  if (!served || !self || !page || page->change.upsert.empty()) return;
   plane_.take(page->change, *self);
   plane_.follow_address();
   for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) {
     if (entry->ingress) ingress_ = entry->id;
   }
-  if (ingress_) network(ingress_).take({.topic = ingress_, .full = true});
+  if (ingress_)
+    network(ingress_).take({.topic = ingress_, .full = true, .upsert = std::move(*served)});
 }
 
 drivers::RestorePlan ClusterNetworks::overlay_plan() {
@@ -194,6 +202,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     if (change.topic != endpoints::kDirectory) continue;
     const model::Ipv4 inner = plane_.inner_address();
     plane_.take(change, news.self);
+    directory_changed_ = true;
     wake_guard();
     bool moved = plane_.follow_address() || (inner && inner != plane_.inner_address());
     for (auto& [id, network] : networks_) moved = network.follow_directory() || moved;
@@ -205,11 +214,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     if (change.topic == endpoints::kDirectory) continue;
     ClusterNetwork& changed = network(change.topic);
     changed.take(change);
-    if (!changed.is_ingress()) continue;
-    ingress_ = change.topic;
-    std::error_code missing;
-    if (!change.upsert.empty() && !std::exchange(got_services_, true))
-      std::filesystem::remove(no_services_mark_, missing);
+    if (changed.is_ingress()) ingress_ = change.topic;
   }
   for (auto& [id, network] : networks_) {
     if (!news.followed.contains(id)) network.close();

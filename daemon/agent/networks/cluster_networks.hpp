@@ -46,8 +46,8 @@ class ClusterNetworks {
   void resend_nodes();
 
   void take(const NetworkChanges& news);
-  // Lets host-mode ports open before a manager has answered, with the nodes and networks that were
-  // known last. Does nothing if the balancer may have services from an earlier skepd, which it would lose.
+  // Lets host-mode ports open before a manager has answered, with the nodes, networks and services
+  // that were known last.
   void use_stored_directory();
   // Whether the overlay driver has got this cluster's nodes, from this skepd or an earlier one. Its
   // guard of the tunnels outlasts restarts and reboots.
@@ -117,9 +117,8 @@ class ClusterNetworks {
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
   // The name is this node's id, and the handle a page of the feed in base64. Both may be empty.
   StoredNetwork directory_row_{.id = "last-directory"};
-  // This folder exists from a boot until the managers first send a service's port.
-  std::string no_services_mark_ = context_.options.run_dir + "/no-services";
-  bool got_services_ = false;
+  bool directory_changed_ = false;  // since it was stored
+  base::MonoTime next_large_store_;
   bool started_ = false;
   bool informed_ = false;
   bool guard_due_ = true;
