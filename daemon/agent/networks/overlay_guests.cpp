@@ -6,7 +6,6 @@
 
 #include "core/model/networks.hpp"
 #include "daemon/agent/temporary_errors.hpp"
-#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 
 namespace skep::agent {
@@ -16,11 +15,27 @@ namespace asio = boost::asio;
 namespace {
 
 // The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.
-// Another node's release may also still be on its way, and so may an outdated row of this node.
-constexpr std::chrono::milliseconds kClaimRetryDelay{200};
-constexpr int kClaimRounds = 4;
+// Another node's release may also still be on its way. The address then comes with this node's row.
+constexpr std::chrono::seconds kFreedAddressWaitMax{1};
 // A session also ends when nothing is wrong, as when the node's role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
+
+// Null unless the list has it as it is wanted.
+const model::OverlayGuest* find_guest(const std::vector<model::OverlayGuest>& list,
+                                      const model::OverlayGuest& wanted) {
+  for (const model::OverlayGuest& guest : list) {
+    if (guest.container != wanted.container || guest.network != wanted.network) continue;
+    const bool fits = !wanted.asked || !guest.address || guest.address.address == wanted.asked;
+    return fits && guest.names == wanted.names ? &guest : nullptr;
+  }
+  return nullptr;
+}
+
+model::Cidr granted_address(const std::vector<model::OverlayGuest>& list,
+                            const model::OverlayGuest& wanted) {
+  const model::OverlayGuest* found = find_guest(list, wanted);
+  return found ? found->address : model::Cidr();
+}
 
 }  // namespace
 
@@ -48,48 +63,40 @@ void OverlayGuests::seen(std::vector<model::OverlayGuest> stored) {
   wake();
 }
 
-const model::OverlayGuest* OverlayGuests::stored_as(const model::OverlayGuest& wanted) const {
-  for (const model::OverlayGuest& guest : stored_) {
-    if (guest.container != wanted.container || guest.network != wanted.network) continue;
-    const bool fits = !wanted.asked || !guest.address || guest.address.address == wanted.asked;
-    return fits && guest.names == wanted.names ? &guest : nullptr;
-  }
-  return nullptr;
-}
-
-bool OverlayGuests::all_granted() const {
-  return std::ranges::all_of(wanted_, [this](const auto& one) {
-    const model::OverlayGuest* stored = stored_as(one.second);
-    return stored != nullptr && static_cast<bool>(stored->address);
-  });
+asio::awaitable<void> OverlayGuests::ask() {
+  wake();
+  const uint64_t wakes = wakes_;
+  while (wakes_served_ < wakes) co_await served_.changed();
+  const auto deadline = base::mono_time() + kNextSessionWaitMax;
+  while (!outcome_ && is_temporary(outcome_.error().kind) && base::mono_time() < deadline)
+    co_await served_.changed_within(deadline - base::mono_time());
 }
 
 asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest guest) {
   // The leader would refuse the whole list for either.
   SKEP_CO_TRY(model::validate_guest_names(guest.names));
-  const std::pair<std::string, model::NetworkId> key(guest.container, guest.network);
+  const Key key(guest.container, guest.network);
   if (!wanted_.contains(key) && wanted_.size() >= model::kGuestsMax) {
     co_return fail(ErrorKind::exhausted, "this node's containers already have " +
                                              std::to_string(model::kGuestsMax) +
                                              " addresses on overlays, which is the limit");
   }
   keep(guest);
-  for (int round = 0; round < kClaimRounds; ++round) {
-    if (round > 0) co_await async::sleep_for(kClaimRetryDelay);
-    wake();
-    const uint64_t wakes = wakes_;
-    while (wakes_served_ < wakes) co_await served_.changed();
-    const auto deadline = base::mono_time() + kNextSessionWaitMax;
-    while (!outcome_ && is_temporary(outcome_.error().kind) && base::mono_time() < deadline)
-      co_await served_.changed_within(deadline - base::mono_time());
-    const model::OverlayGuest* stored = stored_as(wanted_.at(key));  // it may be renamed
-    if (stored && stored->address) {
-      wanted_.at(key).asked = stored->address.address;
-      co_return stored->address;
-    }
-    if (!outcome_) co_return fail(outcome_.error());
+  model::OverlayGuest& wanted = wanted_.at(key);  // it may be renamed meanwhile
+  const auto refused = [&] { return outcome_ && !granted_address(answered_, wanted); };
+  claimed_.insert(key);
+  co_await ask();
+  const auto deadline = base::mono_time() + kFreedAddressWaitMax;
+  while (refused() && base::mono_time() < deadline)
+    co_await served_.changed_within(deadline - base::mono_time());
+  if (refused()) co_await ask();  // the row may only be late
+  claimed_.erase(key);
+  if (const model::Cidr address = granted_address(answered_, wanted)) {
+    wanted.asked = address.address;
+    co_return address;
   }
-  if (!stored_as(wanted_.at(key)))
+  if (!outcome_) co_return fail(outcome_.error());
+  if (!find_guest(answered_, wanted))
     co_return fail(ErrorKind::not_found, "it was removed, or isn't attachable");
   if (!guest.asked)
     co_return fail(ErrorKind::exhausted, "no address is left for this node; use a larger subnet");
@@ -97,13 +104,15 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
 }
 
 asio::awaitable<Status> OverlayGuests::send() {
-  if (stored_.size() == wanted_.size() && all_granted()) co_return Status();
+  const auto lacks = [this](const auto& one) { return !granted_address(stored_, one.second); };
+  if (stored_.size() == wanted_.size() && std::ranges::none_of(wanted_, lacks)) co_return Status();
   std::vector<model::OverlayGuest> all;
   for (const auto& [key, guest] : wanted_) all.push_back(guest);
-  const size_t asked = all.size();
-  SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_guests(std::move(all)));
-  const auto is_refused = [](const model::OverlayGuest& guest) { return !guest.address; };
-  if (stored_.size() < asked || std::ranges::any_of(stored_, is_refused)) lost_();
+  SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_guests(all));
+  const auto is_lost = [this](const model::OverlayGuest& guest) {
+    return !granted_address(stored_, guest) && !claimed_.contains({guest.container, guest.network});
+  };
+  if (std::ranges::any_of(all, is_lost)) lost_();
   co_return Status();
 }
 
@@ -111,6 +120,7 @@ asio::awaitable<void> OverlayGuests::run() {
   while (true) {
     const uint64_t wakes = wakes_;
     outcome_ = co_await send();
+    answered_ = stored_;
     wakes_served_ = wakes;
     served_.notify();
     if (wakes != wakes_) continue;

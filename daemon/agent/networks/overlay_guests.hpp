@@ -11,6 +11,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -43,16 +44,19 @@ class OverlayGuests {
   void seen(std::vector<model::OverlayGuest> stored);
 
  private:
-  // Null unless the leader has it as it is wanted.
-  const model::OverlayGuest* stored_as(const model::OverlayGuest& wanted) const;
-  bool all_granted() const;
+  using Key = std::pair<std::string, model::NetworkId>;
+
+  // Waits for a new round, and for the next session if there is none.
+  boost::asio::awaitable<void> ask();
   boost::asio::awaitable<Status> send();
   void wake();
 
   const AgentOptions& options_;
   std::function<void()> lost_;
-  std::map<std::pair<std::string, model::NetworkId>, model::OverlayGuest> wanted_;
+  std::map<Key, model::OverlayGuest> wanted_;
+  std::set<Key> claimed_;  // claim() waits for these, and reports their refusal itself
   std::vector<model::OverlayGuest> stored_;
+  std::vector<model::OverlayGuest> answered_;  // `stored_` after the last round; a row may be older
   uint64_t wakes_ = 0;
   uint64_t wakes_served_ = 0;  // wakes before the start of the last finished round
   Status outcome_;             // of that round

@@ -278,6 +278,31 @@ TEST_CASE("a request for an overlay address waits for the next session") {
   world.run(background.done());
 }
 
+TEST_CASE("an overlay address that was held back comes with the node's row, and is no loss") {
+  World world;
+  const model::Cidr granted = model::Cidr::parse("10.0.1.7/24").value();
+  int calls = 0;
+  int losses = 0;
+  AgentOptions options;
+  OverlayGuests guests(world.loop.get_executor(), options, [&] { ++losses; });
+  options.set_guests =
+      [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
+    ++calls;
+    AgentOptions::Guests row = wanted;
+    row.at(0).address = granted;
+    asio::post(world.loop, [&guests, row] { guests.seen(row); });
+    co_return wanted;
+  };
+  async::CoroutineGroup background(world.loop.get_executor());
+  background.start(guests.run());
+  const model::OverlayGuest guest{"one", {}, {"one"}};
+  CHECK(world.run(guests.claim(guest)).value_or(model::Cidr()).str() == granted.str());
+  CHECK(calls == 1);
+  CHECK(losses == 0);
+  background.cancel();
+  world.run(background.done());
+}
+
 TEST_CASE("a plain container's anonymous volume is removed only on request") {
   PlainWorld world;
   world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
