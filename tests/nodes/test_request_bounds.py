@@ -100,6 +100,13 @@ def test_a_lease_on_a_containers_hosts_file_does_not_block_skepd(node):
         fcntl.fcntl(hosts, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(hosts, fcntl.F_SETLEASE, fcntl.F_RDLCK)
         node.docker("network connect second", container, timeout_s=20, fails="hosts: Resource temporarily unavailable")
+    assert list(node.get(f"/containers/{container}/json")["NetworkSettings"]["Networks"]) == ["bridge"]
+    assert node.docker("exec", container, "ls", "/sys/class/net").count("eth") == 1
+    node.docker("network connect second", container)
+    with open(hosts.name) as hosts:
+        fcntl.fcntl(hosts, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(hosts, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        node.docker("network disconnect second", container, timeout_s=20)
 
 
 def test_volumes_come_from_a_bounded_number_of_containers(node):

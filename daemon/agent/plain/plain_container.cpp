@@ -262,6 +262,16 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   }
   model::TaskSpec wanted = record().spec.task;
   SKEP_CO_TRY(edit(wanted.networks, has_process()));
+  const model::TaskSpec before = record().spec.task;
+  const Status changed = co_await set_networks(std::move(wanted));
+  if (changed || record().spec.task == before) co_return changed;
+  const Status undone = co_await set_networks(before);
+  if (!undone) base::log_warning("agent", record().name + ": " + undone.error().message);
+  co_return changed;
+}
+
+asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
+  const size_t endpoints = stored_.container.endpoints.size();
   const std::string address = own_address(record().spec.task, stored_.container.endpoints);
   if (has_process()) {
     const Result<TaskNetworks::Endpoints> changed =
@@ -272,7 +282,12 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   stored_.record.spec.task = std::move(wanted);
   SKEP_CO_TRY(enter(record().stage));
   const bool moved = own_address(record().spec.task, stored_.container.endpoints) != address;
-  co_return has_process() && moved ? write_network_files() : Status();
+  const Status written = has_process() && moved ? write_network_files() : Status();
+  const bool connected = address.empty() || stored_.container.endpoints.size() > endpoints;
+  if (written || connected) co_return written;
+  // A container can make the write fail, and must not be able to stay on a network that way.
+  base::log_warning("agent", record().name + ": " + written.error().message);
+  co_return Status();
 }
 
 void PlainContainer::note_endpoints() {
@@ -309,6 +324,7 @@ Status PlainContainer::rename(std::string name) {
   } else {
     stored_.record.name = before;
     enter_or_warn(record().stage);
+    SKEP_TRY(node_.networks.rename_plain(sandbox_of(record().id), before));
   }
   return saved;
 }

@@ -94,6 +94,8 @@ class PlainContainer final : private ContainerOwner {
 
   // Does what is due: notes an exit, releases an ended container, or removes it.
   asio::awaitable<Status> settle();
+  // Changes the interfaces, then the record, then the files. An error may come after any of them.
+  asio::awaitable<Status> set_networks(model::TaskSpec wanted);
   // Every start, a user's or by the rule. After a failure the container is left for settle().
   asio::awaitable<Status> launch();
   // Reserves the endpoints, prepares, and starts the process.
