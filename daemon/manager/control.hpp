@@ -67,7 +67,7 @@ struct InitRequest {
   uint32_t subnet_size = 0;                // 0: the default
   uint32_t data_path_port = 0;             // 0: the default
   // On a manager, restarts the group with this node as its only member and keeps all other state.
-  // Other fields except this node's addresses are then ignored. Has no effect on other nodes.
+  // Only this node's addresses can then be changed. Has no effect on other nodes.
   bool force_new_cluster = false;
 };
 

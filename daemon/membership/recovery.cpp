@@ -37,10 +37,15 @@ Recovery::Recovery(std::string data_dir, State& state, AddressBook& addresses, K
 
 asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::InitRequest request) {
   SKEP_CO_TRY(manager_.require());
-  if (request.spec.encrypt_networks) {
+  if (request.spec != model::ClusterSpec()) {
     co_return fail(
         ErrorKind::invalid,
-        "a forced cluster keeps its settings: use `swarm update --encrypt-networks` afterwards");
+        "a forced cluster keeps its settings: leave them out, and use `swarm update` afterwards");
+  }
+  if (!request.address_pools.empty() || request.data_path_port != 0) {
+    co_return fail(
+        ErrorKind::invalid,
+        "a forced cluster keeps its address pools and its data path port: leave them out");
   }
   if (state_.leaving() || state_.entering()) {
     co_return fail(ErrorKind::precondition, "This node is entering or leaving a swarm.");

@@ -26,3 +26,9 @@ def test_a_plain_container_cannot_take_the_port_of_encrypted_networks(cluster):
     cluster[2].docker(f"run -d -p 7946:53/udp {HTTPD}", fails="allocated to encrypted networks")
     cluster[2].docker(f"run -d --name ranged -p 7946:80 -p 7946-7947:53/udp {HTTPD}")
     assert cluster[2].docker("port ranged 53/udp") == "0.0.0.0:7947"
+
+
+def test_a_forced_cluster_refuses_settings_that_it_would_ignore(node):
+    for setting in ("--autolock", "--task-history-limit 9"):
+        node.docker(f"swarm init --force-new-cluster {setting}", fails="keeps its settings")
+    node.docker("swarm init --force-new-cluster")

@@ -33,13 +33,27 @@ std::span<const Field<Spec>> orchestration_rows() {
   return rows;
 }
 
+// Clients send back what they have read, here or from Docker.
+template <int64_t Own, int64_t Dockers>
+Field<Spec> fixed_ticks(std::string_view key) {
+  return {key, Show::always,
+          [](const Json& json, Spec&, const Path& path) -> Status {
+            int64_t ticks = 0;
+            SKEP_TRY(Codec<int64_t>::parse(json, ticks, path));
+            if (ticks == 0 || ticks == Own || ticks == Dockers) return {};
+            return fail(ErrorKind::invalid,
+                        "ElectionTick and HeartbeatTick can't be changed; leave them out");
+          },
+          [](const Spec&, Writer& out) { out.print(Own); }};
+}
+
 std::span<const Field<Spec>> raft_rows() {
   static const Field<Spec> rows[] = {
       default_if_zero<Spec, &Spec::snapshot_interval>("SnapshotInterval"),
       shown<Spec>("KeepOldSnapshots", [](const Spec&, Writer& out) { out.print(0); }),
       default_if_zero<Spec, &Spec::log_entries_for_slow_followers>("LogEntriesForSlowFollowers"),
-      shown<Spec>("ElectionTick", [](const Spec&, Writer& out) { out.print(10); }),
-      shown<Spec>("HeartbeatTick", [](const Spec&, Writer& out) { out.print(2); }),
+      fixed_ticks<10, 10>("ElectionTick"),
+      fixed_ticks<2, 1>("HeartbeatTick"),
   };
   return rows;
 }

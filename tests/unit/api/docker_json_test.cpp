@@ -108,6 +108,8 @@ TEST_CASE("unimplemented Docker features are rejected by name") {
     CHECK(spec.error().kind == ErrorKind::unimplemented);
     CHECK(spec.error().message == std::string("not implemented yet: ") + field);
   }
+  CHECK(parse_cluster_spec(R"({"Raft":{"ElectionTick":10,"HeartbeatTick":1}})").has_value());
+  CHECK_FALSE(parse_cluster_spec(R"({"Raft":{"ElectionTick":50}})").has_value());
   CHECK(parse_cluster_spec(R"({"CAConfig":{"ExternalCAs":[{"URL":"x"}]}})").error().message ==
         "not implemented yet: CAConfig.ExternalCAs");
   CHECK(parse_swarm_init(R"({"Spec":{"CAConfig":{"SigningCACert":"x"}}})").error().kind ==
