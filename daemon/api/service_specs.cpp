@@ -2,8 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/service_specs.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "core/model/anonymous_volumes.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
@@ -11,6 +13,8 @@
 #include "core/model/roles.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/service_warnings.hpp"
+#include "core/model/shared_volumes.hpp"
+#include "core/model/stack.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
@@ -31,6 +35,19 @@ void keep_template(const model::TaskSpec& before, model::ServiceSpec& spec) {
   if (!constraints.empty() && !same.placement) same.placement.emplace();
   if (same.placement) same.placement->constraints = std::move(constraints);
   same.registry_auth = std::move(after.registry_auth);
+}
+
+// Docker's client makes a bind of ./data, where `skep stack deploy` may have made a volume.
+Status check_folder_volumes(const model::ContainerSpec& before, const model::ContainerSpec& after) {
+  for (const model::Mount& old : before.mounts) {
+    if (!old.volume || !old.volume->labels.contains(model::kStackFolderLabel)) continue;
+    const auto next = std::ranges::find(after.mounts, old.target, &model::Mount::target);
+    if (next == after.mounts.end() || next->type != model::MountType::bind) continue;
+    return fail(ErrorKind::conflict, "the data of " + old.target + " is in volume " + old.source +
+                                         ", not in " + next->source +
+                                         ": use `skep stack deploy`, or remove that mount first");
+  }
+  return {};
 }
 
 }  // namespace
@@ -60,6 +77,30 @@ Status may_change_service(const model::Principal& principal, const store::View& 
   if (has_succeeded || !previous) return {};
   const Status may = model::may_change(principal, *previous);
   return may ? may : fail(may.error().within("until its last update has succeeded"));
+}
+
+Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
+                          std::vector<std::string>& warnings) {
+  std::string kept;
+  const auto keep = [&](std::string_view name, const std::string& value) {
+    const auto label = before.labels.find(std::string(name));
+    const bool is_restored =
+        label != before.labels.end() && label->second == value && spec.labels.insert(*label).second;
+    if (is_restored) kept += (kept.empty() ? "" : ", ") + label->first + "=" + value;
+    return is_restored;
+  };
+  const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
+  keep(model::kVolumesLabel, "pin");
+  keep(model::kVolumesLabel, "share");
+  // The kept label must not tie a service to its node that was free to leave (compose/storage_keys.cpp).
+  if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
+      std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
+    keep(model::kVolumesLabel, "move");
+  if (!kept.empty()) {
+    warnings.push_back(spec.name + " keeps " + kept +
+                       ": a label that protects data stays until you give it another value");
+  }
+  return check_folder_volumes(before.task.container, spec.task.container);
 }
 
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

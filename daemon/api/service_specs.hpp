@@ -27,6 +27,11 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service);
 
+// Restores the labels of `before` that protect data, if `spec` lacks them: `docker stack deploy` drops
+// every label that isn't in its file. Errors: conflict, if a bind replaces a project folder's volume.
+Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
+                          std::vector<std::string>& warnings);
+
 // The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
 // service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

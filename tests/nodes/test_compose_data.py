@@ -70,3 +70,34 @@ def test_anonymous_volumes_outlive_a_crash_an_update_and_a_move(cluster):
     manager.skep("volume move", volume, cluster[home.number % 3 + 1].name)
     next_task_has_the_data()
     manager.docker("node update --availability active", home.name)
+
+
+def deploy_with_docker(manager, stack, services, volumes=(), **options):
+    file = {"version": "3.8", "services": services, "volumes": dict.fromkeys(volumes)}
+    manager.docker("stack deploy -c -", stack, input=json.dumps(file), **options)
+
+
+def test_a_deploy_with_dockers_client_keeps_the_labels_that_protect_data(cluster):
+    manager = cluster[1]
+    services = {"db": {**IDLE, "volumes": ["/notes", "data:/data"]}, "cache": {**IDLE, "deploy": {"replicas": 2}}}
+
+    def labels(service):
+        return manager.get(f"/services/mixed_{service}")["Spec"]["Labels"]
+
+    deploy(manager, "mixed", services, ["data"])
+    tasks, before = running(manager, "mixed_db"), labels("db")
+    manager.docker("exec", container(tasks[0]), "touch", "/notes/kept")
+    deploy_with_docker(manager, "mixed", services, ["data"])
+    manager.docker("service update -d --force mixed_db")
+    assert manager.docker("exec", container(running(manager, "mixed_db", other_than=tasks)[0]), "ls", "/notes") == "kept"
+    assert labels("db") == before
+    assert labels("cache")["skep.volumes"] == "move"
+    manager.docker("service update -d --label-add skep.volumes=move mixed_db")
+    manager.docker("service update -d --label-rm skep.volumes mixed_db")
+    assert "skep.volumes" not in labels("db")
+
+
+def test_dockers_client_cannot_replace_the_volume_of_a_folder_with_a_bind(cluster):
+    services = {"db": {**IDLE, "volumes": ["./no-such-folder:/data"]}}
+    deploy(cluster[1], "folder", services)
+    deploy_with_docker(cluster[1], "folder", services, fails="the data of /data is in volume folder_")

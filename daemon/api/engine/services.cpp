@@ -165,6 +165,7 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   // The store must not be used after this wait.
   std::vector<std::string> warnings =
       co_await context.image_lookups.complete(context.images, &before->task, &after.task);
+  SKEP_CO_TRY(keep_data_settings(after, *before, warnings));
   SKEP_CO_TRY(settle_spec(after, before.get(), cluster->spec, warnings));
   SKEP_CO_TRY_ASSIGN(const std::optional<int64_t> canary, request.query_number("canary"));
   if (canary.value_or(1) < 1)
