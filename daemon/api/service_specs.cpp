@@ -120,6 +120,12 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
         (logs->name.empty() || logs->name == model::kDefaultLogDriver) && logs->options.empty();
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
   }
+  if (before && model::keeps_anonymous_volumes(before->labels) !=
+                    model::keeps_anonymous_volumes(spec.labels)) {
+    warnings.emplace_back(
+        "the label skep.anonymous-volumes changes, so the next tasks don't get the anonymous "
+        "volumes of the present ones; `skep volume backup` saves any data in them");
+  }
   for (std::string& one : model::service_warnings(spec)) warnings.push_back(std::move(one));
   return {};
 }

@@ -11,7 +11,7 @@ IDLE = {"image": BUSYBOX, "command": "sleep 600", "stop_signal": "KILL"}
 
 
 def deploy(manager, stack, services, volumes=()):
-    manager.skep("stack deploy -d --prune -c -", stack, input=json.dumps({"services": services, "volumes": dict.fromkeys(volumes)}))
+    return manager.skep("stack deploy -d --prune -c -", stack, input=json.dumps({"services": services, "volumes": dict.fromkeys(volumes)}))
 
 
 def running(manager, service, count=1, other_than=()):
@@ -101,3 +101,19 @@ def test_dockers_client_cannot_replace_the_volume_of_a_folder_with_a_bind(cluste
     services = {"db": {**IDLE, "volumes": ["./no-such-folder:/data"]}}
     deploy(cluster[1], "folder", services)
     deploy_with_docker(cluster[1], "folder", services, fails="the data of /data is in volume folder_")
+
+
+def test_a_deploy_announces_new_tasks_only_if_it_replaces_some(cluster):
+    manager = cluster[1]
+    service = {**IDLE, "deploy": {"update_config": {"monitor": "1h"}}}
+    deploy(manager, "plan", {"db": service})
+    tasks = running(manager, "plan_db")
+    service["environment"] = ["A=1"]
+    assert "update service plan_db, with new tasks" in deploy(manager, "plan", {"db": service})
+    running(manager, "plan_db", other_than=tasks)
+    service["deploy"]["labels"] = ["a=1"]
+    assert "update service plan_db" in deploy(manager, "plan", {"db": service}).splitlines()
+    spec = manager.get("/services/plan_db")
+    spec["Spec"]["Labels"]["skep.anonymous-volumes"] = "remove"
+    _, answer = manager.api.call("POST", f"/services/plan_db/update?version={spec['Version']['Index']}", spec["Spec"])
+    assert "the next tasks don't get the anonymous volumes" in answer["Warnings"][0]

@@ -10,6 +10,7 @@
 #include "core/model/roles.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/planner/stack_requests.hpp"
+#include "core/update/match.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/service_specs.hpp"
@@ -37,6 +38,16 @@ model::ServiceSpec without_ids(const store::View& view, model::ServiceSpec spec)
   return spec;
 }
 
+// An earlier update may be unfinished although it has replaced all tasks.
+bool has_outdated_tasks(const store::View& view, const model::Service& service) {
+  update::Match match(view, service);
+  bool found = false;
+  view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {
+    found = found || (task->wanted() && match.outdated(*task));
+  });
+  return found;
+}
+
 // `before` is null for a new service.
 nlohmann::json service_change(const store::View& draft, const model::Service* before,
                               const model::Service& after) {
@@ -50,7 +61,8 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
                                     : *old == *next ? "retry"
                                                     : "update");
   if (after.job ? after.job->iteration == after.spec_version && !after.job->skipped
-                : replaced || after.update_status.has_value())
+                : replaced || update::replaces_tasks(old->task, next->task) ||
+                      (after.update_status && has_outdated_tasks(draft, after)))
     json["Restarts"] = true;
   for (const docker_json::Difference& one :
        docker_json::spec_differences(without_ids(draft, *old), without_ids(draft, *next))) {
