@@ -164,10 +164,10 @@ VolumeClaimId claim_id(const Task& task, std::string_view volume) {
 std::string move_warning(const VolumeClaim& claim) {
   if (!claim.moved_task)
     return "volume " + claim.volume + " was copied from " + claim.former_hostname;
-  const std::string volume = "volume " + claim.volume + " is new";
+  const std::string volume = "volume " + claim.volume;
   if (claim.former_hostname == claim.hostname)
-    return volume + ", unless " + claim.hostname + " kept it when it left the cluster";
-  return volume + " or outdated: this replica's data is on " + claim.former_hostname;
+    return volume + " was last used before the node joined again";
+  return volume + " is new or outdated: this replica's data is on " + claim.former_hostname;
 }
 
 }  // namespace skep::model

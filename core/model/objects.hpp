@@ -687,6 +687,8 @@ struct Task {
   bool gave_up = false;    // its restart policy allowed no successor
   // Its local volumes whose current data the managers expect on its node; set at placement.
   std::vector<std::string> expected_volumes{};
+  // Its node has only the host name of the one that had them, so the task waits if one is missing.
+  bool awaits_expected_volumes = false;
   bool operator==(const Task&) const = default;
 
   // Whether the managers want it to run, now or later. A wanted task may already have ended.

@@ -105,6 +105,11 @@ std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& vie
   return home->policy;
 }
 
+// Whether the task may be waiting for a volume that a replaced machine lacks.
+bool may_await_volumes(const Task& task) {
+  return task.awaits_expected_volumes && task.wanted() && task.status.state < TaskState::ready;
+}
+
 // The node will never report again.
 void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   const store::Row<Task> row = draft.task(id);
@@ -137,6 +142,10 @@ void Evictions::follow(const store::View& view, const store::RowChange& change) 
     due_.merge(wake(row.service, row.slot));
     const bool had_node = task->before && task->before->node;
     if (!had_node && policy_of_pending_move(view, row) == model::VolumePolicy::move) watch(row);
+    if (!had_node && may_await_volumes(row)) watch(row);
+  } else if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change)) {
+    if (const auto user = claim->after ? view.service_by_name(claim->after->service) : nullptr)
+      due_.merge(wake(user->id, claim->after->slot));
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     const model::ServiceId id = (service->after ? service->after : service->before)->id;
     for (const model::TaskId woken : wake(id, std::nullopt)) of_changed_services_.insert(woken);
@@ -218,6 +227,12 @@ void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now
     check_on_down_node(draft, task, *node, now);
   } else if (live && orchestrator::must_leave_node(draft, task)) {
     check_leaving(draft, task, now);
+  } else if (may_await_volumes(task)) {
+    // The operator may give up the data, or send the slot to a copy on another node.
+    const std::optional<scheduler::Home> home = scheduler::home_of(draft, task);
+    if (!home || (home->policy == model::VolumePolicy::pin && home->node == node))
+      return watch(task);
+    orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
   } else if (const auto policy = policy_of_pending_move(draft, task)) {
     // The service may go back to one replica, which must not start without its data.
     if (*policy == model::VolumePolicy::move) return watch(task);

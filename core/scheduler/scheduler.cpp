@@ -37,6 +37,12 @@ std::vector<store::Row<Task>> by_urgency(const store::View& view,
 // So many names of volumes take about as much of a raft entry as a task does.
 constexpr size_t kNamesPerWrite = 4;
 
+// For the members of model::Task.
+struct ExpectedVolumes {
+  std::vector<std::string> names;
+  bool are_awaited = false;
+};
+
 // An empty `node` leaves the task unplaced.
 Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   Task task = before;
@@ -153,24 +159,27 @@ class GroupPass {
     return std::nullopt;
   }
 
-  // The task's local volumes that were last used on `node`, or moved there.
-  std::vector<std::string> volumes_on(const store::Row<model::Node>& node, const Task& task) {
-    std::vector<std::string> names = store::slot_volumes(draft_, task);
-    std::erase_if(names, [&](const std::string& volume) {
+  // The task's local volumes that were last used at its home, or moved there.
+  ExpectedVolumes volumes_at(const Home& home, const Task& task) {
+    ExpectedVolumes expected;
+    for (std::string& volume : store::slot_volumes(draft_, task)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
-      return !claim || node_of(draft_, *claim) != node;
-    });
-    return names;
+      if (!claim || node_of(draft_, *claim) != home.node) continue;
+      expected.names.push_back(std::move(volume));
+      expected.are_awaited |=
+          home.policy == model::VolumePolicy::pin && claim->node && claim->node != home.node->id;
+    }
+    return expected;
   }
 
   // Places the task on `node` if that passes the filters.
   bool try_node(const store::Row<Task>& task, model::NodeId node, Refusals& refused,
-                std::vector<std::string> expected_volumes = {}) {
+                ExpectedVolumes expected = {}) {
     const auto load = loads_.all().find(node);
     if (load == loads_.all().end() ||
         !refused.passes(demand_, offer_of(draft_, loads_, demand_, load->second)))
       return false;
-    settle(task, node, "", std::move(expected_volumes));
+    settle(task, node, "", std::move(expected));
     return true;
   }
 
@@ -184,7 +193,7 @@ class GroupPass {
                "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
-      if (try_node(task, home.node->id, refused, volumes_on(home.node, *task))) return true;
+      if (try_node(task, home.node->id, refused, volumes_at(home, *task))) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
         settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
         return true;
@@ -251,7 +260,7 @@ class GroupPass {
 
   // Gives the task a node, or else the reason why it has none.
   void settle(const store::Row<Task>& before, model::NodeId node, const std::string& error,
-              std::vector<std::string> expected_volumes = {}) {
+              ExpectedVolumes expected = {}) {
     placed_.wants_room |= !node;
     if (!node && before->status.error == error) return;
     Task task = at_node(*before, node, now_);
@@ -259,8 +268,9 @@ class GroupPass {
     if (node) {
       task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
       task.volumes = demand_.volumes.volumes;
-      budget_.charge(expected_volumes.size() / kNamesPerWrite * store::kReadsPerWrite);
-      task.expected_volumes = std::move(expected_volumes);
+      budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
+      task.expected_volumes = std::move(expected.names);
+      task.awaits_expected_volumes = expected.are_awaited;
       hold_back_for_volumes(draft_, task, now_);
       enroll(draft_, task);
     }
@@ -327,6 +337,8 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   placed.start_after = old.id;
   placed.volumes = demand.volumes.volumes;
   placed.expected_volumes = old.expected_volumes;
+  placed.awaits_expected_volumes =
+      old.awaits_expected_volumes && old.status.state < model::TaskState::starting;
   enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;

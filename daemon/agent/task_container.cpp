@@ -89,6 +89,7 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
   if (model::keeps_anonymous_volumes(assigned.service_labels))
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
   made.config.expected_volumes = task.expected_volumes;
+  made.config.awaits_expected_volumes = task.awaits_expected_volumes;
   for (const SpecRewrite rewrite : kSpecRewrites) {
     if (made.usable) made.usable = rewrite(assigned, options, &made.config.spec);
   }

@@ -49,7 +49,8 @@ std::map<model::Port, std::string> warnings_by_port(const store::View& store) {
 // Adds a sentence for each volume that the slot left behind when it moved with this task.
 void add_move_warnings(const store::View& store, const model::Task& task, std::string& error) {
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
-    if (claim->moved_task == task.id)
+    // A node that has joined again says itself whether it lacks the volume.
+    if (claim->moved_task == task.id && claim->former_hostname != claim->hostname)
       error += (error.empty() ? "" : "; ") + model::move_warning(*claim);
   }
 }

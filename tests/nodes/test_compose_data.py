@@ -117,3 +117,37 @@ def test_a_deploy_announces_new_tasks_only_if_it_replaces_some(cluster):
     spec["Spec"]["Labels"]["skep.anonymous-volumes"] = "remove"
     _, answer = manager.api.call("POST", f"/services/plan_db/update?version={spec['Version']['Index']}", spec["Spec"])
     assert "the next tasks don't get the anonymous volumes" in answer["Warnings"][0]
+
+
+def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster, tmp_path):
+    manager, worker = new_cluster(2)
+    lost = ["restored", "emptied", "moved", "abandoned"]
+    sources = {name: name for name in ["intact", *lost]} | {"bound": tmp_path / "bound"}
+    sources["bound"].mkdir()
+    backup = tmp_path / "backup"
+    manager.docker("node update --availability pause", manager.name)
+    deploy(manager, "s", {name: {**IDLE, "volumes": [f"{source}:/data"]} for name, source in sources.items()}, ["intact", *lost])
+    tasks = {name: running(manager, f"s_{name}") for name in sources}
+    manager.skep("exec s_intact.1 touch /data/rows")
+    manager.skep("volume backup --pause s_intact", backup)
+    worker.docker("swarm leave")
+    eventually(lambda: worker.docker("ps -aq"), "")
+    manager.docker("node rm --force", worker.name)
+    manager.docker("node update --availability active", manager.name)
+    for name in lost:
+        eventually(lambda: worker.docker(f"volume rm s_{name}"))
+    sources["bound"].rmdir()
+    worker.docker("swarm join --token", manager.docker("swarm join-token -q worker"), manager.address)
+
+    for name in ["bound", *lost]:
+        eventually(lambda: any("lacks since it joined" in one["Status"].get("Err", "") for one in manager.tasks(f"s_{name}")))
+    manager.skep(f"volume restore --stop --node {worker.name} s_restored", backup)
+    manager.skep(f"--node {worker.name} volume create s_emptied")
+    manager.skep(f"volume restore --node {manager.name} s_moved", backup)
+    manager.skep("volume move --no-copy s_moved", manager.name)
+    manager.docker("service update -d --label-add skep.volumes=move s_abandoned")
+    sources["bound"].mkdir()
+    for name in sources:
+        [task] = running(manager, f"s_{name}", other_than=tasks[name])
+        assert manager.docker("exec", container(task), "ls", "/data") == ("rows" if name in ("intact", "restored", "moved") else "")
+        assert ("is new" in task["Status"].get("Err", "")) == (name == "abandoned")

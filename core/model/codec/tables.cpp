@@ -563,6 +563,7 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(must_move);
   SKEP_FIELD(gave_up);
   SKEP_FIELD(expected_volumes);
+  SKEP_FIELD(awaits_expected_volumes);
   SKEP_FIELD(generic_resources);
   SKEP_FIELD(addresses);
   SKEP_FIELD(volumes);

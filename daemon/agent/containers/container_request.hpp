@@ -28,6 +28,7 @@ struct ContainerConfig {
   // If set, its anonymous volumes get names that begin so, and outlive it.
   std::string anonymous_volume_prefix{};
   std::vector<std::string> expected_volumes{};  // as in model::Task
+  bool awaits_expected_volumes = false;         // as in model::Task
 };
 
 // The container's hostname: the spec's, or else the first 12 digits of the id.

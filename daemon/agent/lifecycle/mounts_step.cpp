@@ -52,6 +52,7 @@ class MountsStep final : public ContainerStep {
       drivers::ContainerMount made = runtime_mount(mount);
       if (mount.is_volume()) {
         SKEP_CO_TRY(check_not_spare(mount.source));
+        SKEP_CO_TRY(check_not_lost(mount));
         warn_if_removed(mount);
         SKEP_CO_TRY_ASSIGN(PublishedVolume volume,
                            co_await container_.node.volumes.publish(container_.config.id, mount));
@@ -85,6 +86,24 @@ class MountsStep final : public ContainerStep {
  private:
   bool is_expected(const std::string& volume) const {
     return std::ranges::count(container_.config.expected_volumes, volume) > 0;
+  }
+
+  bool is_awaited(const std::string& volume) const {
+    return container_.config.awaits_expected_volumes && is_expected(volume);
+  }
+
+  // The error is temporary, so the task waits whatever its restart policy says.
+  Status check_not_lost(const model::Mount& mount) const {
+    const std::string &name = mount.source, &node = container_.node.options.hostname;
+    if (mount.type != model::MountType::volume || !is_awaited(name) ||
+        container_.node.volumes.find(name))
+      return {};
+    return fail(ErrorKind::unavailable, "waiting for volume " + name + ", which " + node +
+                                            " lacks since it joined again; to start from a backup: "
+                                            "skep volume restore --stop --node " +
+                                            node + " " + name +
+                                            " FILE; to start empty: skep --node " + node +
+                                            " volume create " + name);
   }
 
   // The managers expect the data in a spare copy at the end of a move, and after `move --no-copy`.
@@ -167,6 +186,13 @@ class MountsStep final : public ContainerStep {
       if (there && *there == PathKind::disconnected)
         there = fail(ErrorKind::unavailable, "its FUSE server has died: mount it again");
       if (!there) co_return fail(there.error().within("bind source path " + mount.source));
+      if (*there == PathKind::missing && is_awaited(mount.source)) {
+        co_return fail(ErrorKind::unavailable,
+                       "waiting for " + mount.source + ", which " +
+                           container_.node.options.hostname +
+                           " lacks since it joined again; move a restored copy there, or create "
+                           "the folder to start empty");
+      }
       const bool will_be_made =
           *there == PathKind::missing && mount.bind && mount.bind->create_mountpoint;
       if (!mount.read_only) writable.insert(will_be_made ? PathKind::folder : *there);

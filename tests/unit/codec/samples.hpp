@@ -212,6 +212,7 @@ inline model::Task task() {
   t.must_move = true;
   t.gave_up = true;
   t.expected_volumes = {"data"};
+  t.awaits_expected_volumes = true;
   t.volumes = {{{{1, 2}}, "data", 1}};
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
