@@ -44,7 +44,7 @@ bool left_the_cluster(const model::Node& node) {
 store::Row<model::Node> hostname_holder(const store::View& view, const model::Node& node,
                                         const std::string& name) {
   for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
-    // The same machine has joined again, or has restored a snapshot.
+    // The same machine has joined again.
     const bool is_former_self = other->status.address == node.status.address &&
                                 (left_the_cluster(*other) || node.role == model::NodeRole::manager);
     if (other->id != node.id && !is_former_self) return other;
@@ -158,6 +158,24 @@ Status accept_node_spec(const store::View& view, model::Node& node, model::NodeS
   }
   node.spec = std::move(spec);
   return {};
+}
+
+store::Row<model::Node> replaced_by_restore(const store::View& view, const model::Node& node,
+                                            const std::string& hostname) {
+  if (!node.manager || !node.description.hostname.empty()) return nullptr;
+  bool has_joined = false;
+  store::Row<model::Node> newest;
+  view.each_node([&](const store::Row<model::Node>& other) {
+    if (other->id == node.id) return;
+    has_joined |= other->manager.has_value();
+    const std::string& name = other->description.hostname;
+    const bool name_fits = name == hostname ||
+                           name == hostname + store::hostname_suffix(other->id) ||
+                           other->spec.labels.contains(kHostnameLabel);
+    if (!name_fits || other->status.address != node.status.address) return;
+    if (!newest || newest->meta.created_at < other->meta.created_at) newest = other;
+  });
+  return has_joined ? nullptr : newest;
 }
 
 // A worker that joined while the old node was alive is another machine.

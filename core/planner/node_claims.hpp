@@ -22,6 +22,11 @@ void accept_description(const store::View& view, model::Node& node, model::NodeD
 // Errors: invalid; conflict if another node has that name.
 Status accept_node_spec(const store::View& view, model::Node& node, model::NodeSpec spec);
 
+// The node that this machine was before it restored a snapshot, by its address and the host name that it
+// claims. Null unless `node` is the only manager and has no description yet.
+store::Row<model::Node> replaced_by_restore(const store::View& view, const model::Node& node,
+                                            const std::string& hostname);
+
 // Gives the host name of a node that was just erased to the machine that has replaced it, if exactly one has.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed);
 

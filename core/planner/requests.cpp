@@ -421,6 +421,13 @@ Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescri
   SKEP_TRY(trust_fits(trust));
   model::Node updated = *node;
   updated.status = {NodeState::ready, "", std::move(address), {}};
+  if (const auto former = replaced_by_restore(draft, updated, description.hostname)) {
+    updated.spec = former->spec;
+    updated.spec.role = NodeRole::manager;
+    updated.description.hostname = former->description.hostname;
+    block_certificate(draft, *former, node->meta.created_at);
+    draft.erase(former->id);
+  }
   accept_description(draft, updated, description);
   if (!trust.roots_pem.empty()) take_trust(updated, trust);
   SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));

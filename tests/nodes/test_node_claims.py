@@ -75,3 +75,19 @@ def test_a_huge_host_name_is_not_stored(cluster):
     rename(cluster[3], "x" * 30000)
     eventually(lambda: "shorten it" in row_of(cluster, cluster[3])["Status"].get("Message", ""))
     assert row_of(cluster, cluster[3])["Description"]["Hostname"] == before
+
+
+def test_a_machine_that_restores_a_snapshot_gets_its_labels_and_services_back(cluster, tmp_path):
+    manager = cluster[1]
+    manager.docker("node update --label-add disk=ssd", manager.name)
+    manager.docker(f"{CREATE} --name rows --constraint node.labels.disk==ssd --mount src=rows,dst=/d {BUSYBOX} sh -c",
+                   "echo row >>/d/rows; exec sleep 600")
+
+    def rows():
+        return manager.docker("exec", manager.docker("ps -q -f name=rows"), "cat", "/d/rows").split()
+    eventually(lambda: manager.tasks("rows", "running") and rows(), ["row"])
+    manager.skep("snapshot save --plain", tmp_path / "snapshot")
+    manager.docker("swarm leave --force")
+    manager.skep("snapshot restore", tmp_path / "snapshot")
+    assert manager.get(f"/nodes/{manager.name}")["Spec"]["Labels"] == {"disk": "ssd"}
+    eventually(rows, ["row", "row"])
