@@ -67,14 +67,24 @@ bool is_in_a_constraint(const store::View& view, const std::string& hostname) {
 // Why the node can't take this new host name by itself; empty if it can.
 std::string hostname_refusal(const store::View& view, const model::Node& node,
                              const std::string& name) {
-  if (const store::Row<model::Node> holder = hostname_holder(view, node, name))
-    return "node " + holder->id.str() + " has it; remove that node if this one replaces it, or";
-  if (name.ends_with(store::hostname_suffix(node.id))) return "its ending is reserved;";
   const std::string& present = node.description.hostname;
+  if (const store::Row<model::Node> holder = hostname_holder(view, node, name)) {
+    // pass_on_hostname() finds a node by its suffix.
+    const bool may_inherit = present.empty() || present == name + store::hostname_suffix(node.id);
+    return "node " + holder->id.str() + " has it;" +
+           (may_inherit ? " remove that node if this one replaces it, or" : "");
+  }
+  if (name.ends_with(store::hostname_suffix(node.id))) return "its ending is reserved;";
   if (present.empty() || node.role == model::NodeRole::manager) return {};
   if (is_in_a_constraint(view, name) || is_in_a_constraint(view, present))
     return "a service's constraint has the old or the new name;";
   return {};
+}
+
+std::string refusal_message(const model::Node& node, const std::string& name,
+                            const std::string& refusal) {
+  return "this node doesn't get the host name " + name + ", because " + refusal +
+         " name it with `docker node update --label-add skep.hostname=NAME " + node.id.str() + "`";
 }
 
 std::string granted_hostname(const store::View& view, const model::Node& node,
@@ -83,9 +93,7 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
   if (name == present || name.empty() || node.spec.labels.contains(kHostnameLabel)) return present;
   const std::string refusal = hostname_refusal(view, node, name);
   if (refusal.empty()) return name;
-  messages.push_back("this node doesn't get the host name " + name + ", because " + refusal +
-                     " name it with `docker node update --label-add skep.hostname=NAME " +
-                     node.id.str() + "`");
+  messages.push_back(refusal_message(node, name, refusal));
   if (!present.empty()) return present;
   const std::string suffixed = name + store::hostname_suffix(node.id);
   return hostname_holder(view, node, suffixed) ? node.id.str() : suffixed;
@@ -178,24 +186,41 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
   return has_joined ? nullptr : newest;
 }
 
-// A worker that joined while the old node was alive is another machine.
+// A worker that joined from another address while the old node was alive may be another machine. It gets
+// the name only as it would by a rename.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   const std::string& name = removed.description.hostname;
   const model::WallTime gone_at =
       removed.status.down_since ? removed.status.down_since : removed.meta.updated_at;
-  std::vector<store::Row<model::Node>> candidates =
+  std::vector<store::Row<model::Node>> asking =
       draft.tagged<model::Node>(store::suffixed_tag(name));
-  std::erase_if(candidates, [&](const store::Row<model::Node>& node) {
+  std::erase_if(asking, [](const store::Row<model::Node>& node) {
+    return left_the_cluster(*node) || node->spec.labels.contains(kHostnameLabel);
+  });
+  const auto replaces = [&](const store::Row<model::Node>& node) {
     const bool came_later =
         removed.status.state == model::NodeState::down && node->meta.created_at >= gone_at;
-    return (!came_later && node->role != model::NodeRole::manager) || left_the_cluster(*node) ||
-           node->spec.labels.contains(kHostnameLabel) ||
-           is_in_a_constraint(draft, node->description.hostname);
-  });
-  if (candidates.size() != 1 || hostname_holder(draft, *candidates.front(), name)) return;
-  model::Node replacement = *candidates.front();
-  give_hostname(replacement, name);
-  draft.put(std::move(replacement));
+    return (came_later || node->status.address == removed.status.address ||
+            node->role == model::NodeRole::manager) &&
+           !is_in_a_constraint(draft, node->description.hostname) &&
+           !hostname_holder(draft, *node, name);
+  };
+  const model::NodeId replacement = std::ranges::count_if(asking, replaces) == 1
+                                        ? (*std::ranges::find_if(asking, replaces))->id
+                                        : model::NodeId{};
+  for (const store::Row<model::Node>& row : asking) {
+    model::Node node = *row;
+    const std::string refusal =
+        asking.size() > 1 ? "several nodes ask for it;" : hostname_refusal(draft, node, name);
+    if (node.id == replacement || refusal.empty()) {
+      give_hostname(node, name);
+    } else if (node.status.state == model::NodeState::ready) {
+      const std::string& trouble = node.description.trouble;
+      node.status.message =
+          trouble + (trouble.empty() ? "" : "; ") + refusal_message(node, name, refusal);
+    }
+    draft.put(std::move(node));
+  }
 }
 
 }  // namespace skep::planner

@@ -28,6 +28,7 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
                                             const std::string& hostname);
 
 // Gives the host name of a node that was just erased to the machine that has replaced it, if exactly one has.
+// The others that ask for the name get the present reason in their status message.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed);
 
 }  // namespace skep::planner

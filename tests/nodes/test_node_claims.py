@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 import re
+import shutil
 
 from harness import BUSYBOX, eventually
 
@@ -75,6 +76,19 @@ def test_a_huge_host_name_is_not_stored(cluster):
     rename(cluster[3], "x" * 30000)
     eventually(lambda: "shorten it" in row_of(cluster, cluster[3])["Status"].get("Message", ""))
     assert row_of(cluster, cluster[3])["Description"]["Hostname"] == before
+
+
+def test_a_machine_that_joined_before_its_old_node_was_down_gets_the_name_at_the_removal(cluster):
+    manager, new = cluster[1], cluster[3]
+    old = join_as(cluster, new, "quick")
+    new.playground("crash")
+    shutil.rmtree(new.folder / "data")
+    new.playground("start")
+    rename(new, "quick")
+    new.docker("swarm join --token", manager.docker("swarm join-token -q worker"), f"{manager.address}:2377")
+    eventually(lambda: old["ID"] in row_of(cluster, new)["Status"]["Message"])
+    manager.docker("node rm --force quick")
+    assert row_of(cluster, new)["Description"]["Hostname"] == "quick"
 
 
 def test_a_machine_that_restores_a_snapshot_gets_its_labels_and_services_back(cluster, tmp_path):

@@ -61,17 +61,23 @@ TEST_CASE_METHOD(LyingWorld, "only an administrator renames a worker into or out
 }
 
 TEST_CASE_METHOD(LyingWorld,
-                 "a removed node's name goes to the machine that joined after its end") {
+                 "a removed node's name goes to the machine that replaces it") {
   const bool joins_later = GENERATE(true, false);
+  const bool same_address = GENERATE(true, false);
+  const bool constrained = GENERATE(true, false);
+  model::ServiceSpec pinned = spec("pinned", 0);
+  pinned.task.placement.emplace().constraints.emplace_back("node.hostname==node2");
+  if (constrained) create(pinned);
   if (joins_later) lose(1);
-  const model::NodeId joined = join_as("node2");
+  const model::NodeId joined = join_as("node2", same_address ? "10.77.0.1" : "10.77.0.9");
   pass(std::chrono::seconds(1));
   lose(1);
   CHECK(name_of(joined) != "node2");
   REQUIRE(ask([&](store::Draft& draft) {
     return planner::remove_node(draft, node(1), /*force=*/false, now());
   }));
-  CHECK((name_of(joined) == "node2") == joins_later);
+  CHECK((name_of(joined) == "node2") == (joins_later || same_address || !constrained));
+  CHECK(store().node(joined)->status.message.find(node(1).str()) == std::string::npos);
 }
 
 TEST_CASE_METHOD(LyingWorld, "a machine that has left gets its name back only at its old address") {
