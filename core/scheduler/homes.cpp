@@ -5,6 +5,7 @@
 #include <set>
 
 #include "core/model/validate.hpp"
+#include "core/store/node_tags.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {
@@ -21,6 +22,25 @@ std::string obstacle_of(const Home& home, const std::string& refusal) {
   if (home.node->spec.availability == model::NodeAvailability::drain) return "it is drained";
   if (home.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
   return refusal;
+}
+
+// How to replace a home that is down by a ready node that has its host name, or asks for it.
+std::string namesake_advice(const store::View& view, const Home& home) {
+  if (!home.node || home.node->status.state != model::NodeState::down) return {};
+  const std::string& name = home.claim->hostname;
+  const std::string old = home.node->id.str();
+  for (const auto& nodes :
+       {view.nodes_by_name(name), view.tagged<model::Node>(store::suffixed_tag(name))}) {
+    for (const store::Row<model::Node>& node : nodes) {
+      if (node->status.state != model::NodeState::ready ||
+          node->meta.created_at <= home.claim->meta.updated_at)
+        continue;
+      return "; if the ready node " + node->description.hostname + " is that machine: " +
+             (home.node->manager ? "docker node demote " + old + ", then " : "") +
+             "docker node rm " + old;
+    }
+  }
+  return {};
 }
 
 // Adds the node and the policy to a home that has only its claims.
@@ -88,7 +108,7 @@ model::WallTime end_of_wait(const Home& home, const Demand& demand, const model:
          home.grace_label.value_or(model::kNodeLossGraceDefault);
 }
 
-std::string wait_reason(const Home& home, const std::string& refusal) {
+std::string wait_reason(const store::View& view, const Home& home, const std::string& refusal) {
   if (home.is_split() && home.apart->volume == home.claim->volume) {
     return "waiting for volume " + home.claim->volume + ", which has data on both " +
            home.claim->hostname + " and " + home.apart->hostname +
@@ -96,7 +116,8 @@ std::string wait_reason(const Home& home, const std::string& refusal) {
            "both with the label skep.volumes=pin";
   }
   std::string text = "waiting for " + home.claim->hostname + " (" + obstacle_of(home, refusal) +
-                     "), where volume " + home.claim->volume + " was last used";
+                     "), where volume " + home.claim->volume + " was last used" +
+                     namesake_advice(view, home);
   if (home.policy == model::VolumePolicy::move) return text;
   if (model::names_a_bind((home.apart ? home.apart : home.claim)->volume)) {
     return text +

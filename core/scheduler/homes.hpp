@@ -46,7 +46,7 @@ model::WallTime end_of_wait(const Home& home, const Demand& demand, const model:
                             model::WallTime now);
 
 // The status.error of a waiting task. `refusal` is the filters' reason, for a node that is active.
-std::string wait_reason(const Home& home, const std::string& refusal);
+std::string wait_reason(const store::View& view, const Home& home, const std::string& refusal);
 
 // A sentence that names the services whose tasks will wait while `node` is drained; empty if there
 // are none. Walks the node's tasks. Works before and after the drain is committed.

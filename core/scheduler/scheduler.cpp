@@ -207,7 +207,7 @@ class GroupPass {
     // A slot's own home that is away comes back only with a change of that node.
     const bool is_away = !home.claim->service.empty() && !(home.node && takes_tasks(*home.node));
     const bool wanted_room = placed_.wants_room;
-    settle(task, {}, wait_reason(home, refused.reasons()));
+    settle(task, {}, wait_reason(draft_, home, refused.reasons()));
     placed_.wants_room = wanted_room || !is_away;
     return true;
   }

@@ -18,6 +18,9 @@ struct LyingWorld : NetworkWorld {
     REQUIRE(ask([&](store::Draft& draft) {
       planner::admit_node(draft, id, model::NodeRole::worker, model::NodeAvailability::active,
                           now());
+      return Status();
+    }));
+    REQUIRE(ask([&](store::Draft& draft) {
       return planner::node_ready(draft, id, {.hostname = hostname}, address);
     }));
     return id;
@@ -60,8 +63,7 @@ TEST_CASE_METHOD(LyingWorld, "only an administrator renames a worker into or out
   CHECK(claim(node(1), {"other"}).hostname == "db");
 }
 
-TEST_CASE_METHOD(LyingWorld,
-                 "a removed node's name goes to the machine that replaces it") {
+TEST_CASE_METHOD(LyingWorld, "a removed node's name goes to the machine that replaces it") {
   const bool joins_later = GENERATE(true, false);
   const bool same_address = GENERATE(true, false);
   const bool constrained = GENERATE(true, false);
@@ -78,6 +80,22 @@ TEST_CASE_METHOD(LyingWorld,
   }));
   CHECK((name_of(joined) == "node2") == (joins_later || same_address || !constrained));
   CHECK(store().node(joined)->status.message.find(node(1).str()) == std::string::npos);
+}
+
+TEST_CASE_METHOD(LyingWorld, "a task that waits for a replaced node says how to remove that node") {
+  REQUIRE(set_availability(0, model::NodeAvailability::pause));
+  model::ServiceSpec wanted = spec("db", 1);
+  wanted.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+  const model::ServiceId db = create(wanted);
+  agents_obey();
+  lose(1);
+  pass(std::chrono::minutes(10));
+  const auto names_command = [&](const auto& task) {
+    return task->status.error.find("docker node rm " + node(1).str()) != std::string::npos;
+  };
+  CHECK(std::ranges::none_of(tasks(db), names_command));
+  join_as("node2");
+  CHECK(std::ranges::any_of(tasks(db), names_command));
 }
 
 TEST_CASE_METHOD(LyingWorld, "a machine that has left gets its name back only at its old address") {
