@@ -97,7 +97,8 @@ class Assessment {
            "this manager reaches no leader",
            share(majority, managers,
                  "managers must reach each other. Tasks go on running, but nothing can change, and "
-                 "all else here may be out of date")});
+                 "all else here may be out of date. If the others are lost for good, run `skep "
+                 "swarm init --force-new-cluster` on one remaining manager")});
       return "no leader";
     }
     const size_t reachable = managers - lost.size();

@@ -38,6 +38,12 @@ inline constexpr std::string_view kLockedMessage =
     "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm "
     "unlock\" to unlock it.";
 
+// Docker's error message without a leader, followed by the way out.
+inline constexpr std::string_view kNoLeaderMessage =
+    "The swarm does not have a leader. It's possible that too few managers are online. Make sure "
+    "more than half of the managers are online. If they are lost for good, run `skep swarm init "
+    "--force-new-cluster` on one remaining manager.";
+
 enum class LocalState : uint8_t { inactive, pending, active, error, locked };
 
 // This node's local view of its membership. Used for /info and the Swarm header.

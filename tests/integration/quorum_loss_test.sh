@@ -23,8 +23,8 @@ expect_match 'not a swarm manager' at 4 swarm init --force-new-cluster
 
 playground kill 1
 playground kill 2
-expect_match 'does not have a leader' at 3 service scale --detach web=9
-expect_match '^quorum +critical .*2 of 3 managers must reach each other' at 3 status
+expect_match 'does not have a leader.*--force-new-cluster' at 3 service scale --detach web=9
+expect_match '^quorum +critical .*2 of 3 managers must reach each other.*--force-new-cluster' at 3 status
 kept=$(containers 3) far=$(containers 4)
 [[ $kept && $far ]] || fail "nothing runs on the survivor or on the worker"
 

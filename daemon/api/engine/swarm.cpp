@@ -120,9 +120,7 @@ Result<const store::View*> need_store(const Context& context) {
         "Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try "
         "again.";
   } else if (membership.is_manager) {
-    text =
-        "The swarm does not have a leader. It's possible that too few managers are online. "
-        "Make sure more than half of the managers are online.";
+    text = manager::kNoLeaderMessage;
   } else {
     text +=
         "Worker nodes can't be used to view or modify cluster state. Please run this command on a "

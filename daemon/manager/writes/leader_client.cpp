@@ -4,6 +4,7 @@
 
 #include "core/model/codec/common.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/manager/control.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 
 namespace skep::manager {
@@ -20,9 +21,7 @@ constexpr milliseconds kLeaderLimit{5'000};
 constexpr milliseconds kRetryPause{100};
 
 Error no_leader() {
-  return {ErrorKind::unavailable,
-          "The swarm does not have a leader. It's possible that too few managers are online. Make "
-          "sure more than half of the managers are online."};
+  return {ErrorKind::unavailable, std::string(kNoLeaderMessage)};
 }
 
 }  // namespace
