@@ -157,7 +157,9 @@ Status write_file(const fs::path& path, std::string_view text) {
     std::ofstream out(temporary, std::ios::binary | std::ios::trunc);
     out.write(text.data(), static_cast<std::streamsize>(text.size()));
     out.flush();
-    if (!out) return fail(ErrorKind::internal, "can't write " + temporary.string());
+    if (!out)
+      return fail(ErrorKind::internal,
+                  "can't write " + temporary.string() + ": " + std::strerror(errno));
   }
   std::error_code error;
   fs::rename(temporary, path, error);
