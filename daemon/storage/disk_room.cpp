@@ -17,9 +17,9 @@ void Ballast::check() {
   if (!free) return;
   room_.free_bytes = *free;
   if (room_.free_bytes < limits_.low_bytes) {
-    room_.read_only =
-        Error{ErrorKind::exhausted, "read-only: the disk of this manager is nearly full (" +
-                                        std::to_string(room_.free_bytes >> 20) + " MiB free)"};
+    room_.read_only = Error{ErrorKind::exhausted,
+                            "read-only: the disk of this manager is nearly full (it needs " +
+                                std::to_string((limits_.low_bytes * 5 / 4) >> 20) + " MiB free)"};
   } else if (enough(limits_.low_bytes)) {
     room_.read_only.reset();
   }

@@ -139,7 +139,7 @@ TEST_CASE("trap 26: the store reports read-only before the disk is full") {
   REQUIRE(store->room().read_only);
   CHECK(store->room().read_only->kind == ErrorKind::exhausted);
   CHECK(store->room().read_only->message ==
-        "read-only: the disk of this manager is nearly full (7 MiB free)");
+        "read-only: the disk of this manager is nearly full (it needs 20 MiB free)");
   CHECK(store->persist(numbered(1)));  // writes in flight succeed
 
   disk.set_capacity(31 << 20);  // above the mark, but not by a quarter
