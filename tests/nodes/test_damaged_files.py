@@ -85,7 +85,8 @@ def pair(shared):
 
 def test_the_tables_have_every_file(pair):
     for node in pair:
-        assert files(node, ["**/*"]) == files(node, sum(REPAIRED.values(), RAFT_LOG + CONTAINERS_OWN))
+        # Temporary files come and go, also between the two listings.
+        eventually(lambda: files(node, ["**/*"]) - files(node, sum(REPAIRED.values(), RAFT_LOG + CONTAINERS_OWN)), set())
 
 
 def test_an_unreadable_database_is_set_aside(pair):
