@@ -70,6 +70,7 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
     }
     if (check_raft_sender(message.from, queue_.member().raft(), queue_.store())) {
       peers_.learn(message.from, request.address());
+      queue_.learn_time(message, {request.time_ns()}, {request.time_index()});
     }
     queue_.member().receive(std::move(message));
     if (alive.expired()) return manager_stopping();

@@ -168,6 +168,7 @@ Manager::Manager(asio::io_context& loop, ManagerOptions options, EventSink event
   peers.own_address = options_.advertise_address;
   peers.seed = ids_.next().low;
   peers.generation_seen = [this](raft::Generation seen) { note_generation(seen); };
+  peers.known_time = [this] { return queue_->known_time(); };
   peers_ = std::make_unique<Peers>(loop.get_executor(), std::move(peers), [this] {
     if (members_) members_->recheck();
   });

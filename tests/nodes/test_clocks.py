@@ -136,6 +136,20 @@ def test_dates_and_waits_recover_from_a_clock_that_was_ahead(with_clocks):
     assert days_ahead(manager.get("/configs/unset")["CreatedAt"]) == 0
 
 
+def test_a_new_leader_whose_clock_is_ahead_ends_no_delay(with_clocks):
+    first, second = with_clocks(0, 0)
+    first.docker("node promote", second.name)
+    eventually(lambda: first.docker("node ls --format {{.ManagerStatus}}").count("Reachable"), 1)
+    first.docker("service create -d --name later --restart-delay 30m", BUSYBOX, "true")
+    eventually(lambda: first.tasks("later", "complete"))
+    restart([second], 1)
+    eventually(lambda: first.docker("node demote", first.name))
+    eventually(lambda: second.get(f"/nodes/{second.name}")["ManagerStatus"].get("Leader"))
+    second.docker("config create planned -", input="x")
+    assert days_ahead(second.get("/configs/planned")["CreatedAt"]) == 1
+    assert sorted(task["DesiredState"] for task in second.tasks("later")) == ["ready", "shutdown"]
+
+
 @pytest.mark.parametrize("clocks", [(IN_1970, 9000), (9000, IN_1970)], ids=["manager in 1970", "worker in 1970"])
 def test_wrong_clocks_at_init_and_join_leave_no_mark(with_clocks, clocks):
     cluster = with_clocks(*clocks)

@@ -236,6 +236,11 @@ void Peers::Lane::note_generation(const std::string& answer) {
 std::string Peers::Lane::take_batch() {
   rpc::RaftRequest request;
   request.set_address(shared_->options.own_address);
+  if (!shared_->stopped && shared_->options.known_time) {
+    const auto [time, index] = shared_->options.known_time();
+    request.set_time_ns(time.unix_ns);
+    request.set_time_index(index.value);
+  }
   const size_t most = method_ == Method::snapshot ? 1 : kQueueMessagesMax;
   size_t bytes = 0;
   for (size_t count = 0; count < most && !queue_.empty(); ++count) {

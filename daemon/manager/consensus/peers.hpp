@@ -28,6 +28,8 @@ struct PeersOptions {
   uint64_t seed = 0;        // for the backoff jitter
   // Called asynchronously with the generation in each peer response.
   std::function<void(raft::Generation)> generation_seen;
+  // Sent with every batch; see Queue::known_time().
+  std::function<std::pair<model::WallTime, raft::Index>()> known_time;
 };
 
 // The node and address behind a raft id, as far as known.

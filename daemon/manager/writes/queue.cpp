@@ -142,9 +142,8 @@ void Queue::refuse_waiting(const Error& why) {
 model::WallTime Queue::now() {
   const std::chrono::nanoseconds mono = base::mono_now();
   last_time_ = last_time_ + (mono - std::exchange(last_mono_, mono));
-  // A manager that doesn't lead yet can't tell a step forward from the time since the last entry.
   const model::WallTime wall = base::wall_now();
-  if (!leading_ || wall - last_time_ <= kClockTolerance) last_time_ = std::max(last_time_, wall);
+  if (wall - last_time_ <= kClockTolerance) last_time_ = std::max(last_time_, wall);
   return last_time_;
 }
 
@@ -153,8 +152,23 @@ model::WallTime Queue::date() const {
   return wall >= kEarliestSetClock ? wall : last_time_ + (base::mono_now() - last_mono_);
 }
 
+std::pair<model::WallTime, raft::Index> Queue::known_time() {
+  if (!time_index_) return {};
+  return {now(), {std::max(*time_index_, store_.applied_index())}};
+}
+
+void Queue::learn_time(const raft::Message& message, model::WallTime time, raft::Index index) {
+  if (!time || message.generation != member_->identity().generation) return;
+  if (time_index_ && message.from != raft().leader()) return;
+  if (index.value < store_.applied_index()) return;  // the sender may have missed a step
+  last_time_ = time;
+  last_mono_ = base::mono_now();
+  time_index_ = index.value;
+}
+
 // `mono` is when the store's time was read.
 void Queue::continue_from_store(std::chrono::nanoseconds mono) {
+  if (time_index_ >= store_.applied_index()) return;
   last_time_ = store_.last_time();
   last_mono_ = mono;
 }
@@ -382,7 +396,7 @@ Status Queue::apply(const raft::Committed& committed) {
   }
   bytes_since_snapshot_ += committed.entry.bytes->size();
   const store::Applied applied = store_.apply(committed.entry.index.value, transaction);
-  if (!own || transaction.stepped_from)
+  if (transaction.stepped_from || (!own && transaction.time > now()))
     continue_from_store(own ? in_flight_->proposed_at : base::mono_now());
   events_.applied(applied);
   if (own && in_flight_->proposals.empty()) {
@@ -430,7 +444,9 @@ void Queue::note_broken() {
 // A manager elected while it catches up has a complete log but an incomplete store.
 void Queue::maybe_lead() {
   if (leading_ || !member_->delivered_all() || !raft().leader_is_ready()) return;
-  now();  // catches up with the clock
+  // If all managers were stopped, only the clock can tell for how long.
+  if (!time_index_) last_time_ = std::max(now(), base::wall_now());
+  time_index_ = store_.applied_index();
   leading_ = true;
   invalidate_planner();
   planner_due_ = true;

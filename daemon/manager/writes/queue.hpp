@@ -109,6 +109,11 @@ class Queue {
   model::WallTime now();
   // The machine's clock. If that was never set, the cluster's time instead.
   model::WallTime date() const;
+  // For the other managers: now(), and the entry up to which it includes the steps of the clock. Zero
+  // until this manager has led or has learnt the time.
+  std::pair<model::WallTime, raft::Index> known_time();
+  // Takes the known_time() that came with `message`, so that this manager can later lead with a wrong clock.
+  void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
   bool leading() const;
   const store::Store& store() const { return store_; }
   // Snapshots and compacts the current log as soon as possible.
@@ -182,8 +187,9 @@ class Queue {
   asio::steady_timer deadline_timer_;
   base::Durations planning_times_;
   base::Durations commit_times_;
-  model::WallTime last_time_;                             // latest from now() or from an entry
-  std::chrono::nanoseconds last_mono_{};                  // when that was
+  model::WallTime last_time_;             // latest from now() or from an entry
+  std::chrono::nanoseconds last_mono_{};  // when that was
+  std::optional<uint64_t> time_index_;    // the entry at which the time was last learnt
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
   std::optional<raft::Index> snapshot_due_;               // covers this, and keeps no entries
   uint64_t bytes_since_snapshot_ = 0;                     // of applied entries

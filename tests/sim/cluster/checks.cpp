@@ -79,6 +79,7 @@ void Checks::excuse(size_t host, Time until) {
 void Checks::observe(const store::Store& store) {
   if (store.applied_index() <= index_) return;
   const std::shared_ptr<const store::View> after = store.snapshot();
+  check_time(store.last_time());
   time_ = store.last_time();
   note_changes(*after);
   check_evictions(*after);
@@ -119,6 +120,16 @@ void Checks::check_evictions(const store::View& after) {
     if (after.totals().nodes == 2 && machines_.now() < last_worker_until_) return;
     if (!excused(host)) fail(host_name(host) + " is healthy, and was declared down");
   });
+}
+
+// An entry may be committed long after it got its time.
+void Checks::check_time(model::WallTime next) {
+  constexpr Time kCommitDelayMax = std::chrono::minutes(5);
+  const Time before = std::exchange(committed_at_, machines_.now());
+  const bool restarted = manager_started_at_ + std::chrono::seconds(30) > before;
+  if (restarted || clock_steps_.contains(next)) return;
+  if (next - time_ > committed_at_ - before + kCommitDelayMax)
+    fail("the cluster's time has jumped forward without a step");
 }
 
 // The session would drop a spec or a secret that no task uses, so this looks at what was sent.

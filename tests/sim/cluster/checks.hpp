@@ -7,6 +7,7 @@
 //   - A node gets only its own tasks, and the specs and networks of those.
 //   - It has a secret exactly while one of its tasks may still start or run with it.
 //   - A node's assignments never go back in time.
+//   - A wrong clock ends no wait: while managers run, the cluster's time jumps only by a committed step.
 // service_checks.hpp and storage.hpp have the others. The first failure ends the run.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -42,6 +43,8 @@ class Checks {
   void excuse_last_worker(Time until) { last_worker_until_ = std::max(last_worker_until_, until); }
   bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
 
+  void note_manager_start() { manager_started_at_ = machines_.now(); }
+
   // Call with what a node's session hands to its agent.
   void follows(size_t host, std::set<endpoints::Topic> topics);
   void assigned(size_t host, const agent::AssignmentSet& set);
@@ -64,6 +67,7 @@ class Checks {
 
   void note_changes(const store::View& after);
   void check_evictions(const store::View& after);
+  void check_time(model::WallTime next);
   void check_item(size_t host, const std::string& payload);
   void check_secrets(size_t host, const agent::AssignmentSet& set);
 
@@ -73,6 +77,8 @@ class Checks {
   std::map<model::ServiceId, ServiceChecks> services_;
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
   Time last_worker_until_{};
+  Time manager_started_at_{};
+  Time committed_at_{};
   uint64_t index_ = 0;
   model::WallTime time_;                   // the leader's, at the last entry
   std::set<model::WallTime> clock_steps_;  // the times of the entries that only move the clock
