@@ -97,7 +97,8 @@ void Store::erase(IdOf<T> id, Applied& out) {
 // know it yet, and only the log order can decide between the two.
 void Store::remember(const Transaction& transaction) {
   for (const Row<AnsweredRequest>& request : transaction.answered) {
-    if (!answer_numbers_.emplace(request->id, next_answer_).second) continue;
+    if (!answer_places_.emplace(request->id, AnswerPlace{next_answer_, applied_index_}).second)
+      continue;
     AnsweredRequest kept = *request;
     kept.at = transaction.time;
     answered_.at(next_answer_++) = std::make_shared<const AnsweredRequest>(std::move(kept));
@@ -105,7 +106,8 @@ void Store::remember(const Transaction& transaction) {
   while (first_answer_ < next_answer_) {
     const AnsweredRequest& oldest = **answered_.find(first_answer_);
     if (answered_.size() <= kAnswersMax && transaction.time - oldest.at < kAnswersKept) break;
-    answer_numbers_.erase(oldest.id);
+    if (const auto place = answer_places_.extract(oldest.id))
+      forgotten_through_ = place.mapped().index;
     answered_.erase(first_answer_++);
   }
 }
@@ -153,9 +155,10 @@ void Store::load(uint64_t index_loaded, State state) {
   stored<model::Service>().table.each(note_time);
   stored<model::Task>().table.each(note_time);
   state.answered.each([&](uint64_t, const Row<AnsweredRequest>& request) {
-    answer_numbers_[request->id] = next_answer_;
+    answer_places_[request->id] = {next_answer_, index_loaded};
     answered_.at(next_answer_++) = request;
   });
+  if (answered_.size() >= kAnswersMax) forgotten_through_ = index_loaded;
   touched_specs_.clear();
 }
 
@@ -247,8 +250,8 @@ Row<model::ServiceSpec> Store::spec(const model::SpecKey& key) const {
 }
 
 Row<AnsweredRequest> Store::answered(model::RequestId id) const {
-  const auto it = answer_numbers_.find(id);
-  return it == answer_numbers_.end() ? nullptr : *answered_.find(it->second);
+  const auto it = answer_places_.find(id);
+  return it == answer_places_.end() ? nullptr : *answered_.find(it->second.number);
 }
 
 std::set<model::IdBits> Store::tagged_ids(Kind kind, std::string_view tag) const {

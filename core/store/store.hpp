@@ -48,6 +48,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   uint64_t applied_index() const { return applied_index_; }
   // The time of the last transaction. After load(), that of the last change to a node, service or task.
   model::WallTime last_time() const { return time_; }
+  // A request that was committed up to this index may be missing from answered().
+  uint64_t forgotten_through() const { return forgotten_through_; }
 
   Row<model::Cluster> cluster() const override;
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
@@ -116,8 +118,12 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   struct HashOfId {
     size_t operator()(model::RequestId id) const { return id.bits.low; }
   };
-  // Each request's key in answered_.
-  std::unordered_map<model::RequestId, uint64_t, HashOfId> answer_numbers_;
+  struct AnswerPlace {
+    uint64_t number = 0;  // its key in answered_
+    uint64_t index = 0;   // of its entry, or of the snapshot that it came with
+  };
+  std::unordered_map<model::RequestId, AnswerPlace, HashOfId> answer_places_;
+  uint64_t forgotten_through_ = 0;
   uint64_t first_answer_ = 0;
   uint64_t next_answer_ = 0;
   std::set<model::SpecKey> touched_specs_;  // within one apply

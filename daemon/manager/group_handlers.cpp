@@ -92,8 +92,9 @@ asio::awaitable<Result<std::string>> GroupHandlers::forward(transport::Caller ca
   if (queue_.leading() && !queue_.store().answered(asked.id)) {
     SKEP_CO_TRY(require_manager(queue_.store(), caller));
   }
-  SKEP_CO_TRY_ASSIGN(std::string result,
-                     co_await leader_.perform_here(std::move(asked.write), asked.id));
+  SKEP_CO_TRY_ASSIGN(
+      std::string result,
+      co_await leader_.perform_here(std::move(asked.write), asked.id, request.not_through()));
   co_return reply_with(std::move(result));
 }
 

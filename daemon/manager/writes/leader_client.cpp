@@ -46,14 +46,16 @@ asio::awaitable<Result<std::string>> LeaderClient::write(Write write, model::Req
   const Alive alive = alive_;
   Error last = no_leader();
   auto led = base::mono_now();
+  uint64_t not_through = 0;
   while (!alive.expired()) {
+    if (last.kind != ErrorKind::unknown_outcome) not_through = queue_.store().applied_index();
     const uint64_t seen = leader_changes_;
     Result<std::string> outcome = fail(no_leader());
     const std::string address = roster_.leader_address();
     if (queue_.leading()) {
-      outcome = co_await perform_here(write, id);
+      outcome = co_await perform_here(write, id, not_through);
     } else if (!address.empty()) {
-      outcome = co_await perform_there(address, write, id);
+      outcome = co_await perform_there(address, write, id, not_through);
     }
     if (outcome) co_return outcome;
     if (alive.expired() && outcome.error().kind == ErrorKind::unknown_outcome) co_return outcome;
@@ -103,7 +105,8 @@ asio::awaitable<void> LeaderClient::finish_election() {
   }
 }
 
-asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id) {
+asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, model::RequestId id,
+                                                                uint64_t not_through) {
   // A completed request gets its recorded outcome, even if writes are impossible now.
   if (const auto before = queue_.store().answered(id)) co_return before->outcome;
   const std::optional<Error>& full = queue_.member().read_only();
@@ -113,7 +116,12 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, mod
         full->message +
             ", so nothing can be added: remove or scale down what uses up its space or its inodes");
   }
-  Queue::Asked request = [this, write = std::move(write)](store::Draft& draft) {
+  Queue::Asked request = [this, not_through,
+                          write = std::move(write)](store::Draft& draft) -> Result<std::string> {
+    if (not_through < queue_.store().forgotten_through()) {
+      return fail(ErrorKind::unavailable,
+                  "this manager is too far behind the leader; try again, or use another manager");
+    }
     GroupFacts facts;
     facts.configuration = queue_.member().raft().configuration();
     facts.reachable = [this](raft::RaftId member) {
@@ -126,7 +134,8 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_here(Write write, mod
 
 asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::string& address,
                                                                  const Write& write,
-                                                                 model::RequestId id) {
+                                                                 model::RequestId id,
+                                                                 uint64_t not_through) {
   if (!readable_by_all(write, queue_.store())) {
     // This store may be stale, and the last manager may have just been upgraded.
     const Alive alive = alive_;
@@ -136,6 +145,7 @@ asio::awaitable<Result<std::string>> LeaderClient::perform_there(const std::stri
   }
   rpc::ForwardRequest request;
   request.set_request_id(codec::encode_id(id));
+  request.set_not_through(not_through);
   encode(write, &request);
   std::string payload = request.SerializeAsString();
   const auto forwarder = forwarder_;

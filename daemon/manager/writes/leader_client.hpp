@@ -2,7 +2,8 @@
 //
 // A write goes into the local queue if this manager leads, and is forwarded otherwise. It is retried
 // across elections under the same request id, so it takes effect at most once. If the outcome of one
-// attempt is unknown, a later timeout never claims that nothing was written.
+// attempt is unknown, a later timeout never claims that nothing was written. The leader refuses an
+// attempt if it may have forgotten the answer to an earlier one.
 //
 // A read barrier waits until the local store has everything that was committed when it was called.
 //
@@ -39,7 +40,9 @@ class LeaderClient {
   // If this manager was just elected, waits a bounded time until its queue accepts writes.
   asio::awaitable<void> finish_election();
   // One attempt at a write on this manager. Errors: as write(); unavailable on a follower.
-  asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id);
+  // Requires: no attempt of it is in the log up to the index `not_through`.
+  asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id,
+                                                    uint64_t not_through);
   // One call to the leader. Errors: unavailable if no other manager is known to lead;
   // those of Forwarder::call().
   asio::awaitable<Result<std::string>> forward(identity::Method method, std::string payload,
@@ -54,7 +57,7 @@ class LeaderClient {
 
  private:
   asio::awaitable<Result<std::string>> perform_there(const std::string& address, const Write& write,
-                                                     model::RequestId id);
+                                                     model::RequestId id, uint64_t not_through);
 
   Queue& queue_;
   const Roster& roster_;

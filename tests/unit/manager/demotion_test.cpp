@@ -64,6 +64,27 @@ TEST_CASE_METHOD(ManagerFixture, "a manager that repeats its own demotion gets t
   CHECK(call(client, Method::forward, leave));
 }
 
+TEST_CASE_METHOD(ManagerFixture, "a retry whose answer is forgotten is not applied again") {
+  const Client client = add_node(2, Role::manager);
+  const store::Store& rows = manager->queue().store();
+  auto write = numbered_write(1, CreateFile<model::Config>{{.name = "a", .data = "b"}});
+  write.set_not_through(rows.applied_index());
+  REQUIRE(call(client, Method::forward, write));
+  REQUIRE(run(manager->queue().submit([&](store::Draft& draft) {
+    rows.each<model::Config>([&](const auto& config) { draft.erase(config->id); });
+    return Status{};
+  })));
+  for (uint64_t round = 0; round < 16; ++round) {
+    REQUIRE(run(manager->queue().submit([=](store::Draft& draft) {
+      for (uint64_t i = round; i < store::kAnswersMax; i += 16)
+        draft.answer(model::RequestId{{4, i}}, std::string());
+      return Status{};
+    })));
+  }
+  CHECK(failed_with(ErrorKind::unavailable, call(client, Method::forward, write)));
+  CHECK(run(manager->write(CreateFile<model::Config>{{.name = "a", .data = "b"}})));
+}
+
 // Its role used to stay "manager", so it could renew a manager's certificate forever.
 TEST_CASE_METHOD(ManagerFixture,
                  "a node that is demoted before it joins the raft group becomes a worker") {

@@ -125,6 +125,9 @@ TEST_CASE("the oldest answers are evicted when there are too many") {
   CHECK_FALSE(store.answered(request(10)));
   CHECK(store.answered(request(11)));
   CHECK(store.answered(request(count)));
+  CHECK(store.forgotten_through() == 5);
+  store.load(7, store.dump());
+  CHECK(store.forgotten_through() == 7);
 }
 
 TEST_CASE("the first answer wins when an id appears twice in the log") {
