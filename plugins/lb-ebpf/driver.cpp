@@ -294,5 +294,5 @@ class EbpfBalancer final : public sdk::BalancerDriver {
 }  // namespace
 }  // namespace skep::lb_ebpf
 
-SKEP_PLUGIN(skep::lb_ebpf::EbpfBalancer, "lb-ebpf", "0.1.0", .vendor = "skep",
+SKEP_PLUGIN(skep::lb_ebpf::EbpfBalancer, "lb-ebpf", SKEP_VERSION, .vendor = "skep",
             .config_schema = skep::lb_ebpf::kConfigSchema);

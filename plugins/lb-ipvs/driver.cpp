@@ -166,5 +166,5 @@ class IpvsBalancer final : public sdk::BalancerDriver {
 }  // namespace
 }  // namespace skep::lb_ipvs
 
-SKEP_PLUGIN(skep::lb_ipvs::IpvsBalancer, "lb-ipvs", "0.1.0", .vendor = "skep",
+SKEP_PLUGIN(skep::lb_ipvs::IpvsBalancer, "lb-ipvs", SKEP_VERSION, .vendor = "skep",
             .config_schema = skep::lb_ipvs::kConfigSchema);

@@ -698,7 +698,7 @@ const void* BridgeDriver::interface(std::string_view id) noexcept {
 
 }  // namespace skep::net_bridge
 
-SKEP_DECLARE_NOTE("net-bridge", "0.1.0", "skep.base/1 skep.network/1");
+SKEP_DECLARE_NOTE("net-bridge", SKEP_VERSION, "skep.base/1 skep.network/1");
 
 const skep_plugin* skep_plugin_query(void) {
   static const skep_plugin plugin = {
@@ -707,7 +707,7 @@ const skep_plugin* skep_plugin_query(void) {
       SKEP_ABI_MINOR,
       0,
       "net-bridge",
-      "0.1.0",
+      SKEP_VERSION,
       "skep",
       "skep.base/1 skep.network/1",
       skep::net_bridge::kConfigSchema,

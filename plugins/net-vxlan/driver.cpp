@@ -508,4 +508,4 @@ class VxlanDriver final : public sdk::NetworkDriver {
 
 }  // namespace skep::net_vxlan
 
-SKEP_PLUGIN(skep::net_vxlan::VxlanDriver, "net-vxlan", "0.1.0", .vendor = "skep");
+SKEP_PLUGIN(skep::net_vxlan::VxlanDriver, "net-vxlan", SKEP_VERSION, .vendor = "skep");

@@ -326,7 +326,7 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
   "skep.base/1 skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1 " \
   "skep.runtime.content/1 skep.runtime.attach/1 skep.runtime.files/1"
 
-SKEP_DECLARE_NOTE("runtime-containerd", "0.1.0", SKEP_CONTAINERD_INTERFACES);
+SKEP_DECLARE_NOTE("runtime-containerd", SKEP_VERSION, SKEP_CONTAINERD_INTERFACES);
 
 const skep_plugin* skep_plugin_query(void) {
   static const skep_plugin plugin = {
@@ -335,7 +335,7 @@ const skep_plugin* skep_plugin_query(void) {
       SKEP_ABI_MINOR,
       0,
       "runtime-containerd",
-      "0.1.0",
+      SKEP_VERSION,
       "skep",
       SKEP_CONTAINERD_INTERFACES,
       skep::containerd::kConfigSchema,

@@ -241,6 +241,6 @@ class LocalVolumes final : public sdk::VolumeDriver {
 }  // namespace
 }  // namespace skep::volume_local
 
-SKEP_PLUGIN(skep::volume_local::LocalVolumes, "volume-local", "0.1.0", .vendor = "skep",
+SKEP_PLUGIN(skep::volume_local::LocalVolumes, "volume-local", SKEP_VERSION, .vendor = "skep",
             .config_schema = skep::volume_local::kConfigSchema,
             .options_schema = skep::volume_local::kOptionsSchema);

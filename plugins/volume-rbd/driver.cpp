@@ -411,5 +411,5 @@ class RbdVolumes final : public sdk::VolumeDriver {
 }  // namespace
 }  // namespace skep::volume_rbd
 
-SKEP_PLUGIN(skep::volume_rbd::RbdVolumes, "volume-rbd", "0.1.0", .vendor = "skep",
+SKEP_PLUGIN(skep::volume_rbd::RbdVolumes, "volume-rbd", SKEP_VERSION, .vendor = "skep",
             .config_schema = skep::volume_rbd::kConfigSchema, .flags = SKEP_PLUGIN_PROCESS_ONLY);

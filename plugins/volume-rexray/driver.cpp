@@ -387,5 +387,5 @@ class DockerVolumes final : public sdk::VolumeDriver {
 }  // namespace
 }  // namespace skep::volume_rexray
 
-SKEP_PLUGIN(skep::volume_rexray::DockerVolumes, "volume-rexray", "0.1.0", .vendor = "skep",
+SKEP_PLUGIN(skep::volume_rexray::DockerVolumes, "volume-rexray", SKEP_VERSION, .vendor = "skep",
             .config_schema = skep::volume_rexray::kConfigSchema);
