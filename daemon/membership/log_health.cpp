@@ -33,9 +33,7 @@ std::string LogHealth::message() const {
            "tries after " + std::to_string(backoff_.count() / 1000) + " s";
   }
   if (failure_->why.kind == ErrorKind::unimplemented) {
-    return "this skep is too old to be a manager of its cluster: install the version that the "
-           "other managers run and restart skepd; until then the node continues as a worker (" +
-           why + ")";
+    return why + "; until then the node continues as a worker";
   }
   return why +
          "; this log will not be used again, and the node continues as a worker: on another "

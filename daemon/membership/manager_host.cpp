@@ -41,6 +41,12 @@ Status check_latest_writes(const std::string& log_path) {
                   "`, and restart skepd)");
 }
 
+// For a log in this skep's format, whose entries or snapshot need a higher feature level.
+Error too_old_for(const Error& why) {
+  return {why.kind, "this skep is too old to be a manager of its cluster (" + why.message +
+                        "): install the version that the other managers run and restart skepd"};
+}
+
 }  // namespace
 
 ManagerHost::ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
@@ -106,7 +112,7 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
   // version is permanent.
   options.log_failed = [this, node](const Error& why) {
     const bool too_new = why.kind == ErrorKind::unimplemented;
-    log_failed(node, {too_new ? why.kind : ErrorKind::unavailable, why.message});
+    log_failed(node, too_new ? too_old_for(why) : Error{ErrorKind::unavailable, why.message});
   };
   Result<manager::OpenLog> log =
       check_latest_writes(log_path()).and_then([&] { return manager::Manager::open_log(options); });
@@ -121,8 +127,8 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
                               });
   if (!started) {
     const ErrorKind kind = started.error().kind;
-    const bool by_log = kind == ErrorKind::internal || kind == ErrorKind::unimplemented;
-    if (by_log) log_failed(node, started.error());
+    if (kind == ErrorKind::internal) log_failed(node, started.error());
+    if (kind == ErrorKind::unimplemented) log_failed(node, too_old_for(started.error()));
     return fail(started.error());
   }
   manager_ = std::move(*started);

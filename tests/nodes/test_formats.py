@@ -26,3 +26,12 @@ def test_a_database_of_another_format_is_refused_and_kept(new_cluster):
     query(path, f"PRAGMA user_version = {own}")
     node.playground("start")
     eventually(lambda: node.docker("network inspect kept"))
+
+
+def test_a_raft_log_of_an_older_format_is_not_called_newer(new_cluster):
+    node = new_cluster(1)[1]
+    node.stop_skepd()
+    query(node.folder / "data/raft.db", "PRAGMA user_version = 2")
+    (node.folder / "data/raft.db-wal").write_bytes(b"\0")  # Python's SQLite has removed it
+    node.playground("start")
+    assert "too old" not in node.docker("service ls", fails="raft.db: the file has format 2, .* run the version that wrote it")
