@@ -1,5 +1,5 @@
 // The file has two lines: `skep raft key 1 plain` or `... sealed`, then the keys in base64. Each
-// key is a 4-byte number and 32 bytes. Plaintext keys are followed by their CRC-32.
+// key is a 4-byte number and 32 bytes. The keys, plain or sealed, are followed by their CRC-32.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/key_file.hpp"
 
@@ -16,6 +16,7 @@ namespace {
 constexpr std::string_view kPlain = "skep raft key 1 plain\n";
 constexpr std::string_view kSealed = "skep raft key 1 sealed\n";
 constexpr std::string_view kUnlockPrefix = "SWMKEY-1-";
+constexpr const char* kSpare = ".spare";
 constexpr size_t kKeyRecordBytes = 4 + Secret::kBytes;
 // Each rotation adds a key until the next snapshot. This limit isn't reached in practice.
 constexpr size_t kKeysMax = 64;
@@ -44,6 +45,26 @@ uint32_t key_crc(std::string_view bytes) {
 tl::unexpected<Error> damaged_keys(const std::string& path) {
   return fail(ErrorKind::internal,
               path + " is damaged; without its keys the raft log can't be read");
+}
+
+Result<std::string> read_keys(FileSystem& files, const std::string& path) {
+  constexpr size_t kFileBytesMax = 64 << 10;
+  SKEP_TRY_ASSIGN(const std::unique_ptr<File> file, files.open(path));
+  return file->read(0, kFileBytesMax);
+}
+
+// A manager must start on a full disk too. The next start tries again.
+Status write_spare_keys(FileSystem& files, const std::string& path, std::string_view content) {
+  const auto spare = files.create(path + kSpare);
+  Status written = spare ? (*spare)->write(0, content) : fail(spare.error());
+  if (written) written = (*spare)->sync();
+  return !written && written.error().kind == ErrorKind::exhausted ? Status() : written;
+}
+
+Status write_keys(FileSystem& files, const std::string& path, std::string_view content) {
+  SKEP_TRY(files.remove(path + kSpare));
+  SKEP_TRY(replace_file(files, path, content));
+  return write_spare_keys(files, path, content);
 }
 
 }  // namespace
@@ -87,40 +108,54 @@ Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped) {
 Result<std::optional<KeyFile>> KeyFile::open(FileSystem& files, std::string path) {
   // Left by a crash in replace_file, and never used.
   SKEP_TRY(files.remove(path + ".tmp"));
-  const Result<std::unique_ptr<File>> file = files.open(path);
-  if (!file && file.error().kind == ErrorKind::not_found) return std::optional<KeyFile>();
-  if (!file) return fail(file.error());
-  constexpr size_t kFileBytesMax = 64 << 10;
-  SKEP_TRY_ASSIGN(const std::string content, (*file)->read(0, kFileBytesMax));
+  const auto decoded = [&](const std::string& text) { return decode(files, path, text); };
+  const Result<std::string> content = read_keys(files, path);
+  const Result<std::string> spare = read_keys(files, path + kSpare);
+  Result<KeyFile> keys = content.and_then(decoded);
+  if (keys) {
+    if (spare != content) SKEP_TRY(write_spare_keys(files, path, *content));
+    return std::optional<KeyFile>(std::move(*keys));
+  }
+  if (Result<KeyFile> spare_keys = spare.and_then(decoded)) {
+    SKEP_TRY(files.rename(path + kSpare, path));  // unlike a copy, this works on a full disk
+    SKEP_TRY(files.sync_folder(folder_of(path)));
+    SKEP_TRY(write_spare_keys(files, path, *spare));
+    return std::optional<KeyFile>(std::move(*spare_keys));
+  }
+  if (keys.error().kind == ErrorKind::not_found) return std::optional<KeyFile>();
+  return fail(keys.error());
+}
+
+Result<KeyFile> KeyFile::decode(FileSystem& files, const std::string& path,
+                                std::string_view content) {
   const size_t end = content.find('\n');
-  const std::string_view all = content;
-  const std::string_view head = all.substr(0, end == std::string::npos ? 0 : end + 1);
+  const std::string_view head = content.substr(0, end == std::string::npos ? 0 : end + 1);
   if (head != kPlain && head != kSealed) return damaged_keys(path);
-  std::string_view encoded = all.substr(head.size());
+  std::string_view encoded = content.substr(head.size());
   if (encoded.empty() || encoded.back() != '\n') return damaged_keys(path);
   encoded.remove_suffix(1);
   const std::optional<std::string> body = from_exact_base64(encoded);
   if (!body || body->size() < 4) return damaged_keys(path);
-  KeyFile keys(files, path);
-  if (head == kSealed) {
-    keys.sealed_ = *body;
-    return std::optional<KeyFile>(std::move(keys));
-  }
   const std::string_view records(body->data(), body->size() - 4);
   if (take(std::string_view(*body).substr(records.size())) != key_crc(records)) {
     return damaged_keys(path);
   }
+  KeyFile keys(files, path);
+  if (head == kSealed && !records.empty()) {
+    keys.sealed_ = records;
+    return keys;
+  }
   Result<Keys> parsed = parse(records);
   if (!parsed) return damaged_keys(path);
   keys.keys_ = std::move(*parsed);
-  return std::optional<KeyFile>(std::move(keys));
+  return keys;
 }
 
 Result<KeyFile> KeyFile::create(FileSystem& files, std::string path) {
   KeyFile keys(files, std::move(path));
   SKEP_TRY_ASSIGN(const Secret secret, Secret::random());
   SKEP_TRY_ASSIGN(const std::string content, keys.text({{1, secret}}, std::nullopt));
-  SKEP_TRY(replace_file(files, keys.path_, content));
+  SKEP_TRY(write_keys(files, keys.path_, content));
   SKEP_TRY(add(1, secret, &keys.keys_));
   return keys;
 }
@@ -151,7 +186,8 @@ Result<std::string> KeyFile::text(const std::map<uint32_t, Secret>& secrets,
   }
   std::string content(kPlain);
   if (key) {
-    SKEP_TRY_ASSIGN(const std::string wrapped, wrap(*key, body));
+    SKEP_TRY_ASSIGN(std::string wrapped, wrap(*key, body));
+    put(key_crc(wrapped), &wrapped);
     content = std::string(kSealed) + model::to_base64(wrapped);
   } else {
     put(key_crc(body), &body);
@@ -191,7 +227,7 @@ Status KeyFile::change(std::optional<UnlockKey> key) {
   std::map<uint32_t, Secret> all = secrets();
   all.emplace(next, fresh);
   SKEP_TRY_ASSIGN(const std::string content, text(all, key));
-  SKEP_TRY(replace_file(*files_, path_, content));
+  SKEP_TRY(write_keys(*files_, path_, content));
   unlock_key_ = std::move(key);
   return add(next, fresh, &keys_);
 }
@@ -202,7 +238,7 @@ Status KeyFile::forget_before(uint32_t number) {
   std::map<uint32_t, Secret> all = secrets();
   all.erase(all.begin(), all.lower_bound(number));
   SKEP_TRY_ASSIGN(const std::string content, text(all, unlock_key_));
-  SKEP_TRY(replace_file(*files_, path_, content));
+  SKEP_TRY(write_keys(*files_, path_, content));
   keys_.erase(keys_.begin(), keys_.lower_bound(number));
   return {};
 }

@@ -7,6 +7,9 @@
 //
 // Enabling the lock or changing the unlock key doesn't protect against anyone who already has the
 // data key, so change() also generates a new data key.
+//
+// PATH.spare replaces a missing or damaged file. It is removed before each change, so it never holds
+// keys that the file has dropped, or keys under an earlier unlock key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -42,7 +45,7 @@ class KeyFile {
  public:
   static constexpr size_t kOverhead = 4 + Seal::kOverhead;
 
-  // Returns nullopt if the file doesn't exist. `files` must outlive the result.
+  // Returns nullopt if there is no file and no spare. `files` must outlive the result.
   static Result<std::optional<KeyFile>> open(FileSystem& files, std::string path);
   // Creates the file with an initial plaintext key. Requires: the file doesn't exist.
   static Result<KeyFile> create(FileSystem& files, std::string path);
@@ -76,6 +79,8 @@ class KeyFile {
   using Keys = std::map<uint32_t, Key>;
 
   KeyFile(FileSystem& files, std::string path) : files_(&files), path_(std::move(path)) {}
+  static Result<KeyFile> decode(FileSystem& files, const std::string& path,
+                                std::string_view content);
   static Result<Keys> parse(std::string_view body);
   static Status add(uint32_t number, const Secret& secret, Keys* to);
   Result<std::string> text(const std::map<uint32_t, Secret>& secrets,

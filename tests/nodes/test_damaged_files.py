@@ -19,11 +19,11 @@ DAMAGES = {"missing": os.remove,
 # Patterns below data/. The files of one row are damaged together.
 REPAIRED = {
     "originals": ["agent.db", "agent.db-wal", "membership.json", "node-name", "pki/node.pem", "pki/root.crt",
-                  "page-logins.json", "skepd.lock", "raft.ballast", "plugins/net-*/*", "plugins/runtime-containerd/**/*"],
+                  "page-logins.json", "skepd.lock", "raft.key", "raft.ballast", "plugins/net-*/*", "plugins/runtime-containerd/**/*"],
     "copies": ["*.spare", "pki/*.spare", "records/*/*", "plugins/volume-local/volumes/*/volume.json"],
     "latest rows": ["agent.db-wal"],
 }
-RAFT_LOG = ["raft.db", "raft.db-wal", "raft.key"]
+RAFT_LOG = ["raft.db", "raft.db-wal", "raft.copy"]
 CONTAINERS_OWN = ["containers/*/*", "logs/*/*", "plugins/volume-local/volumes/*/_data/*"]
 
 

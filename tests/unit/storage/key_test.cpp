@@ -59,6 +59,7 @@ TEST_CASE("decryption needs the same associated data and unmodified ciphertext")
 TEST_CASE("a log with a missing or foreign key is refused with that reason") {
   FaultyDisk disk(1);
   fill(disk);
+  disk.erase(kKeyPath + ".spare");
   SECTION("the key is missing") {
     disk.erase(kKeyPath);
     CHECK(load_failure(disk) ==
@@ -78,6 +79,19 @@ TEST_CASE("a log with a missing or foreign key is refused with that reason") {
       disk.flip_bit(kKeyPath, bit);
     }
     CHECK(load_failure(disk) == "");
+  }
+}
+
+TEST_CASE("a damaged key file is replaced by its spare, which has the latest lock") {
+  FaultyDisk disk(1);
+  fill(disk);
+  const UnlockKey key = new_key();
+  REQUIRE(opened_on(disk)->set_unlock_key(key));
+  for (uint64_t bit = 3; bit < disk.content(kKeyPath).size() * 8; bit += 137) {
+    disk.flip_bit(kKeyPath, bit);
+    const std::unique_ptr<LogStore> store = opened_on(disk);
+    REQUIRE(store->unlock(key));
+    CHECK(store->load());
   }
 }
 
@@ -142,7 +156,7 @@ TEST_CASE("an old data key is dropped once a snapshot and compaction make it unu
 
 TEST_CASE("an interrupted unlock key change leaves the old key or the new one") {
   const UnlockKey key = new_key();
-  for (uint64_t cut = 0; cut < 14; ++cut) {
+  for (uint64_t cut = 0; cut < 20; ++cut) {
     INFO(cut);
     FaultyDisk disk(cut);
     fill(disk);
