@@ -25,6 +25,10 @@ class Keyring {
   // Never empty; the newest key is last.
   const std::vector<LockKey>& keys() const { return keys_; }
   bool has_only(const LockKey& key) const { return keys_.size() == 1 && keys_.front() == key; }
+  // The newest key as text.
+  std::optional<std::string> passphrase() const {
+    return keys_.back() ? std::optional(keys_.back()->text()) : std::nullopt;
+  }
   // Begins a key change. The next save_credentials() writes it to disk.
   void add_key(const LockKey& key);
   // Replaces all keys. The next save_credentials() writes the change to disk.

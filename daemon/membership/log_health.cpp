@@ -39,8 +39,8 @@ std::string LogHealth::message() const {
          "; this log will not be used again, and the node continues as a worker: on another "
          "manager, demote and promote it (skep node demote " +
          failure_->node.str() +
-         "), or, if there is no other, restore a snapshot (skep swarm leave --force, then skep "
-         "snapshot restore FILE)";
+         "), or, if there is no other, go back to the state in raft.copy, without the changes "
+         "after that file's date (`skep swarm init --force-new-cluster`)";
 }
 
 }  // namespace skep::membership

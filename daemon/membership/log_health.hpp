@@ -37,6 +37,8 @@ class LogHealth {
   bool failed() const { return failure_.has_value(); }
   // The log must not be read again. Requires: failed().
   bool damaged() const;
+  // No version of skep can read the log.
+  bool corrupt() const { return failed() && failure_->why.kind == ErrorKind::internal; }
   // Requires: failed().
   bool retry_due(std::chrono::nanoseconds now) const { return now >= failure_->retry_at; }
   // The failure and its remedy, for the operator. Requires: failed().

@@ -70,6 +70,7 @@ class ManagerHost {
   void clear_superseded() { superseded_ = false; }
 
   std::string log_path() const { return data_dir_ / "raft.db"; }
+  std::string copy_path() const { return data_dir_ / "raft.copy"; }  // state_copy.hpp
   bool has_log() const { return std::filesystem::exists(log_path()); }
   const LogHealth& log_health() const { return log_health_; }
   // Closes the Manager and replaces its log with an empty one. Requires: the node is a member.

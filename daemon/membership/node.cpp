@@ -26,6 +26,7 @@ Node::Node(asio::io_context& loop, base::Config config)
       image_pull_(loop.get_executor(), state_, addresses_, host_, session_),
       role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
       address_keeper_(loop.get_executor(), state_, addresses_, manager_, session_, loops_.role),
+      state_copy_(loop.get_executor(), keyring_, manager_),
       lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
@@ -58,6 +59,7 @@ asio::awaitable<Status> Node::start() {
   background_.start(role_keeper_.run());
   background_.start(address_keeper_.run());
   background_.start(lock_.run());
+  background_.start(state_copy_.run());
   held_images_.start();
   co_return Status{};
 }
@@ -67,6 +69,7 @@ asio::awaitable<void> Node::stop() {
   loops_.role.stop();
   loops_.lock.stop();
   address_keeper_.stop();
+  state_copy_.stop();
   held_images_.stop();
   // Stop the session before the leadership transfer. A session with the new leader would signal
   // that the node is back.

@@ -31,6 +31,7 @@
 #include "daemon/membership/images/image_pull.hpp"
 #include "daemon/membership/node_control.hpp"
 #include "daemon/membership/role_keeper.hpp"
+#include "daemon/membership/state_copy.hpp"
 
 namespace skep::membership {
 
@@ -74,6 +75,7 @@ class Node {
   ImagePull image_pull_;
   RoleKeeper role_keeper_;
   AddressKeeper address_keeper_;
+  StateCopy state_copy_;
   Lifecycle lifecycle_;
   SwarmLock lock_;
   Recovery recovery_;

@@ -6,14 +6,15 @@
 #include <memory>
 #include <utility>
 
+#include "core/model/time_text.hpp"
 #include "core/raft/forced_group.hpp"
-#include "core/store/state_codec.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/manager/consensus/recovery.hpp"
 #include "daemon/membership/advertise.hpp"
+#include "daemon/membership/state_copy.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 #include "daemon/transport/address.hpp"
 
@@ -22,6 +23,15 @@ namespace {
 
 constexpr std::chrono::seconds kOwnSessionWait{20};
 constexpr std::chrono::milliseconds kOwnSessionPoll{50};
+
+Result<storage::Archive> read_copy(const std::string& path, const Keyring& keyring) {
+  std::error_code error;
+  const uintmax_t size = std::filesystem::file_size(path, error);
+  if (error) return fail(ErrorKind::not_found, error.message());
+  SKEP_TRY_ASSIGN(const auto file, storage::machine_files()->open(path));
+  SKEP_TRY_ASSIGN(const std::string bytes, file->read(0, size));
+  return storage::read_archive(bytes, keyring.passphrase());
+}
 
 }  // namespace
 
@@ -36,7 +46,8 @@ Recovery::Recovery(std::string data_dir, State& state, AddressBook& addresses, K
       lifecycle_(lifecycle) {}
 
 asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::InitRequest request) {
-  SKEP_CO_TRY(manager_.require());
+  const bool from_copy = manager_.log_health().corrupt();
+  if (!from_copy) SKEP_CO_TRY(manager_.require());
   if (request.spec != model::ClusterSpec()) {
     co_return fail(
         ErrorKind::invalid,
@@ -50,7 +61,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
   if (state_.leaving() || state_.entering()) {
     co_return fail(ErrorKind::precondition, "This node is entering or leaving a swarm.");
   }
-  if (manager_.store() == nullptr) {
+  if (!from_copy && manager_.store() == nullptr) {
     co_return fail(
         ErrorKind::precondition,
         "This manager never finished joining, so it has no state to force a new cluster from: "
@@ -84,6 +95,7 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   manager_.close();
   const auto forced = [&]() -> Result<raft::Generation> {
     SKEP_TRY(addresses_.commit(addresses));
+    if (manager_.log_health().corrupt()) SKEP_TRY(restore_log_from_copy());
     SKEP_TRY_ASSIGN(const auto log, storage::open_sqlite_log_store(manager_.log_path()));
     SKEP_TRY(manager::open_lock(*log, keyring_.keys()));
     const manager::Survivor survivor{state_.identity().node, addresses.advertise_address};
@@ -99,6 +111,42 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   base::log_warning("node", "forced a new cluster with this manager alone: generation " +
                                 raft::text(*generation));
   return {};
+}
+
+// The new log is made in a folder of its own. raft.db is emptied first and replaced last, so after a
+// crash the log is still corrupt, and the command can be repeated.
+Status Recovery::restore_log_from_copy() {
+  const Result<storage::Archive> copy = read_copy(manager_.copy_path(), keyring_);
+  if (!copy) {
+    return fail(ErrorKind::precondition,
+                manager_.copy_path() + " can't be read either (" + copy.error().message +
+                    "): use another manager, or restore a snapshot (skep swarm leave --force, then "
+                    "skep snapshot restore FILE)");
+  }
+  const auto files = storage::machine_files();
+  const std::string folder = data_dir_ + "/raft.new";
+  const auto remove_all = [](const std::string& path) -> Status {
+    std::error_code error;
+    std::filesystem::remove_all(path, error);
+    return error ? fail(ErrorKind::unavailable, path + ": " + error.message()) : Status();
+  };
+  SKEP_TRY(remove_all(folder));
+  SKEP_TRY(files->make_folder(folder));
+  SKEP_TRY_ASSIGN(auto log, storage::open_sqlite_log_store(folder + "/raft.db",
+                                                           {.room = {.ballast_bytes = 0}}));
+  const manager::Survivor self{state_.identity().node, addresses_.get().advertise_address};
+  SKEP_TRY(
+      manager::restore_group(*log, *copy, self, base::wall_now(), base::RandomIds().next().low));
+  log.reset();
+  SKEP_TRY(storage::replace_file(*files, manager_.log_path(), ""));
+  SKEP_TRY(remove_all(data_dir_ + "/snapshots"));
+  for (const char* name : {"/snapshots", "/raft.key", "/raft.db-wal", "/raft.db"}) {
+    SKEP_TRY(files->rename(folder + name, data_dir_ + name));
+    SKEP_TRY(files->sync_folder(data_dir_));
+  }
+  base::log_warning(
+      "node", "the cluster goes back to its state of " + model::time_text(copy->manifest.saved_at));
+  return remove_all(folder);
 }
 
 asio::awaitable<Status> Recovery::wait_for_own_session(std::chrono::seconds limit) {
@@ -120,22 +168,12 @@ asio::awaitable<Result<storage::NamelessFile>> Recovery::save_snapshot(
   SKEP_CO_TRY(manager_.require());
   SKEP_CO_TRY(co_await manager_->fresh());
   SKEP_CO_TRY(manager_.require());
-  const store::Store& present = manager_->queue().store();
-  if (!present.cluster()) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
-  const storage::ArchiveManifest manifest{
-      present.cluster()->id, manager_->generation(), raft::Index{present.applied_index()},
-      manager_->queue().member().raft().term(), base::wall_now()};
-  // Copying the state is quick. The worker thread does the rest.
-  const auto state = std::make_shared<const store::State>(present.dump());
+  if (!manager_.store()) co_return fail(ErrorKind::unavailable, "the cluster does not exist yet");
+  const auto archive = archive_of(manager_, passphrase, storage::ArchiveWriter::Passphrase::chosen);
   const auto made = std::make_shared<std::optional<storage::NamelessFile>>();
-  const auto save_in = [state, manifest, passphrase, made](const std::string& folder) -> Status {
+  const auto save_in = [archive, made](const std::string& folder) -> Status {
     SKEP_TRY_ASSIGN(storage::NamelessFile file, storage::NamelessFile::create(folder));
-    const auto sink = [&](std::string_view bytes) { return file.append(bytes); };
-    SKEP_TRY_ASSIGN(storage::ArchiveWriter writer,
-                    storage::ArchiveWriter::begin(manifest, passphrase, sink));
-    const auto append = [&](std::string_view bytes) { return writer.append(bytes); };
-    SKEP_TRY(store::encode(*state, append));
-    SKEP_TRY(writer.finish());
+    SKEP_TRY(archive([&](std::string_view bytes) { return file.append(bytes); }));
     made->emplace(std::move(file));
     return {};
   };

@@ -5,6 +5,8 @@
 // intermediate state is visible. The agent and its containers are unaffected, and the session
 // simply redials. If the daemon dies at any point, the log determines whether the change happened.
 //
+// A corrupt log is first replaced by one that is made from raft.copy (state_copy.hpp).
+//
 // Restoring creates a log from the archive. As in an init, the certificate that makes this node a
 // member is persisted last. Archives are read and written off the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -36,6 +38,7 @@ class Recovery {
 
  private:
   Status force_group_of_one(const MembershipFile& addresses);
+  Status restore_log_from_copy();
   asio::awaitable<Status> wait_for_own_session(std::chrono::seconds limit);
   asio::awaitable<Result<model::NodeId>> restore(manager::RestoreRequest request,
                                                  MembershipFile addresses);

@@ -87,6 +87,9 @@ bool SwarmLock::in_sync() const {
 asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   const bool changes = !keyring_.has_only(wanted);
   if (changes) {
+    // The copy of the state has the old lock. StateCopy writes it again.
+    for (const char* suffix : {"", ".tmp"})
+      SKEP_CO_TRY(storage::machine_files()->remove(manager_.copy_path() + suffix));
     keyring_.add_key(wanted);
     SKEP_CO_TRY(keyring_.save_credentials(state_.credentials()));
   }

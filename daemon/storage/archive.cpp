@@ -217,15 +217,15 @@ Result<std::string> read_head(std::string_view file, Bytes& bytes) {
 // --- writing -------------------------------------------------------------------------------
 
 Result<ArchiveWriter> ArchiveWriter::begin(const ArchiveManifest& manifest,
-                                           const std::optional<std::string>& passphrase,
-                                           Sink sink) {
+                                           const std::optional<std::string>& passphrase, Sink sink,
+                                           Passphrase kind) {
   Lines head;
   head["key"] = passphrase ? "scrypt" : "none";
   // The salt is used even without a passphrase, because it binds the chunks to this file.
   SKEP_TRY_ASSIGN(const Secret salt, Secret::random());
   head["salt"] = hex(salt.bytes());
   if (passphrase) {
-    head["scrypt-log-n"] = std::to_string(kScryptLogN);
+    head["scrypt-log-n"] = std::to_string(kind == Passphrase::random ? 1 : kScryptLogN);
     head["scrypt-r"] = std::to_string(kScryptR);
     head["scrypt-p"] = std::to_string(kScryptP);
   }

@@ -45,10 +45,14 @@ class ArchiveWriter {
  public:
   using Sink = std::function<Status(std::string_view)>;
 
+  // A random passphrase can't be guessed, so its key is derived at no cost.
+  enum class Passphrase : uint8_t { chosen, random };
+
   // Derives the key (a few tenths of a second, 64 MiB) and writes the header and manifest. See
   // above for archives without a passphrase.
   static Result<ArchiveWriter> begin(const ArchiveManifest& manifest,
-                                     const std::optional<std::string>& passphrase, Sink sink);
+                                     const std::optional<std::string>& passphrase, Sink sink,
+                                     Passphrase kind = Passphrase::chosen);
   // Appends state bytes, in pieces of any size.
   Status append(std::string_view bytes);
   Status finish();

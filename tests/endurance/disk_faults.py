@@ -409,7 +409,7 @@ def alone():
     frame = raft_files.flip_in_log(log)
     begin_case(1)
     playground("start", 1)
-    wait_until(10, "its state", info_says(1, "error", f"frame {frame} of {log} is damaged", "restore a snapshot"))
+    wait_until(10, "its state", info_says(1, "error", f"frame {frame} of {log} is damaged", "--force-new-cluster"))
     if Reality(1).running() != before:
         sys.exit("FAIL: a manager without its log did not leave its containers alone")
     playground("kill", 1)

@@ -7,7 +7,6 @@ SPDX-License-Identifier: Apache-2.0
 import contextlib
 import os
 import re
-import shutil
 
 import pytest
 
@@ -164,22 +163,50 @@ def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair, damage
     check_unharmed(manager, before)
 
 
-def test_a_manager_with_a_damaged_log_keeps_its_containers_and_returns_from_a_snapshot(pair, tmp_path):
+def wait_for_a_new_copy(manager):
+    """A copy that is under way may be older than this call, so it waits for two."""
+    copy = manager.folder / "data/raft.copy"
+    eventually(copy.exists, within_s=30)
+    for _ in range(2):
+        copy.unlink()
+        eventually(copy.exists, within_s=30)
+
+
+def test_the_copy_of_the_state_follows_its_changes(pair):
+    wait_for_a_new_copy(pair[1])
+    pair[1].docker("config create large -", input="x" * 200_000)
+    eventually(lambda: (pair[1].folder / "data/raft.copy").stat().st_size > 200_000, within_s=30)
+
+
+@pytest.mark.parametrize("locked, damage, lost", [(True, "half", "raft.db*"), (False, "missing", "raft.db"), (False, "empty", "raft.key*")])
+def test_the_only_manager_returns_from_its_copy_of_the_state(pair, locked, damage, lost):
+    manager, worker = pair
+    key = re.search(r"SWMKEY\S+", manager.docker(f"swarm update --autolock={locked}"))
+    manager.docker("config create", damage, "-", input="x")
+    wait_for_a_new_copy(manager)
+    before = [belongings(node) for node in pair]
+    with stopped(manager) as data:
+        assert (b"key scrypt" in (data / "raft.copy").read_bytes()) == locked
+        for path in files(manager, [lost]):
+            DAMAGES[damage](path)
+    if locked:
+        manager.docker("swarm unlock", input=key[0])
+    manager.skep(quoted_in(manager.docker("service ls", fails="raft.copy"))[-1].removeprefix("skep "))
+    manager.docker("config inspect", damage)
+    eventually(lambda: manager.skep("--node", worker.name, "info"), within_s=30)
+    for node, its in zip(pair, before):
+        check_unharmed(node, its)
+
+
+def test_a_manager_without_its_log_and_the_copy_keeps_its_containers_and_returns_from_a_snapshot(pair, tmp_path):
     manager, worker = pair
     manager.skep("snapshot save --plain", tmp_path / "snapshot")
     before = belongings(manager)
-    with stopped(manager) as data:
-        for name in RAFT_LOG:
-            shutil.copy(data / name, tmp_path)
-    (tmp_path / "raft.db-wal").write_bytes(b"\0")  # its pages could replace the lost ones
-    for damaged in ("raft.db", "raft.key"):
-        for damage in DAMAGES.values():
-            with stopped(manager, gracefully=False):
-                for name in RAFT_LOG:
-                    shutil.copy(tmp_path / name, data)
-                damage(data / damaged)
-            manager.docker("service ls", fails="skep swarm leave --force, then skep snapshot restore FILE")
-            eventually(lambda: belongings(manager), before)
+    with stopped(manager):
+        for path in files(manager, RAFT_LOG):
+            DAMAGES["half"](path)
+    manager.skep("swarm init --force-new-cluster", fails="skep swarm leave --force, then skep snapshot restore FILE")
+    eventually(lambda: belongings(manager), before)
     manager.skep("swarm leave --force")
     manager.skep("snapshot restore", tmp_path / "snapshot")
     eventually(lambda: manager.get(f"/nodes/{worker.name}")["Status"]["State"], "ready")

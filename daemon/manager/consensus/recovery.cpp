@@ -132,11 +132,12 @@ Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archi
     if (node->manager) member = std::max(member, raft::RaftId{node->manager->raft_id});
   });
   member = member.next();
-  model::Node self;
+  const store::Row<model::Node> row = rows.node(survivor.node);
+  model::Node self = row ? *row : model::Node{};
   self.id = survivor.node;
   self.manager =
       model::ManagerStatus{member.value, survivor.address, model::Reachability::reachable};
-  self.certificate_expires_at = made.credentials.identity.expires_at;
+  if (!row) self.certificate_expires_at = made.credentials.identity.expires_at;
   store::Draft draft(rows);
   SKEP_TRY(planner::recover_as_sole_manager(draft, std::move(self)));
   const raft::Index index = manifest.index.next();

@@ -20,7 +20,7 @@
 namespace skep::manager {
 
 struct Survivor {
-  model::NodeId node;   // a new id when restoring
+  model::NodeId node;   // keeps its row, if it has one
   std::string address;  // host:port, as other nodes reach it
 };
 
@@ -40,7 +40,7 @@ struct RestoredGroup {
 };
 
 // Creates a machine's first log from an archive. The machine becomes the same cluster's only
-// manager, with a new generation, node id and raft id. The returned credentials are signed by the
+// manager, with a new generation and raft id. The returned credentials are signed by the
 // cluster's root, and persisting them commits the restore. A locked swarm's log is locked before
 // anything is written to it. Errors: invalid if the archive holds no cluster state; conflict if a
 // log exists.

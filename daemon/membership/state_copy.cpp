@@ -1,0 +1,110 @@
+// The file gets its name on the loop, where it is known whether its lock is still the cluster's.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/membership/state_copy.hpp"
+
+#include "core/store/state_codec.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::membership {
+namespace {
+
+using storage::ArchiveWriter;
+
+constexpr std::chrono::seconds kCopyPoll{1};
+constexpr std::chrono::seconds kCopyPause{5};
+// A large state is copied less often, so that the copies cost the disk no more than this.
+constexpr uint64_t kCopyBytesPerSecond = 256 << 10;
+// One large flush would stall the log's flushes.
+constexpr uint64_t kCopyFlushBytes = 4 << 20;
+
+Status write_copy(const std::string& path, uint64_t expected_bytes,
+                  const std::function<Status(ArchiveWriter::Sink)>& archive) {
+  const auto files = storage::machine_files();
+  SKEP_TRY_ASSIGN(const uint64_t free_bytes, files->free_bytes(storage::folder_of(path)));
+  if (free_bytes <= 2 * expected_bytes) return fail(ErrorKind::exhausted, "the disk is full");
+  SKEP_TRY_ASSIGN(const auto file, files->create(path));
+  uint64_t size = 0;
+  SKEP_TRY(archive([&](std::string_view bytes) -> Status {
+    SKEP_TRY(file->write(size, bytes));
+    size += bytes.size();
+    return size % kCopyFlushBytes < bytes.size() ? file->sync() : Status();
+  }));
+  return file->sync();
+}
+
+}  // namespace
+
+std::function<Status(ArchiveWriter::Sink)> archive_of(const ManagerHost& manager,
+                                                      std::optional<std::string> passphrase,
+                                                      ArchiveWriter::Passphrase kind) {
+  const store::Store& present = *manager.store();
+  const storage::ArchiveManifest manifest{
+      present.cluster()->id, manager->generation(), raft::Index{present.applied_index()},
+      manager->queue().member().raft().term(), base::wall_now()};
+  const auto state = std::make_shared<const store::State>(present.dump());
+  return [=](ArchiveWriter::Sink sink) -> Status {
+    SKEP_TRY_ASSIGN(ArchiveWriter writer,
+                    ArchiveWriter::begin(manifest, passphrase, std::move(sink), kind));
+    SKEP_TRY(store::encode(*state, [&](std::string_view bytes) { return writer.append(bytes); }));
+    return writer.finish();
+  };
+}
+
+asio::awaitable<void> StateCopy::run() {
+  while (!stopped_) {
+    const Status updated = co_await update();
+    if (!updated) base::log_warning("node", "updating raft.copy: " + updated.error().message);
+    const std::chrono::seconds pause = updated ? kCopyPoll : std::chrono::minutes(1);
+    if (!stopped_) co_await woken_.changed_within(pause);
+  }
+}
+
+void StateCopy::stop() {
+  stopped_ = true;
+  woken_.notify();
+}
+
+// False without a state, and while the lock is being changed.
+bool StateCopy::has_clusters_key() const {
+  return manager_.store() != nullptr && keyring_.keys().size() == 1 &&
+         keyring_.passphrase().value_or("") == manager_.store()->cluster()->unlock_key;
+}
+
+asio::awaitable<Status> StateCopy::update() {
+  if (!has_clusters_key()) co_return Status();
+  const std::string path = manager_.copy_path();
+  const uint64_t index = manager_.store()->applied_index();
+  std::error_code missing;
+  uint64_t bytes = std::filesystem::file_size(path, missing);
+  if (missing) bytes = 0;
+  const auto due = copied_at_ + kCopyPause + std::chrono::seconds(bytes / kCopyBytesPerSecond);
+  if (!missing && (index == copied_index_ || base::mono_now() < due)) co_return Status();
+
+  const uint64_t start = manager_.starts();
+  const std::optional<std::string> passphrase = keyring_.passphrase();
+  const std::string temporary = path + ".tmp";
+  std::function<Status()> write =
+      std::bind_front(write_copy, temporary, bytes,
+                      archive_of(manager_, passphrase, ArchiveWriter::Passphrase::random));
+  if (!disk_) disk_.emplace();
+  const Status written = co_await disk_->run(std::move(write));
+  const auto files = storage::machine_files();
+  if (!written || !has_clusters_key() || manager_.starts() != start ||
+      keyring_.passphrase() != passphrase) {
+    SKEP_CO_TRY(files->remove(temporary));
+    co_return written;
+  }
+  // Freeing a large file takes long. That happens when it is closed, so the thread closes it.
+  const auto old = std::make_shared<Result<std::unique_ptr<storage::File>>>(files->open(path));
+  SKEP_CO_TRY(files->rename(temporary, path));
+  copied_index_ = index;
+  copied_at_ = base::mono_now();
+  std::function<Status()> finish = [old, path] {
+    if (*old) (*old)->reset();
+    return storage::machine_files()->sync_folder(storage::folder_of(path));
+  };
+  co_return co_await disk_->run(std::move(finish));
+}
+
+}  // namespace skep::membership

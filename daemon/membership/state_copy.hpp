@@ -1,0 +1,45 @@
+// Keeps raft.copy, a recent copy of the cluster's state, for when no manager has a readable log.
+//
+// The file is an archive, as `snapshot save` writes them, and needs none of the log's files. In a locked
+// cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator may decide
+// to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/membership/manager_host.hpp"
+#include "daemon/storage/archive.hpp"
+
+namespace skep::membership {
+
+// Takes the present state, which is quick. The returned function writes its archive, on any thread.
+// Requires: manager.store().
+std::function<Status(storage::ArchiveWriter::Sink)> archive_of(
+    const ManagerHost& manager, std::optional<std::string> passphrase,
+    storage::ArchiveWriter::Passphrase kind);
+
+class StateCopy {
+ public:
+  // All references must outlive this object.
+  StateCopy(asio::any_io_executor loop, const Keyring& keyring, const ManagerHost& manager)
+      : keyring_(keyring), manager_(manager), woken_(std::move(loop)) {}
+
+  // Runs until stop().
+  asio::awaitable<void> run();
+  void stop();
+
+ private:
+  bool has_clusters_key() const;
+  asio::awaitable<Status> update();
+
+  const Keyring& keyring_;
+  const ManagerHost& manager_;
+  async::Signal woken_;
+  std::optional<async::BlockingWork> disk_;  // a worker needs no thread
+  uint64_t copied_index_ = 0;
+  std::chrono::nanoseconds copied_at_{};
+  bool stopped_ = false;
+};
+
+}  // namespace skep::membership
