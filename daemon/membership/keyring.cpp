@@ -36,7 +36,10 @@ Result<std::optional<StoredCredentials>> Keyring::load_credentials() const {
   if (!stored) {
     SKEP_TRY_ASSIGN(stored, transport::load_credentials(pki_dir_));
   }
-  if (stored) each_pki_file(pki_dir_, update_spare);
+  if (!stored) return stored;
+  each_pki_file(pki_dir_, update_spare);
+  if (std::filesystem::exists(outside_path_))
+    SKEP_TRY(storage::machine_files()->remove(outside_path_));
   return stored;
 }
 
@@ -52,7 +55,7 @@ Status Keyring::save_credentials(const transport::NodeCredentials& credentials) 
   each_pki_file(pki_dir_, remove_spare);  // a crash must not leave a plain key beside a sealed one
   const Status saved = transport::save_credentials(pki_dir_, credentials, sealed);
   each_pki_file(pki_dir_, update_spare);
-  return saved;
+  return saved ? storage::machine_files()->remove(outside_path_) : saved;
 }
 
 Result<transport::NodeCredentials> Keyring::reissue_credentials(const LockKey& key) const {
@@ -69,6 +72,10 @@ Result<transport::NodeCredentials> Keyring::reissue_credentials(const LockKey& k
 }
 
 void Keyring::remove_credentials() const {
+  const auto files = storage::machine_files();
+  Status marked = files->touch(outside_path_);
+  if (marked) marked = files->sync_folder(storage::folder_of(outside_path_));
+  if (!marked) base::log_error("node", marked.error().message);
   each_pki_file(pki_dir_, remove_spare);
   const Status removed = transport::remove_credentials(pki_dir_);
   if (!removed) base::log_error("node", "forgetting the certificate: " + removed.error().message);

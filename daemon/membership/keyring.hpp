@@ -20,7 +20,9 @@ using LockKey = std::optional<storage::UnlockKey>;  // none: not locked
 class Keyring {
  public:
   explicit Keyring(const std::filesystem::path& data_dir)
-      : pki_dir_(data_dir / "pki"), log_key_path_(data_dir / "raft.key") {}
+      : pki_dir_(data_dir / "pki"),
+        log_key_path_(data_dir / "raft.key"),
+        outside_path_(data_dir / "no-cluster") {}
 
   // Never empty; the newest key is last.
   const std::vector<LockKey>& keys() const { return keys_; }
@@ -36,7 +38,9 @@ class Keyring {
 
   // The folder of the credentials.
   const std::string& folder() const { return pki_dir_; }
-  // nullopt: the node is not in a cluster.
+  // This empty file says that the credentials were removed on purpose, and aren't lost.
+  const std::string& outside_path() const { return outside_path_; }
+  // nullopt: there are none.
   Result<std::optional<StoredCredentials>> load_credentials() const;
   // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
   Status save_credentials(const transport::NodeCredentials& credentials) const;
@@ -57,6 +61,7 @@ class Keyring {
  private:
   std::string pki_dir_;
   std::string log_key_path_;
+  std::string outside_path_;
   // The keys that open node.pem, including the raft log's. There is only one, except during a key
   // change.
   std::vector<LockKey> keys_ = {std::nullopt};

@@ -29,24 +29,32 @@ constexpr std::chrono::seconds kFindWait{5};
 
 // nullopt: the node is in no cluster. A usable raft log is never given up for lost credentials.
 Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyring,
-                                                            const AddressBook& book) {
+                                                            const AddressBook& book,
+                                                            const ManagerHost& manager,
+                                                            const agent::Agent& agent) {
   Result<std::optional<StoredCredentials>> loaded = keyring.load_credentials();
-  // A log without credentials and addresses is what an interrupted init or leave has left.
-  const bool lost = !loaded || (!*loaded && std::filesystem::exists(book.path()));
-  if (lost && keyring.log_is_locked()) return StoredCredentials(transport::SealedCredentials());
-  if (lost && keyring.has_log_key()) {
+  if (loaded && *loaded) return loaded;
+  const bool was_member = !loaded || std::filesystem::exists(book.path()) || manager.has_log() ||
+                          !agent.reports().empty();
+  if (!was_member || std::filesystem::exists(keyring.outside_path())) return std::nullopt;
+  if (keyring.log_is_locked()) return StoredCredentials(transport::SealedCredentials());
+  if (keyring.has_log_key()) {
     Result<transport::NodeCredentials> fresh = keyring.reissue_credentials(std::nullopt);
     if (fresh) return StoredCredentials(std::move(*fresh));
     const Error why = fresh.error().within("replacing this manager's lost certificate");
     if (why.kind != ErrorKind::internal && why.kind != ErrorKind::precondition) return fail(why);
     base::log_error("node", why.message);
   }
-  if (loaded) return loaded;
-  return fail(ErrorKind::internal, loaded.error().message +
-                                       "; take this node out of its cluster with `rm -r " +
-                                       keyring.folder() +
-                                       "`, and join again after `node rm` on a manager: named "
-                                       "volumes and plain containers stay");
+  std::string message = loaded ? keyring.folder() + " has no certificate" : loaded.error().message;
+  message += "; put the folder back, or take this node out of its cluster with `touch " +
+             keyring.outside_path() +
+             "`, and join again after `node rm` on a manager: its tasks go, but named volumes and "
+             "plain containers stay";
+  if (std::filesystem::exists(manager.copy_path())) {
+    message += "; if there is no other manager, move " + manager.copy_path() +
+               " to another folder and use it with `skep snapshot restore`";
+  }
+  return fail(ErrorKind::internal, message);
 }
 
 // The managers send the rest of the file once they are reached.
@@ -90,7 +98,7 @@ Lifecycle::Lifecycle(asio::any_io_executor loop, State& state, AddressBook& addr
 
 asio::awaitable<Status> Lifecycle::load() {
   SKEP_CO_TRY_ASSIGN(std::optional<StoredCredentials> stored,
-                     stored_credentials(keyring_, addresses_));
+                     stored_credentials(keyring_, addresses_, manager_, host_.agent()));
   if (!stored) {
     // An interrupted leave may have left orphaned tasks.
     host_.agent().assign_nothing();

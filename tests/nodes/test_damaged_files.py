@@ -151,6 +151,27 @@ def test_a_manager_replaces_its_lost_certificates_from_its_log(pair, locked, dam
     assert ("BEGIN PRIVATE KEY" in (data / "pki/node.pem.spare").read_text()) != locked
 
 
+def test_a_manager_with_nothing_but_its_log_keeps_its_cluster(pair):
+    manager = pair[1]
+    before = belongings(manager)
+    with stopped(manager) as data:
+        for path in files(manager, ["pki/*", "membership.json*"]):
+            path.unlink()
+        (data / "membership.json").write_text(quoted_in(refusal_to_start(manager))[1].replace("OWN_IP", manager.address))
+    check_unharmed(manager, before)
+
+
+def test_a_worker_without_its_certificates_keeps_its_tasks(pair):
+    worker = pair[2]
+    before = belongings(worker)
+    with stopped(worker):
+        lost = {path: path.rename(worker.folder / path.name) for path in files(worker, ["pki/*", "membership.json*"])}
+        assert "put the folder back" in refusal_to_start(worker)
+        for path, kept in lost.items():
+            kept.rename(path)
+    check_unharmed(worker, before)
+
+
 @pytest.mark.parametrize("damage", DAMAGES)
 def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair, damage):
     manager = pair[1]
