@@ -54,7 +54,7 @@ def swarm(node):
 
 def check_unharmed(node, before):
     eventually(lambda: swarm(node)["LocalNodeState"], "active")
-    eventually(lambda: belongings(node), before, within_s=30)
+    eventually(lambda: belongings(node), before)
     script = f"wget -qO/dev/null plain/who && wget -qO/dev/null {node.address}:8080/who && cat /data/file"
     assert node.docker(f"run --rm --network own -v kept:/data {BUSYBOX} sh -c", script) == "rows"
     assert belongings(node) == before
@@ -148,7 +148,8 @@ def test_a_manager_replaces_its_lost_certificates_from_its_log(pair, locked, dam
         manager.docker("swarm unlock", input=key[0])
     check_unharmed(manager, before)
     eventually(lambda: manager.skep("net check"))
-    assert ("BEGIN PRIVATE KEY" in (data / "pki/node.pem.spare").read_text()) != locked
+    # The daemon may be writing the spare again.
+    eventually(lambda: manager.shell(f"grep -m1 BEGIN {data}/pki/node.pem.spare").count("BEGIN PRIVATE KEY"), int(not locked))
 
 
 def test_a_manager_with_nothing_but_its_log_keeps_its_cluster(pair):
@@ -187,16 +188,16 @@ def test_a_manager_without_its_latest_writes_goes_on_only_when_told(pair, damage
 def wait_for_a_new_copy(manager):
     """A copy that is under way may be older than this call, so it waits for two."""
     copy = manager.folder / "data/raft.copy"
-    eventually(copy.exists, within_s=30)
+    eventually(copy.exists)
     for _ in range(2):
         copy.unlink()
-        eventually(copy.exists, within_s=30)
+        eventually(copy.exists)
 
 
 def test_the_copy_of_the_state_follows_its_changes(pair):
     wait_for_a_new_copy(pair[1])
     pair[1].docker("config create large -", input="x" * 200_000)
-    eventually(lambda: (pair[1].folder / "data/raft.copy").stat().st_size > 200_000, within_s=30)
+    eventually(lambda: (pair[1].folder / "data/raft.copy").stat().st_size > 200_000)
 
 
 @pytest.mark.parametrize("locked, damage, lost", [(True, "half", "raft.db*"), (False, "missing", "raft.db"), (False, "empty", "raft.key*")])
@@ -214,7 +215,7 @@ def test_the_only_manager_returns_from_its_copy_of_the_state(pair, locked, damag
         manager.docker("swarm unlock", input=key[0])
     manager.skep(quoted_in(manager.docker("service ls", fails="raft.copy"))[-1].removeprefix("skep "))
     manager.docker("config inspect", damage)
-    eventually(lambda: manager.skep("--node", worker.name, "info"), within_s=30)
+    eventually(lambda: manager.skep("--node", worker.name, "info"))
     for node, its in zip(pair, before):
         check_unharmed(node, its)
 
