@@ -85,10 +85,12 @@ void Addresses::follow_network(const store::Replaced<model::Network>& change) {
     Pool& pool = pools_[change.after->id];
     pool.free = allocator::host_addresses(*change.after);
     pool.last = change.after->last_address;
+    pool.ended_max = std::clamp<size_t>(pool.free.size() / 8, 3, 32);
   } else if (!change.after) {
     Pool& pool = pools_[change.before->id];
     for (const auto& [service, count] : pool.tasks) due_.insert(Claim(service));
     for (const Claim claim : pool.waiting) due_.insert(claim);
+    for (const auto& [node, tasks] : pool.ended) over_limit_.erase({change.before->id, node});
     pools_.erase(change.before->id);
   }
 }
@@ -114,6 +116,7 @@ bool Addresses::follow_task(const store::View& view, const store::Replaced<Task>
   const Task& task = change.after ? *change.after : *change.before;
   const bool due = waits_for_.contains(Claim(task)) ||
                    (change.after && (needs_addresses(view, task) || returns_addresses(view, task)));
+  follow_ended(change);
   const List none;
   const List& before = change.before ? change.before->addresses : none;
   const List& after = change.after ? change.after->addresses : none;
@@ -129,6 +132,42 @@ bool Addresses::follow_task(const store::View& view, const store::Replaced<Task>
     due_.insert(Claim(task.service));
   }
   return due;
+}
+
+void Addresses::follow_ended(const store::Replaced<Task>& change) {
+  for (const Task* task : {change.before.get(), change.after.get()}) {
+    if (task == nullptr || !task->ended()) continue;
+    for (const NetworkAddress& address : task->addresses) {
+      Pool* pool = pool_of(address.network);
+      if (pool == nullptr) continue;
+      auto& ended = pool->ended[task->node];
+      ended.erase({task->status.applied_at, task->id});
+      if (task == change.after.get() && task->status.holds_addresses)
+        ended.emplace(task->status.applied_at, task->id);
+      over_limit_.erase({address.network, task->node});
+      if (ended.size() > pool->ended_max) over_limit_.emplace(address.network, task->node);
+      if (ended.empty()) pool->ended.erase(task->node);
+    }
+  }
+}
+
+// A worker that never releases the addresses of its ended tasks would use up the subnet. An honest
+// one may just be slow to stop many tasks, so it loses none while the network has others.
+void Addresses::take_back(store::Draft& draft, Turn& turn) {
+  for (const auto& [network, node_id] : over_limit_) {
+    const Pool& pool = *pool_of(network);
+    const store::Row<model::Node> node = pool.free.empty() ? draft.node(node_id) : nullptr;
+    if (!node || node->role != model::NodeRole::worker) continue;
+    const auto& ended = pool.ended.at(node_id);
+    auto oldest = ended.begin();
+    for (size_t left = ended.size(); left > pool.ended_max && turn.deadlines > 0; --left) {
+      Task task = *draft.task((oldest++)->second);
+      task.status.holds_addresses = false;
+      task.addresses.clear();
+      draft.put(std::move(task));
+      --turn.deadlines;
+    }
+  }
 }
 
 void Addresses::follow_holder(const List& before, const List& after) {
@@ -155,6 +194,7 @@ void Addresses::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
     serve(draft, claim);
     return true;
   });
+  take_back(draft, turn);
   for (const model::NetworkId id : std::exchange(moved_, {})) {
     model::Network network = *draft.network(id);
     network.last_address = pool_of(id)->last;

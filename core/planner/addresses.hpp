@@ -52,6 +52,9 @@ class Addresses final : public Module {
     model::Ipv4 last;
     std::set<Claim> waiting;
     std::map<model::ServiceId, size_t> tasks;  // tasks with an address here, per service
+    // The ended tasks that still have an address here, oldest first.
+    std::map<model::NodeId, std::set<std::pair<model::WallTime, model::TaskId>>> ended;
+    size_t ended_max = 0;  // for one worker, once the network is full
   };
 
   void follow_network(const store::Replaced<model::Network>& change);
@@ -59,10 +62,12 @@ class Addresses final : public Module {
   void follow_node(const store::Replaced<model::Node>& change);
   // Returns whether the task must be served.
   bool follow_task(const store::View& view, const store::Replaced<model::Task>& change);
+  void follow_ended(const store::Replaced<model::Task>& change);
   void follow_holder(const List& before, const List& after);
 
   // Returns the networks that have got addresses back.
   std::set<model::NetworkId> reuse_freed(model::WallTime now);
+  void take_back(store::Draft& draft, Turn& turn);
   void serve(store::Draft& draft, Claim claim);
   void serve_service(store::Draft& draft, model::Service service);
   void serve_task(store::Draft& draft, model::Task task);
@@ -76,6 +81,7 @@ class Addresses final : public Module {
 
   std::map<model::NetworkId, Pool> pools_;
   DueSet<Claim> due_;
+  std::set<std::pair<model::NetworkId, model::NodeId>> over_limit_;  // of Pool::ended_max
   std::set<model::NodeId> waiting_nodes_;  // with a guest that has no address
   std::set<model::NodeId> due_nodes_;      // those that are to be served
   std::map<Claim, model::NetworkId> waits_for_;

@@ -87,6 +87,27 @@ void random_step(NetworkWorld& world, std::mt19937& random) {
 
 }  // namespace
 
+TEST_CASE("a worker that keeps the addresses of a large job's tasks does not use up the subnet") {
+  NetworkWorld world(2);
+  REQUIRE(world.set_availability(0, model::NodeAvailability::drain));
+  REQUIRE(world.add_network("net", "10.9.0.0/27"));
+  model::ServiceSpec spec = NetworkWorld::attached("job", 0, {"net"});
+  spec.mode = model::ReplicatedJob{1, 100};
+  const model::ServiceId job = world.create(spec);
+  size_t completed = 0;
+  for (int second = 0; second < 120; ++second) {
+    for (const auto& task : world.tasks(job)) {
+      if (!task->node || task->ended()) continue;
+      world.report_holding(*task, TaskState::complete);
+      ++completed;
+    }
+    world.pass(std::chrono::seconds(1));
+    // None is taken back while the network has room.
+    if (second == 20) CHECK(check_holders(world.store()).begin()->second > 20);
+  }
+  CHECK(completed == 100);
+}
+
 TEST_CASE("a pool of numbers agrees with a plain set, also at both ends of its range") {
   std::mt19937 random(1);
   for (const uint32_t base : {0u, UINT32_MAX - 19}) {
