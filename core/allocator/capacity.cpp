@@ -1,14 +1,21 @@
 // Reads the store's totals and the managers' rows, and no service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/capacity.hpp"
+#include "core/model/codec/spec_weight.hpp"
 
 namespace skep::allocator {
 
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after) {
   store::Totals asked = view.totals();
-  asked.count(before, -1);
-  asked.count(&after, 1);
+  const size_t weight = codec::spec_weight(after);
+  if (before != nullptr) asked.count(before, -static_cast<int>(codec::spec_weight(*before)));
+  asked.count(&after, static_cast<int>(weight));
+  if (asked.shared_mounts > std::max(kSharedMountsMax, view.totals().shared_mounts)) {
+    return fail(ErrorKind::invalid, "with service " + after.name +
+                                        " too many tasks would share local volumes; use fewer "
+                                        "replicas, or the label skep.volumes=pin");
+  }
   if (asked.slots() <= view.totals().slots()) return {};
   uint64_t limit = kSlotsMax;
   std::string why;
@@ -20,6 +27,9 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
           std::to_string(bytes >> 20) + " MiB of memory";
   }
   if (asked.slots() <= limit) return {};
+  if (weight > 1)
+    why += "; each task of this service counts as " + std::to_string(weight) +
+           ", so use fewer or a smaller spec";
   return fail(ErrorKind::invalid, "with service " + after.name + " the cluster would have " +
                                       std::to_string(asked.slots()) + " tasks; the limit is " +
                                       std::to_string(limit) + why);

@@ -15,6 +15,8 @@ namespace skep::allocator {
 inline constexpr uint64_t kSlotsMax = 2'000'000;
 // For a slot's task, five more as its history, and the indexes.
 inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
+// To place a task that shares volumes, the leader may read all of these in one turn.
+inline constexpr uint64_t kSharedMountsMax = 50'000;
 
 // Checks the change of one service; `before` is null for a new one. A change that adds no slots always
 // passes. Errors: invalid, with the limit.

@@ -219,10 +219,15 @@ void Index::follow_task(const store::Replaced<model::Task>& change) {
 }
 
 size_t Index::advance() {
-  const auto gather = [this](const store::Row<model::Task>& task) { tasks_.push_back(task); };
+  size_t weight = 0;
+  const auto gather = [&](const store::Row<model::Task>& task) {
+    tasks_.push_back(task);
+    weight += view_.weight_of(*task);
+  };
   if (!due_services_.empty()) {
     const model::ServiceId id = due_services_.extract(due_services_.begin()).value();
     if (!walks_.contains(id)) refresh(id);
+    weight = view_.weight_max(id);
   } else if (!due_nodes_.empty()) {
     const auto node = due_nodes_.extract(due_nodes_.begin());
     refresh(node.key());
@@ -230,7 +235,7 @@ size_t Index::advance() {
     if (node.mapped()) view_.each_task_of_node(node.key(), gather);
   } else if (unread_) {
     view_.walk_tasks(*std::exchange(unread_, std::nullopt), [&](const auto& task) {
-      if (tasks_.size() == kStepRows) {
+      if (weight >= kStepRows) {
         unread_ = task->id;
         return false;
       }
@@ -247,9 +252,8 @@ size_t Index::advance() {
       due_services_.insert(walks_.extract(walks_.begin()).key());
     }
   }
-  const size_t count = tasks_.size();
   refresh_tasks();
-  return count;
+  return weight;
 }
 
 void Index::refresh_tasks() {

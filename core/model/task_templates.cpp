@@ -72,6 +72,18 @@ bool has_templates(const ContainerSpec& container) {
   return found;
 }
 
+std::vector<std::string_view> templates_of_leader(const ContainerSpec& container) {
+  std::vector<std::string_view> texts = {container.hostname};
+  for (const Mount& mount : container.mounts) {
+    if (mount.is_volume()) texts.push_back(mount.source);
+    if (!mount.volume || !mount.volume->driver) continue;
+    for (const auto& [name, text] : mount.volume->labels) texts.push_back(text);
+    for (const auto& [name, text] : mount.volume->driver->options) texts.push_back(text);
+  }
+  std::erase_if(texts, [](std::string_view text) { return !templates::is_template(text); });
+  return texts;
+}
+
 Result<std::string> expand_hostname(const std::string& hostname, const Value& context) {
   const std::string field = std::string(kContainerField) + "Hostname";
   if (hostname.size() > kHostnameTemplateBytesMax) {

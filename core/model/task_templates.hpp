@@ -23,6 +23,9 @@ templates::Value template_context(const Task& task, const Labels& service_labels
 
 bool has_templates(const ContainerSpec& container);
 
+// Those that the leader may expand for each task: the host name's, and those of volumes.
+std::vector<std::string_view> templates_of_leader(const ContainerSpec& container);
+
 // Expands all templates, within one budget, and validates the result. Errors: invalid, starting
 // with the field's API name.
 Result<ContainerSpec> expand_templates(ContainerSpec container, const templates::Value& context);

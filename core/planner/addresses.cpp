@@ -164,8 +164,8 @@ void Addresses::take_back(store::Draft& draft, Turn& turn) {
       Task task = *draft.task((oldest++)->second);
       task.status.holds_addresses = false;
       task.addresses.clear();
+      turn.deadlines -= std::min(turn.deadlines, draft.weight_of(task));
       draft.put(std::move(task));
-      --turn.deadlines;
     }
   }
 }

@@ -35,10 +35,11 @@ void Deadlines::over(model::TaskId other) {
   }
 }
 
-std::set<model::TaskId> Deadlines::due(model::WallTime now, size_t& allowed) {
+std::set<model::TaskId> Deadlines::due(const store::View& view, model::WallTime now,
+                                       size_t& allowed) {
   std::set<model::TaskId> tasks = std::exchange(due_now_, {});
   for (auto it = by_time_.begin(); it != by_time_.end() && it->first <= now && allowed > 0; ++it) {
-    --allowed;
+    allowed -= std::min(allowed, view.weight_of(it->second));
     tasks.insert(it->second);
   }
   return tasks;

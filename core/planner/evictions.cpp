@@ -187,17 +187,17 @@ void Evictions::watch(const Task& task, model::WallTime deadline) {
 
 void Evictions::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   of_changed_services_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite);
+    budget.charge(store::kReadsPerWrite * draft.weight_of(id));
     due_.insert(id);
     return true;
   });
   inherited_.work_off(draft, turn, [&](model::NodeId id, store::Budget& budget) {
-    const size_t before = due_.size();
     if (const store::Row<model::Node> node = draft.node(id)) follow_node(draft, {nullptr, node});
-    budget.charge(2 * (due_.size() - before));
+    draft.each_task_of_node(id,
+                            [&](const auto& task) { budget.charge(2 * draft.weight_of(*task)); });
     return true;
   });
-  due_.merge(deadlines_.due(now, turn.deadlines));
+  due_.merge(deadlines_.due(draft, now, turn.deadlines));
   for (const model::TaskId id : std::exchange(due_, {})) {
     deadlines_.erase(id);
     if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);

@@ -207,6 +207,7 @@ bool Placement::place(store::Draft& draft, const model::SpecKey& key, model::Wal
   const std::set<model::NodeId> freed = std::exchange(group.freed, {});
   if (!freed.empty() && scheduler::may_fit(draft, indexes_.loads, key, freed)) group.retry = true;
 
+  budget.set_weight(draft.weight(key));
   const store::TasksBySlot batch = group.take_batch(budget.writes_left());
   if (!batch.empty()) {
     scheduler::Placed placed =

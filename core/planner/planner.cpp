@@ -70,6 +70,7 @@ bool Planner::load(const store::View& view) {
         cursor = row->id;
         return false;
       }
+      if constexpr (requires { view.weight_of(*row); }) reads += view.weight_of(*row) - 1;
       for (const auto& module : modules_) ((*module).*load_row)(view, row);
       return true;
     });

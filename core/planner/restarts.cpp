@@ -69,7 +69,7 @@ void Restarts::follow_task(const store::Replaced<Task>& change) {
 void Restarts::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   release_due(draft, now, turn);
   inherited_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite);
+    budget.charge(store::kReadsPerWrite * draft.weight_of(id));
     stopped_.insert(id);
     return true;
   });
@@ -79,7 +79,7 @@ void Restarts::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
 }
 
 void Restarts::release_due(store::Draft& draft, model::WallTime now, Turn& turn) {
-  for (const model::TaskId id : waiting_.due(now, turn.deadlines)) {
+  for (const model::TaskId id : waiting_.due(draft, now, turn.deadlines)) {
     const store::Row<Task> task = draft.task(id);
     if (task && task->ended() && task->start_at > now) continue;
     waiting_.erase(id);

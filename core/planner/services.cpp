@@ -56,6 +56,7 @@ void Services::follow_service(const store::View& view,
 
 void Services::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
+    budget.set_weight(draft.weight_max(id));
     if (!reconcilers_[id].advance(draft, id, now, ids_, budget)) return false;
     const store::Row<model::Service> service = draft.service(id);
     if (!service || !service->job) reconcilers_.erase(id);

@@ -51,7 +51,7 @@ class DueSet {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {
       store::Budget budget(draft, std::min(share, allowance));
       if (allowance == 0 || !check(key, budget)) defer(key);
-      allowance -= std::min(allowance, budget.used() + 1);
+      allowance -= std::min(allowance, budget.cost() + 1);
     };
     size_t waiting = fresh_.size();
     for (const Key& key : std::exchange(fresh_, {}))

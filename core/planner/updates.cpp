@@ -117,6 +117,7 @@ void Updates::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
   });
   turn.backlog += kept;
   due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
+    budget.set_weight(draft.weight_max(id));
     return advance(draft, id, now, budget);
   });
 }

@@ -136,12 +136,12 @@ void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
   if (!next_claim_) return;
   store::Budget budget(draft, turn.backlog);
   turn.unfinished |= !drop_unused(draft, budget);
-  turn.backlog = budget.left();
+  turn.backlog -= std::min(turn.backlog, budget.cost());
 }
 
 bool VolumeClaims::drop_unused(store::Draft& draft, store::Budget& budget) {
   draft.walk(*std::exchange(next_claim_, std::nullopt), [&](const store::Row<VolumeClaim>& claim) {
-    if (budget.spent()) {
+    if (budget.overrun()) {
       next_claim_ = claim->id;
       return false;
     }

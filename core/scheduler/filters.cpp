@@ -30,6 +30,11 @@ bool has_few_enough_tasks(const Demand&, const Offer& offer) {
   return offer.load.active_tasks < kTasksPerNodeMax;
 }
 
+// Heavy tasks have a limit of their own, so that they keep no usual task off a node.
+bool has_little_enough_weight(const Demand& demand, const Offer& offer) {
+  return demand.weight == 1 || offer.load.extra_weight < kTasksPerNodeMax;
+}
+
 bool has_resources(const Demand& demand, const Offer& offer) {
   const model::Resources& total = description_of(offer).resources;
   const auto fits = [](int64_t wanted, int64_t left) { return wanted <= 0 || wanted <= left; };
@@ -169,6 +174,7 @@ constexpr Filter kFilters[] = {
     {&has_encryption, "an encrypted network needs WireGuard on {}"},
     {&can_have_volumes, "a volume can't be used on {}"},
     {&has_few_enough_tasks, "the limit of 10000 tasks is reached on {}"},
+    {&has_little_enough_weight, "too many tasks with large specs on {}"},
 };
 
 }  // namespace
@@ -181,6 +187,7 @@ bool takes_tasks(const model::Node& node) {
 Demand demand_of(const store::View& view, const model::ServiceSpec& spec,
                  const model::SpecKey& key) {
   Demand demand{&spec, key};
+  demand.weight = view.weight(key);
   const store::Row<model::Service> service = view.service(key.service);
   demand.publishes =
       (service && !service->ports.empty()) ||

@@ -41,6 +41,7 @@ struct Demand {
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
   std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
   VolumeFit volumes{};                // of the one task that is being placed; likewise
+  size_t weight = 1;
 };
 
 // `spec` is the row `key` of `view`, and must outlive the result.

@@ -29,6 +29,7 @@ inline constexpr model::Nanoseconds kFailureWindow = std::chrono::minutes(5);
 struct NodeLoad {
   store::Row<model::Node> node;
   size_t active_tasks = 0;
+  size_t extra_weight = 0;  // of the active tasks, beyond 1 each
   int64_t reserved_nano_cpus = 0;
   int64_t reserved_memory_bytes = 0;
   model::GenericClaims reserved_generic;

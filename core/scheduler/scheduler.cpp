@@ -115,7 +115,7 @@ class GroupPass {
     VolumeChooser chooser(draft_, now_);
     size_t tried = 0;
     for (store::Row<Task>& task : by_urgency(draft_, tasks)) {
-      if (tried++ > 0 && budget_.spent()) {
+      if (tried++ > 0 && budget_.overrun()) {
         placed_.skipped.emplace(task->slot, task->id);
         continue;
       }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "core/model/codec/spec_weight.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::store {
@@ -26,6 +27,7 @@ void Draft::put(model::Cluster row) {
 }
 
 void Draft::put_spec(const model::SpecKey& key, model::ServiceSpec spec) {
+  weights_[key] = codec::spec_weight(spec);
   specs_[key] = std::make_shared<model::ServiceSpec>(std::move(spec));
 }
 
@@ -39,11 +41,13 @@ void Draft::index(const Row<model::Node>& before, const Row<model::Node>& after)
 }
 
 void Draft::index(const Row<model::Service>& before, const Row<model::Service>& after) {
-  if (before) totals_.count(spec_of(*before).get(), -1);
-  if (after) totals_.count(spec_of(*after).get(), 1);
+  writes_ += weight_of(after ? *after : *before) - 1;
+  if (before) totals_.count(spec_of(*before).get(), -static_cast<int>(weight_of(*before)));
+  if (after) totals_.count(spec_of(*after).get(), static_cast<int>(weight_of(*after)));
 }
 
 void Draft::index(const Row<model::Task>& before, const Row<model::Task>& after) {
+  writes_ += weight_of(after ? *after : *before) - 1;
   if (before) {
     if (!after || after->slot != before->slot)
       tasks_by_service_[before->service].erase({before->slot, before->id});
@@ -124,7 +128,21 @@ Row<model::Cluster> Draft::cluster() const {
   return nullptr;
 }
 
+size_t Draft::weight(const model::SpecKey& key) const {
+  const auto it = weights_.find(key);
+  return it == weights_.end() ? base_.weight(key) : it->second;
+}
+
+size_t Draft::weight_max(model::ServiceId id) const {
+  size_t most = base_.weight_max(id);
+  for (auto it = weights_.lower_bound({id, 0}); it != weights_.end() && it->first.service == id;
+       ++it)
+    most = std::max(most, it->second);
+  return most;
+}
+
 Row<model::ServiceSpec> Draft::spec(const model::SpecKey& key) const {
+  visits_ += weight(key);
   const auto it = specs_.find(key);
   return it == specs_.end() ? base_.spec(key) : it->second;
 }
@@ -168,6 +186,7 @@ std::optional<model::Slot> Draft::next_slot(model::ServiceId id,
 
 void Draft::each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const {
   base_.each_task_of_service(id, [&](const Row<model::Task>& row) {
+    ++visits_;
     if (!touched(row->id)) visit(row);
   });
   const auto it = tasks_by_service_.find(id);
@@ -193,6 +212,7 @@ void Draft::each_task_of_slot(model::ServiceId id, model::Slot slot,
 
 void Draft::each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const {
   base_.each_task_of_node(id, [&](const Row<model::Task>& row) {
+    ++visits_;
     if (!touched(row->id)) visit(row);
   });
   const std::vector keys(tasks_by_node_.lower_bound({id, {}}),

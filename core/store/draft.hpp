@@ -54,8 +54,10 @@ class Draft final : public View, private DraftOfNouns {
 
   // The same, but they stay in the journal.
   const std::vector<RowChange>& journal() const { return journal_; }
-  // How often a row was put or erased in all.
+  // How often a row was put or erased in all. Tasks and services count by their weight.
   size_t writes() const { return writes_; }
+  // How many specs were read, by weight, and how many tasks in scans of a service or a node.
+  size_t visits() const { return visits_; }
   bool empty() const;
   // The difference from the base. Every prefix is a valid state, unless it separates a spec from
   // the service that follows it.
@@ -74,6 +76,8 @@ class Draft final : public View, private DraftOfNouns {
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
   Row<AnsweredRequest> answered(model::RequestId id) const override;
   std::set<model::IdBits> tagged_ids(Kind kind, std::string_view tag) const override;
+  size_t weight(const model::SpecKey& key) const override;
+  size_t weight_max(model::ServiceId id) const override;
   Totals totals() const override { return totals_; }
   std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const override;
   std::optional<model::Slot> next_slot(model::ServiceId id,
@@ -109,11 +113,13 @@ class Draft final : public View, private DraftOfNouns {
   Totals totals_;
   std::map<TagKey, bool> tags_;  // of the rows changed here; false: it has lost that tag
   std::map<model::SpecKey, Row<model::ServiceSpec>> specs_;
+  std::map<model::SpecKey, size_t> weights_;  // the same keys
   // The draft's own tasks, excluding erased ones.
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::set<std::pair<model::NodeId, model::TaskId>> tasks_by_node_;
   std::vector<RowChange> journal_;
   size_t writes_ = 0;
+  mutable size_t visits_ = 0;
   std::vector<Answer> answers_;
   std::map<model::RequestId, Row<AnsweredRequest>> answered_;  // the same
   size_t journal_answered_ = 0;  // journal prefix covered by the last answer

@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <tuple>
 
+#include "core/model/codec/spec_weight.hpp"
 #include "core/model/result.hpp"
+#include "core/model/shared_volumes.hpp"
 #include "core/store/clock_step.hpp"
 
 namespace skep::store {
@@ -33,6 +35,7 @@ std::string lower_case(std::string_view text) {
 void Totals::count(const model::ServiceSpec* spec, int by) {
   if (spec == nullptr) return;
   const auto times = static_cast<uint64_t>(by);
+  const uint64_t before = replicas;
   if (const auto* service = std::get_if<model::Replicated>(&spec->mode)) {
     replicas += times * service->replicas;
   } else if (const auto* job = std::get_if<model::ReplicatedJob>(&spec->mode)) {
@@ -40,6 +43,8 @@ void Totals::count(const model::ServiceSpec* spec, int by) {
   } else {
     global_services += times;
   }
+  if (model::shares_volumes(*spec))
+    shared_mounts += (replicas - before) * model::shareable_volumes(*spec).size();
 }
 
 Applied Store::apply(uint64_t index, const Transaction& transaction) {
@@ -73,6 +78,7 @@ void Store::put(const Upsert<T>& change, Applied& out) {
 
 void Store::put(const SpecRow& change, Applied&) {
   specs_.at(change.key) = change.spec;
+  weigh(change.key, *change.spec);
   touched_specs_.insert(change.key);
 }
 
@@ -124,6 +130,7 @@ std::shared_ptr<const View> Store::snapshot() const {
   const auto copy = std::make_shared<Store>();
   each_noun([&]<class T>() { copy->stored<T>() = this->stored<T>(); });
   copy->specs_ = specs_;
+  copy->weights_ = weights_;
   copy->tags_ = tags_;
   copy->totals_ = totals_;
   copy->tasks_by_service_ = tasks_by_service_;
@@ -135,6 +142,7 @@ void Store::load(uint64_t index_loaded, State state) {
   *this = Store();
   applied_index_ = index_loaded;
   specs_ = std::move(state.specs);
+  specs_.each([this](const model::SpecKey& key, const auto& spec) { weigh(key, *spec); });
   each_noun([&]<class T>() {
     store::StoredRows<T>& rows = this->stored<T>();
     rows.table = std::move(state.rows<T>());
@@ -177,12 +185,12 @@ void Store::index(const Row<model::Node>&, const Row<model::Node>&) {
 
 void Store::index(const Row<model::Service>& before, const Row<model::Service>& after) {
   if (after) {
-    totals_.count(spec_of(*after).get(), 1);
+    totals_.count(spec_of(*after).get(), static_cast<int>(weight_of(*after)));
     refer({after->id, after->spec_version}, 1);
     if (after->previous_spec_version != 0) refer({after->id, after->previous_spec_version}, 1);
   }
   if (before) {
-    totals_.count(spec_of(*before).get(), -1);
+    totals_.count(spec_of(*before).get(), -static_cast<int>(weight_of(*before)));
     refer({before->id, before->spec_version}, -1);
     if (before->previous_spec_version != 0) refer({before->id, before->previous_spec_version}, -1);
   }
@@ -231,9 +239,29 @@ void Store::refer(const model::SpecKey& key, int64_t by) {
   }
 }
 
+void Store::weigh(const model::SpecKey& key, const model::ServiceSpec& spec) {
+  if (const size_t found = codec::spec_weight(spec); found > 1) weights_.at(key) = found;
+}
+
+size_t Store::weight(const model::SpecKey& key) const {
+  const size_t* found = weights_.find(key);
+  return found == nullptr ? 1 : *found;
+}
+
+size_t Store::weight_max(model::ServiceId id) const {
+  size_t most = 1;
+  weights_.walk({id, 0}, [&](const model::SpecKey& key, size_t one) {
+    if (key.service == id) most = std::max(most, one);
+    return key.service == id;
+  });
+  return most;
+}
+
 void Store::drop_unreferenced_specs() {
   for (const model::SpecKey& key : touched_specs_) {
-    if (spec_references_.count(key) == 0) specs_.erase(key);
+    if (spec_references_.count(key) != 0) continue;
+    specs_.erase(key);
+    weights_.erase(key);
   }
   touched_specs_.clear();
 }

@@ -55,6 +55,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   Row<model::ServiceSpec> spec(const model::SpecKey& key) const override;
   Row<AnsweredRequest> answered(model::RequestId id) const override;
   std::set<model::IdBits> tagged_ids(Kind kind, std::string_view tag) const override;
+  size_t weight(const model::SpecKey& key) const override;
+  size_t weight_max(model::ServiceId id) const override;
   Totals totals() const override { return totals_; }
   std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const override;
   std::optional<model::Slot> next_slot(model::ServiceId id,
@@ -97,11 +99,13 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   void erase(IdOf<T> id, Applied& out);
   void remember(const Transaction& transaction);
   void refer(const model::SpecKey& key, int64_t by);
+  void weigh(const model::SpecKey& key, const model::ServiceSpec& spec);
   void drop_unreferenced_specs();
 
   uint64_t applied_index_ = 0;
   model::WallTime time_;
   Table<model::SpecKey, Row<model::ServiceSpec>> specs_;
+  Table<model::SpecKey, size_t> weights_;  // of the specs that weigh more than 1
   Table<uint64_t, Row<AnsweredRequest>> answered_;
 
   // Derived from the rows. What a View needs is in tables, which a

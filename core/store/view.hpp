@@ -34,13 +34,14 @@ using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 // ASCII lower case: names are DNS labels.
 std::string lower_case(std::string_view text);
 
-// The size of a cluster.
+// The size of a cluster. Each slot counts by its weight.
 struct Totals {
   uint64_t nodes = 0;
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
   uint64_t global_services = 0;  // jobs among them
+  uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
 
-  // Adds a service, or with `by` -1 takes it away. Ignores null.
+  // Adds a service of the weight `by`, or takes it away if that is negative. Ignores null.
   void count(const model::ServiceSpec* spec, int by);
   // How many slots the services can have together.
   uint64_t slots() const { return replicas + global_services * nodes; }
@@ -120,6 +121,10 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   virtual Row<model::ServiceSpec> spec(const model::SpecKey& key) const = 0;
   // All versions that the service or any of its tasks refers to. A draft may list more.
   virtual std::vector<Row<model::ServiceSpec>> specs_of(model::ServiceId id) const = 0;
+  // What a task of this spec costs, as a number of usual tasks (core/model/codec/spec_weight.hpp).
+  virtual size_t weight(const model::SpecKey& key) const = 0;
+  // The highest weight among specs_of().
+  virtual size_t weight_max(model::ServiceId id) const = 0;
   // The recorded answer to a client request, if there is one and it has not expired.
   virtual Row<AnsweredRequest> answered(model::RequestId id) const = 0;
   // The nodes whose spec name or hostname is `name`, in id order. Node names need not be unique.
@@ -176,6 +181,12 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // The spec that a task was created from.
   Row<model::ServiceSpec> spec_of(const model::Task& t) const {
     return spec({t.service, t.spec_version});
+  }
+  size_t weight_of(const model::Service& s) const { return weight({s.id, s.spec_version}); }
+  size_t weight_of(const model::Task& t) const { return weight({t.service, t.spec_version}); }
+  size_t weight_of(model::TaskId id) const {
+    const Row<model::Task> row = task(id);
+    return row ? weight_of(*row) : 1;
   }
 
  protected:

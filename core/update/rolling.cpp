@@ -132,7 +132,7 @@ bool Updater::Pass::swap_slots() {
     if (obstacle == SwapObstacle::parallelism) slots_.queued.insert(slot);
     if (obstacle == SwapObstacle::room) slots_.roomless.insert(slot);
     budget_.charge(obstacle == SwapObstacle::room ? kReadsForRoom : 1);
-    if (slots_.to_swap.erase(slot) != 0 && budget_.spent()) break;
+    if (slots_.to_swap.erase(slot) != 0 && budget_.overrun()) break;
   }
   return slots_.to_swap.empty();
 }

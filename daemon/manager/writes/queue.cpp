@@ -50,16 +50,20 @@ constexpr size_t kUnchangedWeight = 8;
 constexpr size_t kReadsPerWeight = 2;
 
 // About how many tasks' changes cost as much as this one with its consequences.
-size_t weight_of(const store::RowChange& change, const store::Store& store) {
+size_t weight_of(const store::RowChange& change, const store::View& store) {
   constexpr size_t kOtherRow = 4;
-  if (std::holds_alternative<store::Replaced<model::Task>>(change)) return 1;
+  if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change))
+    return store.weight_of(task->after ? *task->after : *task->before);
+  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change))
+    return kOtherRow * store.weight_of(service->after ? *service->after : *service->before);
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
   if (node == nullptr) return kOtherRow;
   // It may get a task of each global service, and each of its tasks may be stopped and replaced.
   size_t weight = kOtherRow + store.totals().global_services;
   if (!node->before) return weight;
-  store.each_task_of_node(node->before->id,
-                          [&](const auto& task) { weight += task->ended() ? 0 : 2; });
+  store.each_task_of_node(node->before->id, [&](const auto& task) {
+    weight += task->ended() ? 0 : 2 * store.weight_of(*task);
+  });
   return weight;
 }
 
@@ -327,10 +331,12 @@ std::vector<Queue::Waiting> Queue::run_batch(store::Draft& draft) {
       continue;
     }
     size_t seen = draft.journal().size();
+    const size_t visits = draft.visits();
     waiting.verdict = waiting.request(draft);
+    waiting.reads = std::max(waiting.reads, (draft.visits() - visits) / store::kVisitsPerRead);
     if (waiting.verdict && waiting.id) draft.answer(waiting.id, *waiting.verdict);
     size_t own = seen == draft.journal().size() ? kUnchangedWeight : kAnswerWeight;
-    for (; seen < draft.journal().size(); ++seen) own += weight_of(draft.journal()[seen], store_);
+    for (; seen < draft.journal().size(); ++seen) own += weight_of(draft.journal()[seen], draft);
     weight += std::max(own, waiting.reads / kReadsPerWeight);
     batch.push_back(std::move(waiting));
   }

@@ -1,6 +1,7 @@
 // Tests waits that become due at a time or when another task ends.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/deadlines.hpp"
+#include "core/store/store.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -18,7 +19,7 @@ model::TaskId id(uint64_t number) {
 
 static std::set<model::TaskId> all_due(planner::Deadlines& deadlines, model::WallTime now) {
   size_t allowed = SIZE_MAX;
-  return deadlines.due(now, allowed);
+  return deadlines.due(store::Store(), now, allowed);
 }
 
 TEST_CASE("a wait becomes due at its time and stays until erased") {

@@ -1,0 +1,32 @@
+// Each term is rounded down by itself, so that a spec with a little of everything weighs 1.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/model/codec/spec_weight.hpp"
+
+#include "core/model/codec/codec.hpp"
+#include "core/model/codec/service.pb.h"
+#include "core/model/task_templates.hpp"
+
+namespace skep::codec {
+
+size_t spec_weight(const model::ServiceSpec& spec) {
+  constexpr size_t kBytesPerWeight = 4096;
+  proto::ServiceSpec message;
+  encode(spec, &message);
+  const size_t of_size = message.ByteSizeLong() / kBytesPerWeight;
+  const model::TaskSpec& task = spec.task;
+  const model::ContainerSpec& container = task.container;
+  size_t weight = 1 + of_size + container.mounts.size() / 4 + task.networks.size() / 3 +
+                  (container.configs.size() + container.secrets.size()) / 16;
+  for (const model::NetworkAttachment& network : task.networks)
+    weight += network.aliases.size() / 16;
+  if (spec.endpoint) weight += spec.endpoint->ports.size() / 64 + task.host_ports.size() / 16;
+  if (task.placement) weight += task.placement->constraints.size() / 8;
+  // Each expansion parses its text and copies the labels. A loop can use all its steps.
+  for (const std::string_view text : model::templates_of_leader(container)) {
+    const size_t of_loop = text.find("range") == text.npos ? 0 : 32;
+    weight += 2 + text.size() / 16 + of_loop + of_size + spec.labels.size() / 8;
+  }
+  return weight;
+}
+
+}  // namespace skep::codec
