@@ -61,8 +61,9 @@ std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec
 // The service's name and aliases on a network; none if the spec doesn't have that network.
 std::vector<std::string> names_on(const model::ServiceSpec& spec, Topic network) {
   std::vector<std::string> names;
+  const std::string target = network.str();
   for (const model::NetworkAttachment& attachment : spec.task.networks) {
-    if (Topic::parse(attachment.target) != network) continue;
+    if (attachment.target != target) continue;
     names.push_back(spec.name);
     names.insert(names.end(), attachment.aliases.begin(), attachment.aliases.end());
   }
@@ -71,10 +72,10 @@ std::vector<std::string> names_on(const model::ServiceSpec& spec, Topic network)
 
 std::vector<std::string> former_names(const model::ServiceSpec& own,
                                       const model::ServiceSpec& present, Topic network) {
-  if (own.task.networks == present.task.networks) return {};
-  const std::vector<std::string> kept = names_on(present, network);
+  std::vector<std::string> kept = names_on(present, network);
+  std::ranges::sort(kept);
   std::vector<std::string> names = names_on(own, network);
-  std::erase_if(names, [&](const auto& name) { return std::ranges::count(kept, name) > 0; });
+  std::erase_if(names, [&](const auto& name) { return std::ranges::binary_search(kept, name); });
   return names;
 }
 
@@ -419,10 +420,12 @@ Index::Entries Index::entries_of(const model::Task& task) const {
                      task.wanted() && !task.status.health_checked;
     return std::get<TaskEntry>(entries[topic] = std::move(entry));
   };
+  const std::string hostname = task.addresses.empty() ? "" : hostname_of(task, *own, *host);
+  const bool networks_differ = own != present && own->task.networks != present->task.networks;
   for (const model::NetworkAddress& one : task.addresses) {
     TaskEntry& entry = add(one.network, one.address.address, /*reachable=*/true);
-    entry.hostname = hostname_of(task, *own, *host);
-    entry.former_names = former_names(*own, *present, one.network);
+    entry.hostname = hostname;
+    if (networks_differ) entry.former_names = former_names(*own, *present, one.network);
   }
   if (!service || !task.status.local_address) return entries;
   auto ports = own_ports(*own, *present);

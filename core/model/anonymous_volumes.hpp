@@ -29,8 +29,9 @@ std::string anonymous_volume_prefix(const Task& task);
 // The name of the kept volume at the path `target`. Volumes have these names: never change this.
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target);
 
-// Whether `name` can be a kept volume of this task, which has `spec`. It can't if the spec mounts
-// something else at that volume's path.
-bool is_anonymous_volume_of(const Task& task, const ServiceSpec& spec, std::string_view name);
+// Those of `names` that can be kept volumes of this task, which has `spec`. One can't if the spec
+// mounts something else at that volume's path.
+std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
+                                                 std::vector<std::string> names);
 
 }  // namespace skep::model

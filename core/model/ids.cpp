@@ -7,7 +7,7 @@ namespace {
 
 __extension__ using uint128 = unsigned __int128;
 
-uint128 join(IdBits bits) {
+uint128 as_number(IdBits bits) {
   return (static_cast<uint128>(bits.high) << 64) | bits.low;
 }
 
@@ -24,7 +24,7 @@ std::string id_text(IdBits bits) {
   // Dividing 128 bits is slow, so it is done once for twelve digits, which fit 64 bits.
   constexpr uint64_t kTwelveDigits = 4'738'381'338'321'616'896;
   size_t end = kIdLength;
-  for (uint128 rest = join(bits); rest != 0; rest /= kTwelveDigits, end -= 12) {
+  for (uint128 rest = as_number(bits); rest != 0; rest /= kTwelveDigits, end -= 12) {
     size_t at = end;
     for (auto group = static_cast<uint64_t>(rest % kTwelveDigits); group != 0; group /= 36) {
       text[--at] = "0123456789abcdefghijklmnopqrstuvwxyz"[group % 36];

@@ -145,16 +145,20 @@ std::string anonymous_volume_name(const std::string& prefix, const std::string& 
   return prefix + shown + hash;
 }
 
-bool is_anonymous_volume_of(const Task& task, const ServiceSpec& spec, std::string_view name) {
-  if (!keeps_anonymous_volumes(spec.labels)) return false;
+std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
+                                                 std::vector<std::string> names) {
+  if (!keeps_anonymous_volumes(spec.labels)) return {};
   const std::string prefix = anonymous_volume_prefix(task);
-  const auto replaces_it = [&](const Mount& mount) {
-    const bool is_anonymous = mount.type == MountType::volume && mount.source.empty();
-    return !is_anonymous && anonymous_volume_name(prefix, mount.target) == name;
-  };
   // The dots keep out the volumes of a service whose own name begins with this prefix.
-  return name.starts_with(prefix + "-") && name.find('.', prefix.size()) == name.npos &&
-         std::ranges::none_of(spec.task.container.mounts, replaces_it);
+  std::erase_if(names, [&](const std::string& name) {
+    return !name.starts_with(prefix + "-") || name.find('.', prefix.size()) != name.npos;
+  });
+  for (const Mount& mount : spec.task.container.mounts) {
+    const bool is_anonymous = mount.type == MountType::volume && mount.source.empty();
+    if (!is_anonymous && !names.empty())
+      std::erase(names, anonymous_volume_name(prefix, mount.target));
+  }
+  return names;
 }
 
 VolumeClaimId claim_id(const Task& task, std::string_view volume) {

@@ -94,10 +94,12 @@ Result<std::string> expand_hostname(const std::string& hostname, const Value& co
       .map_error([&](const Error& error) { return error.within(field); });
 }
 
-Result<ContainerSpec> expand_templates(ContainerSpec container, const Value& context) {
+namespace {
+
+Result<ContainerSpec> expand_within(ContainerSpec container, const Value& context,
+                                    templates::Budget& budget) {
   SKEP_TRY_ASSIGN(container.hostname, expand_hostname(container.hostname, context));
   const templates::Functions functions = templates::spec_functions();
-  templates::Budget budget = kContainerBudget;
   Status all;
   each_template_text(container, [&](const std::string& field, std::string& text, size_t from) {
     if (!all || !templates::is_template(text)) return;
@@ -114,13 +116,25 @@ Result<ContainerSpec> expand_templates(ContainerSpec container, const Value& con
   return container;
 }
 
-Status try_templates(const ServiceSpec& spec) {
+}  // namespace
+
+Result<ContainerSpec> expand_templates(ContainerSpec container, const Value& context) {
+  templates::Budget budget = kContainerBudget;
+  return expand_within(std::move(container), context, budget);
+}
+
+Status try_templates(const ServiceSpec& spec, size_t* steps) {
   const IdBits some{1, 1};
   Task task{.id = {some}, .service = {some}, .service_name = spec.name, .node = {some}};
   if (spec.name.empty()) task.service_name = "service";
   const auto on_node = [&](const char* hostname) {
     const NodeDescription node{.hostname = hostname, .platform = {"x86_64", "linux"}};
-    return expand_templates(spec.task.container, context_of(task, "1", spec.labels, node));
+    templates::Budget left = kContainerBudget;
+    auto made = expand_within(spec.task.container, context_of(task, "1", spec.labels, node), left);
+    if (steps != nullptr)
+      *steps += kContainerBudget.steps - left.steps +
+                (kContainerBudget.output_bytes - left.output_bytes) / 16;
+    return made;
   };
   // A template may need a long name to cut from, or a short one to stay within a limit.
   const Result<ContainerSpec> tried = on_node("node-with-a-long-name");

@@ -36,6 +36,7 @@ Result<std::string> expand_hostname(const std::string& hostname, const templates
 
 // Expands the container for a made-up task and node. A mistake in a branch that only real ones take
 // is not found here; it rejects their tasks. Errors: as expand_templates().
-Status try_templates(const ServiceSpec& spec);
+// Adds what it has cost to `steps`.
+Status try_templates(const ServiceSpec& spec, size_t* steps = nullptr);
 
 }  // namespace skep::model

@@ -30,6 +30,7 @@
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -292,12 +293,20 @@ Status validate_scheduling_cost(const TaskSpec& task) {
   const auto is_templated = [](const Mount& mount) {
     return mount.type != MountType::bind && templates::is_template(mount.source);
   };
+  size_t path_bytes = 0;
+  for (const Mount& mount : task.container.mounts)
+    path_bytes = std::max({path_bytes, mount.source.size(), mount.target.size()});
   const std::tuple<const char*, size_t, size_t> lists[] = {
       {"placement constraints", placement.constraints.size(), 256},
       {"placement preferences", placement.spread_over.size(), 16},
       {"platforms", placement.platforms.size(), 256},
       {"volumes that a template names", std::ranges::count_if(task.container.mounts, is_templated),
-       16}};
+       16},
+      {"templates in the names, labels and options of volumes",
+       templates_of_leader(task.container).size(), 128},
+      {"bytes in a mount's source or target", path_bytes, 4096},
+      {"bytes of placement constraints", join(placement.constraints, "").size(), 32768},
+      {"bytes of placement preferences", join(placement.spread_over, "").size(), 4096}};
   for (const auto& [noun, count, most] : lists) {
     if (count > most)
       return refuse("TaskTemplate",
@@ -466,6 +475,8 @@ Status validate_plain_task(const TaskSpec& task) {
 Status validate_service_spec(const ServiceSpec& spec) {
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
+  if (stack_name(spec.labels).size() > 255)  // it is sent to the nodes once for each network
+    return refuse("Labels", "a stack's name must be at most 255 bytes");
   SKEP_TRY(progress_deadline(spec.labels));
   SKEP_TRY(drain_time(spec.labels));
   SKEP_TRY(node_loss_grace(spec.labels));

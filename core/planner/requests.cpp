@@ -143,6 +143,12 @@ void copy_host_ports(model::ServiceSpec& spec) {
     spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
 }
 
+std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
+  std::set<std::string> names;
+  for (const model::Dependency& one : model::dependencies_of(spec)) names.insert(one.service);
+  return names;
+}
+
 // Holds back a new version. The planner ends the wait in the same decision if it is needless.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
@@ -155,11 +161,9 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   if (reported.empty() || !task.status.anonymous_volumes.empty())
     return task.status.anonymous_volumes;
   reported.resize(std::min(reported.size(), model::kMountsMax));
-  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
-  std::erase_if(reported, [&](const std::string& name) {
-    return !model::validate_volume_name(name) || !model::is_anonymous_volume_of(task, *spec, name);
-  });
-  return reported;
+  std::erase_if(reported,
+                [](const std::string& name) { return !model::validate_volume_name(name); });
+  return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
 
 // A node that never releases the addresses of its failed tasks would use up the subnet. So beside
@@ -290,7 +294,8 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   SKEP_TRY(spec_is_readable(draft, spec));
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
-  SKEP_TRY(update::check_dependencies(draft, spec));
+  if (dependency_names(spec) != dependency_names(*present))
+    SKEP_TRY(update::check_dependencies(draft, spec));
   SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
   model::Service updated = *service;

@@ -8,6 +8,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/task_templates.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
@@ -119,15 +120,20 @@ class StackSwitch {
   // that fail are tried again while any succeeds.
   Status put_services() {
     constexpr size_t kRetriesMax = 256;  // each validates a spec on the leader's event loop
+    constexpr size_t kStepsMax = 100'000;
     size_t retries = 0;
     std::vector<model::ServiceSpec> left = change_.services;
     for (;;) {
       Status first;
       const size_t done = std::erase_if(left, [&](const model::ServiceSpec& spec) {
+        if (template_steps_ > kStepsMax) return false;
         const Status put = put_service(spec);
         if (!put && first) first = fail(put.error().within("service " + spec.name));
         return put.has_value();
       });
+      if (template_steps_ > kStepsMax)
+        return fail(ErrorKind::too_large,
+                    "this stack's templates take too many steps together; split the stack");
       if (first || done == 0) return first;
       retries += left.size();
       if (retries > kRetriesMax)
@@ -137,6 +143,8 @@ class StackSwitch {
   }
 
   Status put_service(model::ServiceSpec spec) {
+    if (model::has_templates(spec.task.container))  // its error is reported below, with the others
+      std::ignore = model::try_templates(spec, &template_steps_);
     SKEP_TRY(find_files<model::Config>(spec));
     SKEP_TRY(find_files<model::Secret>(spec));
     if (const store::Row<model::Service> service = own(spec.name)) {
@@ -222,6 +230,7 @@ class StackSwitch {
   const model::StackChange& change_;
   model::IdSource& ids_;
   const Stack before_;
+  size_t template_steps_ = 0;
 };
 
 }  // namespace

@@ -137,14 +137,12 @@ void constrain_by_ports(const store::View& view, Demand& demand) {
   for (const model::PortConfig& port : demand.spec->task.host_ports) {
     if (port.address && port.address.bits >> 24 != 127) addresses.insert(port.address.str());
   }
-  for (const std::string& address : addresses) {
-    const std::vector<model::Constraint> there = {{"node.ip", true, address}};
-    view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
-      if (!model::matches_all(there, *node)) return true;
-      demand.constraints.push_back(there.front());
-      return false;
-    });
-  }
+  if (addresses.empty()) return;
+  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
+    const std::string host = node->status.address.substr(0, node->status.address.find(':'));
+    if (addresses.erase(host) != 0) demand.constraints.push_back({"node.ip", true, host});
+    return !addresses.empty();
+  });
 }
 
 // A node that reports no level is taken to be at the lowest.

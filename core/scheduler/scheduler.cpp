@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
+#include "core/model/printable.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
@@ -74,13 +75,13 @@ bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
 // It may be the same database under its former name, and still be saving.
 store::Row<Task> removed_sharer(const store::View& view, const Task& task, model::NodeId node) {
   store::Row<Task> found;
-  for (const std::string& volume : model::shareable_volumes(*view.spec_of(task))) {
-    view.each_task_of_node(node, [&](const store::Row<Task>& other) {
-      if (!other->ended() && !view.service(other->service) &&
-          store::mounts_volume(view, *other, volume))
-        found = other;
-    });
-  }
+  const std::vector<std::string> volumes = model::shareable_volumes(*view.spec_of(task));
+  if (volumes.empty()) return found;
+  view.each_task_of_node(node, [&](const store::Row<Task>& other) {
+    if (!other->ended() && !view.service(other->service) &&
+        store::mounts_any_volume(view, *other, volumes))
+      found = other;
+  });
   return found;
 }
 
@@ -259,8 +260,10 @@ class GroupPass {
   }
 
   // Gives the task a node, or else the reason why it has none.
-  void settle(const store::Row<Task>& before, model::NodeId node, const std::string& error,
+  void settle(const store::Row<Task>& before, model::NodeId node, std::string_view reason,
               ExpectedVolumes expected = {}) {
+    constexpr size_t kReasonBytesMax = 1024;  // it may quote the spec, and each task has a copy
+    const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
     placed_.wants_room |= !node;
     if (!node && before->status.error == error) return;
     Task task = at_node(*before, node, now_);

@@ -99,11 +99,16 @@ void SharedVolumes::forget_if_unused(const std::string& volume) {
 
 std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& view,
                                                            const std::string& volume,
-                                                           const Users& users) {
+                                                           const Users& users, TasksRead& read) {
   Claims claimed, placed, former;
   bool is_local = true;
   for (const model::ServiceId sharer : users.sharers) {
-    view.each_task_of_service(sharer, [&](const store::Row<Task>& task) {
+    if (read.try_emplace(sharer).second) {
+      view.each_task_of_service(sharer, [&](const store::Row<Task>& task) {
+        if (task->node || !store::slot_claims(view, *task).empty()) read[sharer].push_back(task);
+      });
+    }
+    std::ranges::for_each(read[sharer], [&](const store::Row<Task>& task) {
       const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
       if (claim && task->desired != model::TaskState::remove) claimed.push_back(claim);
       if (!claimed.empty()) return;
@@ -129,12 +134,13 @@ VolumeGroup SharedVolumes::group_of(const store::View& view,
   VolumeGroup group;
   const size_t asked = volumes.size();
   std::set<std::string> seen;
+  TasksRead read;
   for (size_t next = 0; next < volumes.size(); ++next) {
     const auto found = users_.find(volumes[next]);
     if (found == users_.end() || !seen.insert(found->first).second) continue;
     const auto& [volume, users] = *found;
     if (store::volume_named(view, volume)) continue;
-    const std::optional<Claims> claims = locate(view, volume, users);
+    const std::optional<Claims> claims = locate(view, volume, users, read);
     if (!claims) continue;
     group.volumes.push_back(volume);
     if (next < asked || !group.home) {

@@ -53,10 +53,12 @@ class SharedVolumes {
     std::set<std::pair<uint64_t, model::VolumeClaimId>> claims;  // by slot
   };
   using Claims = std::vector<store::Row<model::VolumeClaim>>;
+  // Of each sharer that was read: its tasks that have a node or a claim.
+  using TasksRead = std::map<model::ServiceId, std::vector<store::Row<model::Task>>>;
 
   // Where the volume is, by the rules above. Nullopt if it isn't local.
   static std::optional<Claims> locate(const store::View& view, const std::string& volume,
-                                      const Users& users);
+                                      const Users& users, TasksRead& read);
   bool follow_service(const store::View& view, model::ServiceId id);
   void forget_if_unused(const std::string& volume);
 

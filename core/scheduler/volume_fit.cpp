@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_fit.hpp"
 
+#include <charconv>
 #include <tuple>
 
 #include "core/model/constraint.hpp"
@@ -128,9 +129,13 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
 bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
   bool found = false;
   for (const std::string& owner : volume.owners) {
-    const auto service = view.service_by_name(owner.substr(0, owner.rfind('.', owner.find(':'))));
+    const std::string name = owner.substr(0, owner.find(':'));
+    const auto service = view.service_by_name(name.substr(0, name.rfind('.')));
     if (!service) continue;
-    view.each_task_of_service(service->id, [&](const store::Row<Task>& task) {
+    const std::string text = name.substr(name.rfind('.') + 1);
+    model::Slot slot = model::NodeId::parse(text).value_or(model::NodeId());
+    if (!slot.node) std::from_chars(text.data(), text.data() + text.size(), slot.number);
+    view.each_task_of_slot(service->id, slot, [&](const store::Row<Task>& task) {
       const std::vector<model::Mount>& mounts = view.spec_of(*task)->task.container.mounts;
       for (uint32_t mount = 0; task->wanted() && mount < mounts.size(); ++mount) {
         found |= mounts[mount].source.starts_with(model::kVolumeGroupPrefix) &&

@@ -54,10 +54,11 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
   const Row<model::ServiceSpec> spec = view.spec_of(task);
   std::vector<std::string> names = model::slot_volumes(task, *spec);
   if (!model::keeps_anonymous_volumes(spec->labels)) return names;
-  for (const Row<model::VolumeClaim>& claim : slot_claims(view, task)) {
-    if (std::ranges::count(names, claim->volume) == 0 &&
-        model::is_anonymous_volume_of(task, *spec, claim->volume))
-      names.push_back(claim->volume);
+  std::vector<std::string> claimed;
+  for (const Row<model::VolumeClaim>& claim : slot_claims(view, task))
+    claimed.push_back(claim->volume);
+  for (std::string& name : model::anonymous_volumes_among(task, *spec, std::move(claimed))) {
+    if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
   }
   // The first names the home, and a move takes only the volumes along.
   std::ranges::stable_sort(names, {}, &model::names_a_bind);
@@ -65,13 +66,21 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
 }
 
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name) {
+  return mounts_any_volume(view, task, {std::string(name)});
+}
+
+bool mounts_any_volume(const View& view, const model::Task& task,
+                       const std::vector<std::string>& names) {
+  const auto is_named = [&](const std::string& name) {
+    return std::ranges::count(names, name) > 0;
+  };
   const Row<model::ServiceSpec> spec = view.spec_of(task);
   const Row<model::Node> node = view.node(task.node ? task.node : task.slot.node);
-  return std::ranges::count(task.volumes, name, &model::TaskVolume::name) > 0 ||
-         model::is_anonymous_volume_of(task, *spec, name) ||
+  return std::ranges::any_of(task.volumes, is_named, &model::TaskVolume::name) ||
+         !model::anonymous_volumes_among(task, *spec, names).empty() ||
          std::ranges::any_of(spec->task.container.mounts, [&](const model::Mount& mount) {
            return mount.is_volume() &&
-                  model::mount_text(mount.source, task, *spec, node.get()) == name;
+                  is_named(model::mount_text(mount.source, task, *spec, node.get()));
          });
 }
 

@@ -30,6 +30,8 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
 
 // Whether the task mounts a volume of this name, or will as far as is known.
 bool mounts_volume(const View& view, const model::Task& task, std::string_view name);
+bool mounts_any_volume(const View& view, const model::Task& task,
+                       const std::vector<std::string>& names);
 
 // Checks that a new cluster volume can have this name, and wouldn't take the place of a service's
 // local volume. Walks the services and the claims. Errors: invalid, conflict.

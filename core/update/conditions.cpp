@@ -65,10 +65,17 @@ bool fell_back_meanwhile(const model::Service& other, const model::Service& serv
 Status check_dependencies(const store::View& view, const model::ServiceSpec& spec) {
   const std::string own = store::lower_case(spec.name);
   std::map<std::string, std::string> reached_from;
+  constexpr size_t kLinksMax = 1024;  // a deploy makes this search for each of its services
+  size_t links = 0;
   for (std::deque<const model::ServiceSpec*> queue{&spec}; !queue.empty(); queue.pop_front()) {
     const std::string from = store::lower_case(queue.front()->name);
     for (const model::Dependency& dependency : model::dependencies_of(*queue.front())) {
       const std::string name = store::lower_case(dependency.service);
+      if (++links > kLinksMax) {
+        return fail(ErrorKind::invalid,
+                    "service " + spec.name +
+                        " has more than 1024 direct and indirect dependencies; name fewer");
+      }
       if (name == own) {
         std::string path = own;
         for (std::string at = from; at != own; at = reached_from[at]) path.insert(0, at + " -> ");
