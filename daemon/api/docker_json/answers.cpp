@@ -30,9 +30,17 @@ const Json* find_path(const Json& json, std::string_view path) {
   return find_path(*found, path.substr(dot + 1));
 }
 
+// To keep the order, the parser compares each name with all earlier ones, and copies their values.
+Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds) {
+  constexpr size_t kOrderedBytesMax = 16 << 10;
+  if (text.size() <= kOrderedBytesMax) return parse_json<Json>(text, bounds);
+  const nlohmann::json sorted = parse_json(text, bounds);
+  return sorted.is_discarded() ? Json(Json::value_t::discarded) : Json(sorted);
+}
+
 Result<Json> parse_document(std::string_view text) {
   if (text.empty()) return fail(ErrorKind::invalid, "the body is empty, expected JSON");
-  Json json = parse_json<Json>(text, kBodyBounds);
+  Json json = parse_in_linear_time(text, kBodyBounds);
   if (json.is_discarded())
     return fail(ErrorKind::invalid, "the body " + why_discarded(text, kBodyBounds));
   return json;

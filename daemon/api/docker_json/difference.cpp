@@ -8,7 +8,6 @@
 
 #include "core/model/image_reference.hpp"
 #include "daemon/api/docker_json/tables.hpp"
-#include "sdk/os/json.hpp"
 
 namespace skep::docker_json {
 namespace {
@@ -27,19 +26,22 @@ bool means_nothing(const Json& member) {
 void compare(const Json& before, const Json& after, const std::string& path,
              std::vector<Difference>& found) {
   if (before.is_object() && after.is_object()) {
+    std::map<std::string_view, const Json*> added;  // Json::find() reads all members
+    for (const auto& [key, value] : after.get_ref<const Json::object_t&>()) added[key] = &value;
     for (const auto& item : before.items()) {
       const std::string inner = below(path, item.key());
-      if (const auto other = after.find(item.key()); other != after.end()) {
-        compare(item.value(), *other, inner, found);
+      if (const auto other = added.extract(item.key())) {
+        compare(item.value(), *other.mapped(), inner, found);
       } else if (!means_nothing(item.value())) {
         found.push_back({inner, document_text(item.value()), ""});
       }
     }
     for (const auto& item : after.items()) {
-      if (!before.contains(item.key()) && !means_nothing(item.value()))
+      if (added.contains(item.key()) && !means_nothing(item.value()))
         found.push_back({below(path, item.key()), "", document_text(item.value())});
     }
-  } else if (before != after && !(is_empty_value(before) && is_empty_value(after))) {
+  } else if (nlohmann::json(before) != nlohmann::json(after) &&  // in any order of members
+             !(is_empty_value(before) && is_empty_value(after))) {
     found.push_back({path, document_text(before), document_text(after)});
   }
 }
@@ -57,7 +59,7 @@ Json normalised(model::ServiceSpec spec) {
   }
   if (spec.task.runtime == "container") spec.task.runtime.clear();
   if (spec.task.container.isolation == "default") spec.task.container.isolation.clear();
-  return parse_json<Json>(value_text(spec));
+  return parse_in_linear_time(value_text(spec));
 }
 
 }  // namespace

@@ -29,6 +29,7 @@
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/docker_json/writer.hpp"
+#include "sdk/os/json.hpp"
 
 namespace skep::docker_json {
 
@@ -366,6 +367,8 @@ constexpr Field<T> shown(std::string_view key, void (*print)(const T&, Writer&),
   return {key, show, nullptr, print};
 }
 
+// As parse_json(), but the members of a large document come out sorted by name.
+Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds = {});
 // Parses untrusted text. Malformed or too deeply nested input is `invalid`.
 Result<Json> parse_document(std::string_view text);
 // Replaces invalid UTF-8 (in a log message or a container's environment) instead of throwing.
