@@ -13,6 +13,7 @@
 #include "github.com/containerd/containerd/api/services/content/v1/content.pb.h"
 #include "github.com/containerd/containerd/api/services/images/v1/images.pb.h"
 #include "google/protobuf/empty.pb.h"
+#include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/record.hpp"
 #include "runtime-containerd/text.hpp"
 
@@ -30,6 +31,9 @@ namespace {
 
 constexpr int kPullTimeoutMs = 30 * 60 * 1000;  // when the host sets no deadline
 constexpr int kPollIntervalMs = 150;
+constexpr size_t kListBytesMax = 16 << 20;  // these two are a quarter of what the host takes
+constexpr size_t kListValuesMax = 500'000;
+constexpr size_t kWordBytesMax = 64;
 
 bool mentions(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
@@ -252,9 +256,28 @@ json Images::inspect(const json& request) {
   return describe(find(text_of(request, "image")));
 }
 
+// The host bounds a reply, so a few huge configurations would hide all images. An image that needs
+// more than its share is listed with its labels only, or else without them too.
 json Images::list() {
+  const std::vector<Known> present = all();
+  const size_t shares = std::max<size_t>(present.size(), 64);
+  const auto fits = [shares](const json& image) {
+    const std::string text = image.dump();
+    return text.size() <= kListBytesMax / shares &&
+           json_excess(text, {.values = kListValuesMax / shares}).empty();
+  };
   json list = json::array();
-  for (const Known& known : all()) list.push_back(describe(known));
+  for (const Known& known : present) {
+    json& image = list.emplace_back(describe(known));
+    if (fits(image)) continue;
+    image["layers"] = json::array();
+    image["config"] = {{"Labels", image["config"].value("Labels", json::object())}};
+    if (!fits(image)) image["config"] = json::object();
+    if (known.facts->created_at.size() > kWordBytesMax)
+      image["created_at"] = "1970-01-01T00:00:00Z";
+    if (known.facts->platform.size() > kWordBytesMax)
+      image["os"] = image["architecture"] = "unknown";
+  }
   return {{"images", list}};
 }
 

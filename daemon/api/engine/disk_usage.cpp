@@ -154,6 +154,11 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
+    if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
+      const Result<agent::Image> whole = co_await context.images.find(image.id);
+      if (!whole && whole.error().kind != ErrorKind::not_found) co_return fail(whole.error());
+      if (!whole || !filters.allows_prune(image_labels(*whole))) continue;
+    }
     const Result<agent::ImageRemoval> gone = co_await agent::remove_whole(context.images, image);
     if (!gone) {
       // Someone has just taken or removed it.
