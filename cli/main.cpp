@@ -9,11 +9,13 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/grammar/grammar.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/playground/commands.hpp"
 #include "core/model/printable.hpp"
 
 int main(int argc, char** argv) {
   using namespace skep::cli;
+  escape_standard_streams();
   Session session;
   Grammar grammar("skep", "A container cluster", "skep version " SKEP_VERSION);
   const Command root = grammar.root();

@@ -122,7 +122,7 @@ class PullDisplay {
       std::printf("\n");
     }
     const int up = static_cast<int>(rows_.end() - row);
-    std::printf("\x1b[%dA\x1b[2K\r%s\x1b[%dB\r", up, text.c_str(), up);
+    redraw_line(up, text);
   }
 
   bool quiet_;

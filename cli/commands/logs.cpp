@@ -14,6 +14,7 @@
 #include "cli/commands/commands.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/log_line.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
@@ -60,9 +61,7 @@ struct LogOptions {
 };
 
 void write_log(OutputStream stream, std::string_view bytes) {
-  FILE* const file = stream == OutputStream::standard_error ? stderr : stdout;
-  std::fwrite(bytes.data(), 1, bytes.size(), file);
-  std::fflush(file);
+  print_raw(bytes, stream == OutputStream::standard_error ? stderr : stdout);
 }
 
 Status copy_logs(const Daemon& daemon, const std::string& path, bool framed,

@@ -56,7 +56,7 @@ Status print_stats(const Json& stats, const std::set<std::string>& names,
                                        {"NODES", "Nodes"},        {"CPU %", "CPUPerc"},
                                        {"MEM USAGE", "MemUsage"}, {"NET I/O", "NetIO"},
                                        {"BLOCK I/O", "BlockIO"},  {"PIDS", "PIDs"}};
-  if (!options.no_stream && is_terminal(STDOUT_FILENO)) std::fputs("\033[H\033[J", stdout);
+  if (!options.no_stream && is_terminal(STDOUT_FILENO)) print_raw("\033[H\033[J");
   SKEP_TRY(print_listing(columns, rows, {.format = options.format}));
   std::fflush(stdout);
   for (const Json& reason : array_at(stats, "/Missing")) {

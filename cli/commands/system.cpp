@@ -9,6 +9,7 @@
 #include "cli/client/hijacked_connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
+#include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 
 namespace skep::cli {
@@ -107,8 +108,7 @@ Result<int> dial_stdio(const Session& session) {
   pump.input_file = STDIN_FILENO;
   pump.output_file = STDOUT_FILENO;
   pump.on_output = [](std::string_view bytes) -> Status {
-    const size_t written = std::fwrite(bytes.data(), 1, bytes.size(), stdout);
-    if (written == bytes.size() && std::fflush(stdout) == 0) return {};
+    if (print_raw(bytes)) return {};
     return fail(ErrorKind::unavailable, "can't write to the standard output");
   };
   SKEP_TRY(connection.run(pump));

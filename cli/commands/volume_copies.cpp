@@ -55,7 +55,7 @@ class CopyBar {
 
  private:
   static void draw(const std::string& line) {
-    if (is_terminal(STDERR_FILENO)) std::fprintf(stderr, "\x1b[2K%s\r", line.c_str());
+    if (is_terminal(STDERR_FILENO)) print_raw("\x1b[2K" + model::printable(line) + "\r", stderr);
   }
 
   std::string name_;

@@ -88,8 +88,7 @@ class Display {
       std::printf("\n");
     }
     const int up = static_cast<int>(rows_.end() - row);
-    std::printf("\x1b[%dA\x1b[2K\r\x1b[?7l%s: %s%s\x1b[?7h\x1b[%dB\r", up, line.name.c_str(),
-                line.text.c_str(), bar(line).c_str(), up);
+    redraw_line(up, line.name + ": " + line.text + bar(line));
   }
 
   static std::string bar(const ProgressLine& line) {

@@ -7,6 +7,7 @@
 
 #include "cli/output/format.hpp"
 #include "cli/output/table.hpp"
+#include "core/model/printable.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -31,7 +32,8 @@ void print_columns(const std::vector<Column>& columns, const std::vector<Json>& 
   for (const Column& column : columns) table.front().push_back(column.heading);
   for (const Json& row : rows) {
     TableRow& cells = table.emplace_back();
-    for (const Column& column : columns) cells.push_back(text_at(row, "/" + column.field));
+    for (const Column& column : columns)
+      cells.push_back(model::printable(text_at(row, "/" + column.field)));
   }
   put(format_table(table));
 }

@@ -12,6 +12,8 @@
 #include <cstdio>
 #include <cstring>
 #include <iostream>
+#include <utility>
+#include "cli/output/new_file.hpp"
 #include "core/model/printable.hpp"
 
 namespace skep::cli {
@@ -32,7 +34,50 @@ void restore_and_end(int signal) {
   ::raise(signal);
 }
 
+struct EscapedStream {
+  int file;
+  bool after_lead = false;  // the first byte of U+0080 to U+00BF is held back
+};
+
+ssize_t write_escaped(void* cookie, const char* bytes, size_t size) {
+  constexpr unsigned char kLead = 0xc2;
+  EscapedStream& stream = *static_cast<EscapedStream*>(cookie);
+  std::string text;
+  for (const char next : std::string_view(bytes, size)) {
+    const auto byte = static_cast<unsigned char>(next);
+    const bool after_lead = std::exchange(stream.after_lead, byte == kLead);
+    const bool is_c0 = byte < 0x20 && byte != '\n' && byte != '\t' && byte != 0;
+    if (is_c0 || byte == 0x7f || (after_lead && byte >= 0x80 && byte < 0xa0)) {
+      char escape[7];
+      std::snprintf(escape, sizeof escape, "\\u%04x", byte);
+      text += escape;
+      continue;
+    }
+    if (after_lead) text += static_cast<char>(kLead);
+    if (byte != kLead) text += next;
+  }
+  return write_fully(stream.file, text, "the output") ? static_cast<ssize_t>(size) : 0;
+}
+
+FILE* open_escaped(EscapedStream& stream, int buffering) {
+  FILE* const file = fopencookie(&stream, "w", {nullptr, write_escaped, nullptr, nullptr});
+  SKEP_ASSERT(file != nullptr, "there is memory for a stream at the start");
+  std::setvbuf(file, nullptr, buffering, 0);
+  return file;
+}
+
 }  // namespace
+
+void escape_standard_streams() {
+  static EscapedStream output{STDOUT_FILENO}, errors{STDERR_FILENO};
+  stdout = open_escaped(output, is_terminal(STDOUT_FILENO) ? _IOLBF : _IOFBF);
+  stderr = open_escaped(errors, _IONBF);
+}
+
+bool print_raw(std::string_view bytes, FILE* to) {
+  return std::fflush(to) == 0 &&
+         write_fully(to == stderr ? STDERR_FILENO : STDOUT_FILENO, bytes, "the output");
+}
 
 bool is_terminal(int file) {
   return ::isatty(file) == 1;
@@ -102,6 +147,11 @@ RawMode::~RawMode() {
   tcsetattr(saved_file, TCSADRAIN, &saved_settings);
   for (const int signal : kEndingSignals) std::signal(signal, SIG_DFL);
   saved_file = -1;
+}
+
+void redraw_line(int up, const std::string& text) {
+  const std::string move = "\x1b[" + std::to_string(up);
+  print_raw(move + "A\x1b[2K\r\x1b[?7l" + model::printable(text) + "\x1b[?7h" + move + "B\r");
 }
 
 void say(const std::string& line, FILE* to) {

@@ -50,6 +50,16 @@ class RawMode {
   bool active_ = false;
 };
 
+// From now on, stdout and stderr print control characters as JSON does (\u001b), except for line
+// feeds, tabs and zero bytes. Almost any text may come from a worker, so no command has to remember.
+void escape_standard_streams();
+// Prints to one of those two without escaping: a container's own output, or cursor movements.
+// Returns false if that fails.
+bool print_raw(std::string_view bytes, FILE* to = stdout);
+
+// Replaces the terminal's line that is `up` lines above the cursor, without wrapping.
+void redraw_line(int up, const std::string& text);
+
 // Prints a line at once. It may quote a cluster, so it is made printable.
 void say(const std::string& line, FILE* to = stdout);
 

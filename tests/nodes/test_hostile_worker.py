@@ -49,6 +49,12 @@ def test_the_client_refuses_a_deeply_nested_answer(pair, worker):
     pair[1].skep(f"--node {pair[2].name} volume inspect x", fails="nested too deeply")
 
 
+@pytest.mark.parametrize("command", ["volume inspect x", "volume inspect --format {{.Name}} x", "info"])
+def test_a_worker_can_not_control_the_clients_terminal(pair, worker, command):
+    worker.body = rb'{"Name":"a\u001b[2J\u009b2J\u00a9"}'
+    assert "a\\u001b[2J\\u009b2J\u00a9" in pair[1].skep(f"--node {pair[2].name} {command}")
+
+
 def test_statistics_of_the_wrong_type_are_not_counted(pair, worker):
     worker.body = b'{"greeter":[1,2]}'
     assert "malformed" in "".join(pair[1].get("/skep/v1/stats")["Missing"])
