@@ -44,6 +44,11 @@ def test_a_report_with_a_million_empty_entries_is_not_decoded(worker):
     assert "more than 200000 parts" in worker.refusal(STATUS, report)
 
 
+def test_a_report_can_not_repeat_one_task_without_end(worker):
+    report = encode({1: worker.session}) + encode({2: {1: b"t" * 16, 2: b""}}) * 1000
+    assert "of one task" in worker.refusal(STATUS, report)
+
+
 def test_the_client_refuses_a_deeply_nested_answer(pair, worker):
     worker.body = b'{"Labels":%s,"Name":"x"}' % NESTED
     pair[1].skep(f"--node {pair[2].name} volume inspect x", fails="nested too deeply")

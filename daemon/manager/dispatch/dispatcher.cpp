@@ -89,9 +89,12 @@ Result<std::vector<planner::StatusReport>> read_reports(const rpc::StatusRequest
   }
   std::vector<planner::StatusReport> reports;
   bool logged = false;
+  std::set<model::TaskId> seen;  // each update copies its row
   for (const rpc::TaskStatusUpdate& update : request.updates()) {
     const auto task = codec::decode_id<model::TaskId>(update.task(), "task");
     Result<model::TaskStatus> observed = codec::decode(update.status());
+    if (task && !seen.insert(*task).second)
+      return fail(ErrorKind::too_large, "several status updates of one task in one call");
     if (task && observed) {
       escape(&observed->message);
       escape(&observed->error);
