@@ -4,9 +4,15 @@ SPDX-License-Identifier: Apache-2.0
 """
 import contextlib
 import fcntl
+import hashlib
+import io
+import json
+import os
 import pathlib
+import platform
 import re
 import signal
+import tarfile
 
 import pytest
 
@@ -26,6 +32,20 @@ def little_memory(node):
     before = peak_mib()
     yield
     assert peak_mib() - before < 32
+
+
+@contextlib.contextmanager
+def little_work(node):
+    """Meanwhile, skepd's event loop must use less than a second of processor time."""
+    pid = pid_of(node.number, "skepd")
+
+    def used_s():
+        fields = pathlib.Path(f"/proc/{pid}/task/{pid}/stat").read_text().split()
+        return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+
+    before = used_s()
+    yield
+    assert used_s() - before < 1
 
 
 def refusal(node, method, path, body=None):
@@ -122,3 +142,42 @@ def test_a_deploy_retries_its_services_a_bounded_number_of_times(node):
             for number, name in names.items()]}
     assert node.api.call("POST", "/skep/v1/stacks/chain/deploy", chain(1))[0] < 300
     assert "in several steps" in refusal(node, "POST", "/skep/v1/stacks/chain/deploy", chain(-1))
+
+
+def test_a_wide_body_is_parsed_in_linear_time(node):
+    wide = {f"{number:0200}": 0 for number in range(4000)}
+    with little_work(node):
+        for _ in range(2):
+            assert "image" in refusal(node, "POST", "/services/create", {"Unknown": [wide] * 4})
+
+
+def test_the_templates_of_a_deploy_share_one_bound(node):
+    services = [service_spec(f"loops_{number}", 0) for number in range(100)]
+    for spec in services:
+        spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["A={{range 19000}}{{end}}"]
+    assert "too many steps together" in refusal(node, "POST", "/skep/v1/stacks/loops/deploy", {"ResolveImage": "never", "Services": services})
+
+
+def test_the_search_for_a_cycle_of_dependencies_is_bounded(node):
+    names = [f"dense_{number:02}" for number in range(50)]
+    services = [service_spec(name, 0) | {"Labels": {"skep.depends-on": ",".join(names[:at])}} for at, name in enumerate(names)]
+    assert "indirect dependencies" in refusal(node, "POST", "/skep/v1/stacks/dense/deploy", {"ResolveImage": "never", "Services": services})
+
+
+def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):
+    node = new_cluster(1)[1]
+    files, manifest = {"layer.tar": bytes(1024)}, []
+    for number in range(8):
+        files[f"{number}.json"] = json.dumps({
+            "os": "linux", "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(files["layer.tar"]).hexdigest()]},
+            "config": {"Labels": {"huge": str(number)}, "Env": [""] * 290_000}}).encode()
+        manifest.append({"Config": f"{number}.json", "RepoTags": [f"huge:{number}"], "Layers": ["layer.tar"]})
+    files["manifest.json"] = json.dumps(manifest).encode()
+    with tarfile.open(tmp_path / "images.tar", "w") as archive:
+        for name, data in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size = len(data)
+            archive.addfile(entry, io.BytesIO(data))
+    node.docker("load -i", tmp_path / "images.tar")
+    assert len(node.docker("images -q --filter label=huge").split()) == 8

@@ -59,6 +59,7 @@ class RandomEvents {
           spec.mode.index() == 0 ? random_.below(3) : 0;
     if (sometimes()) spec.task.networks = {{"net"}};
     if (sometimes()) spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+    if (sometimes()) spec.task.container.env = {"WEIGHT=" + std::string(100'000, 'x')};
     // A new leader may revive a service's slot that has given up, if its history has several specs.
     if (model::is_job(spec.mode) && sometimes()) {
       spec.task.restart = {.condition = static_cast<model::RestartCondition>(random_.below(3)),

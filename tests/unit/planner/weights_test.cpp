@@ -1,0 +1,55 @@
+// Tests that turns and limits count a task by the weight of its spec (docs/decisions/0101).
+// SPDX-License-Identifier: Apache-2.0
+#include <catch2/catch.hpp>
+
+#include "tests/unit/planner/network_world.hpp"
+
+namespace skep::test {
+namespace {
+
+model::ServiceSpec heavy_spec(uint64_t replicas) {
+  model::ServiceSpec spec = World::spec("heavy", replicas);
+  spec.task.container.env = {"A=" + std::string(99 * 4096, 'x')};  // it weighs 100
+  return spec;
+}
+
+TEST_CASE("a turn creates few heavy tasks, and a usual service does not wait for them") {
+  World world(3, planner::kTurnReads);
+  const model::ServiceId heavy = world.create(heavy_spec(200));
+  CHECK(world.tasks(heavy).size() < 20);
+  CHECK(world.spread(world.create("usual", 3)).size() == 3);
+  world.finish();
+  world.agents_obey();
+  CHECK(world.running(heavy) == 200);
+}
+
+TEST_CASE("a node takes a bounded weight of heavy tasks, and usual ones beside them") {
+  World world(1);
+  const model::ServiceId heavy = world.create(heavy_spec(200));
+  const model::ServiceId usual = world.create("usual", 3);
+  world.agents_obey();
+  CHECK(world.running(heavy) == 102);
+  CHECK(world.running(usual) == 3);
+}
+
+TEST_CASE("the cluster's limit of tasks counts their weight, also after a snapshot") {
+  NetworkWorld world(1);
+  CHECK_THAT(outcome(world.add_service(heavy_spec(30'000))), Catch::Contains("counts as 100"));
+  const model::ServiceId heavy = world.create(heavy_spec(2));
+  store::Store loaded;
+  loaded.load(1, world.store().dump());
+  CHECK(loaded.totals().slots() == 200);
+  REQUIRE(world.remove(heavy));
+  CHECK(world.store().totals().slots() == 0);
+}
+
+TEST_CASE("the tasks that share local volumes are bounded") {
+  NetworkWorld world(1);
+  model::ServiceSpec spec = World::spec("sharer", 60'000);
+  spec.labels["skep.volumes"] = "share";
+  spec.task.container.mounts = {{model::MountType::volume, "data", "/data"}};
+  CHECK_THAT(outcome(world.add_service(spec)), Catch::Contains("would share local volumes"));
+}
+
+}  // namespace
+}  // namespace skep::test
