@@ -23,7 +23,7 @@ dns::Record service_record(const ServiceEntry& service, const endpoints::Table& 
   const bool served = tasks != table.by_service().end() && tasks->second.serving > 0;
   if (served) {
     for (const auto& [name, count] : tasks->second.former_names) {
-      if (std::ranges::count(names, name) == 0) names.push_back(name);
+      if (std::ranges::count(service.names, name) == 0) names.push_back(name);
     }
   }
   dns::Record record{service.id.str(), service.virtual_ip, {}, service.stack, !served};
@@ -102,16 +102,24 @@ void add_own_targets(const ServiceEntry& service, const std::vector<model::PortC
                      std::vector<drivers::BalancedService::Backend>& backends) {
   if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
     return;
+  // A service that doesn't fit one message to the balancer would hold up all others. Beyond these
+  // bounds, a port has its new target at every backend.
+  constexpr size_t kPairsMax = 250'000;
+  constexpr size_t kPartsMax = 16'000;  // ports and targets; a backend is as long as three
+  if (ports.size() * tasks.size() > kPairsMax) return;
+  size_t parts = ports.size() + 3 * backends.size();
   std::vector<Targets> targets;
   for (const TaskEntry* task : tasks) targets.emplace_back(task->own_ports.value_or(service.ports));
   const Targets present(service.ports);
   for (const model::PortConfig& port : ports) {
+    if (parts + tasks.size() > kPartsMax) return;
     bool known = false;
     for (size_t at = 0; at < tasks.size(); ++at)
       known = known || (!backends[at].draining && targets[at].of(port) != 0);
     for (size_t at = 0; at < tasks.size(); ++at) {
       uint16_t target = targets[at].of(port);
       if (target == 0 && !known) target = present.of(port);
+      parts += target != port.target;
       if (target != port.target) backends[at].targets.push_back(balanced_port(port, target));
     }
   }
@@ -165,7 +173,9 @@ std::vector<model::PortConfig> published_ports(const ServiceEntry& service,
     for (const auto& [port, count] : tasks.own_ports) removed.erase(published_as(port));
   }
   std::vector<model::PortConfig> ports = service.ports;
-  for (const auto& [number, port] : removed) ports.push_back(port);
+  for (const auto& [number, port] : removed) {
+    if (ports.size() < 2 * model::kPortsMax) ports.push_back(port);
+  }
   return ports;
 }
 
