@@ -202,6 +202,8 @@ Status validate_attachments(const std::vector<NetworkAttachment>& networks) {
       return wrong("the network " + network.target + " has no names, so it takes no aliases");
     }
     if (network.aliases.size() > kAliasesMax) return wrong("more than 256 aliases on one network");
+    if (join(network.aliases, "").size() > 8192)  // each task's DNS record has them all
+      return wrong("more than 8 KiB of aliases on one network; use fewer");
     for (const std::string& alias : network.aliases) {
       if (!is_alias(alias)) return wrong("alias '" + alias.substr(0, 200) + "' is not a DNS name");
     }

@@ -25,6 +25,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
+#include "core/model/printable.hpp"
 #include "core/model/renewal_label.hpp"
 #include "core/model/signal.hpp"
 #include "core/model/stack.hpp"
@@ -216,6 +217,8 @@ Status validate_names(const ContainerSpec& container) {
         return refuse(field + name, "must not contain a line break");
     }
   }
+  if (printable(container.hostname) != container.hostname)
+    return refuse(field + "Hostname", "must be printable text");
   for (const std::string& host : container.hosts) {
     const std::string address = host.substr(0, host.find(' '));
     if (host.size() <= address.size() + 1 || !(is_ip_address(address) || address == "host-gateway"))

@@ -139,8 +139,10 @@ asio::awaitable<void> ClusterNetwork::catch_up() {
 // catch_up() sends what doesn't fit.
 void ClusterNetwork::send_names() {
   dns::ZoneChange names{stored_.id, stored_.name, std::exchange(names_anew_, false)};
-  for (size_t count = 0; count < kRecordsPerChange && !names_due_.empty(); ++count)
+  for (size_t count = 0; count < kRecordsPerChange && !names_due_.empty(); ++count) {
     add_record(names, table_, names_due_.extract(names_due_.begin()).value());
+    if (!names.upsert.empty()) count += names.upsert.back().names.size() / 8;  // for many aliases
+  }
   names.more = !names_due_.empty();
   context_.plane.resolver().change(std::move(names));
 }
