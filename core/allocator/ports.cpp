@@ -139,6 +139,35 @@ Status choose_numbers(store::Draft& draft, PortList& ports, PortOwners& owners) 
   return {};
 }
 
+// Nodes take the source ports of their own connections from 32768 on, and a balancer's table is
+// finite. Older specs count too, because their tasks keep their ports.
+Status leaves_enough_ports(const store::View& view, const model::ServiceSpec& spec) {
+  constexpr uint16_t kEphemeralMin = 32'768;
+  constexpr size_t kEphemeralPortsMax = 8192, kAllPortsMax = 24'576, kFewPorts = 16;
+  std::vector<bool> seen(2 << 16);
+  size_t all = 0, ephemeral = 0;
+  const auto count = [&](const model::ServiceSpec& one) {
+    if (!one.endpoint) return;
+    for (const PortConfig& port : one.endpoint->ports) {
+      const size_t at = 2u * port.published + (port.protocol == PortProtocol::udp);
+      all += !seen[at];
+      ephemeral += !seen[at] && port.published >= kEphemeralMin;
+      seen[at] = true;
+    }
+  };
+  count(spec);
+  const bool has_ephemeral = ephemeral > 0;
+  const bool has_many = all > kFewPorts;
+  if (!has_ephemeral && !has_many) return {};
+  view.each_service([&](const store::Row<model::Service>& service) {
+    for (const auto& one : view.specs_of(service->id)) count(*one);
+  });
+  if (ephemeral <= kEphemeralPortsMax && (!has_many || all <= kAllPortsMax)) return {};
+  return fail(ErrorKind::invalid,
+              "all services together can publish 24576 ports, and 8192 of them from 32768 on; "
+              "publish fewer, or use the host network");
+}
+
 }  // namespace
 
 Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
@@ -151,6 +180,7 @@ Result<PortList> allocate_ports(store::Draft& draft, model::ServiceId id,
   const PortList before = present ? model::ingress_ports_of(*present) : PortList();
   if (present && ports == before && host_ports == present->task.host_ports) return service->ports;
 
+  SKEP_TRY(leaves_enough_ports(draft, spec));
   PortOwners owners(draft, id);
   for (PortConfig port : host_ports) {
     port.mode = model::PublishMode::host;

@@ -3,7 +3,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/reservations.hpp"
 
+#include <sys/resource.h>
+
 #include <algorithm>
+#include <fstream>
 #include <utility>
 
 #include "daemon/base/async/blocking_work.hpp"
@@ -27,6 +30,30 @@ Address ipv4_address(model::Ipv4 address) {
 void add_taken(Taken& taken, model::Port port, const Address& address) {
   if (address.is_v4()) taken[port].insert(model::Ipv4{address.to_v4().to_uint()});
 }
+
+// Leaves the node half of its source ports and skepd half of its descriptors. Without those it could
+// reach no manager, and nobody could remove the service.
+class Quota {
+ public:
+  Quota() {
+    std::ifstream("/proc/sys/net/ipv4/ip_local_port_range") >> first_ >> last_;
+    ephemeral_left_ = (last_ - first_) / 2;
+    if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0)
+      left_ = files.rlim_cur / 4;  // a socket for each family
+  }
+
+  bool take(model::Port port) {
+    const bool is_ephemeral = port.number >= first_ && port.number <= last_;
+    if (left_ == 0 || (is_ephemeral && ephemeral_left_ == 0)) return false;
+    --left_;
+    ephemeral_left_ -= is_ephemeral;
+    return true;
+  }
+
+ private:
+  size_t first_ = 32'768, last_ = 60'999;
+  size_t left_ = SIZE_MAX, ephemeral_left_ = 0;
+};
 
 // The blocking side of Reservations. One thread at a time.
 class SocketTable {
@@ -52,6 +79,17 @@ class SocketTable {
     SKEP_TRY(note_strangers(due));
     interfaces_.reset();
     Reserved reserved;
+    Quota quota;
+    for (const auto& [port, state] : ports_) {
+      if (!state.sockets.empty()) quota.take(port);
+    }
+    const size_t left_out = std::erase_if(due, [&](model::Port port) {
+      return ports_.at(port).sockets.empty() && !quota.take(port);
+    });
+    if (left_out > 0)
+      problems_.push_back(std::to_string(left_out) +
+                          " ports aren't reserved, because the node would run out of source ports "
+                          "or open files; publish fewer");
     for (auto& [port, state] : ports_) {
       if (due.contains(port)) SKEP_TRY(reserve(port, state, started.has_value()));
       for (const auto& stranger : state.strangers)
