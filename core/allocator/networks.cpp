@@ -25,9 +25,9 @@ struct UsedRange {
 std::vector<UsedRange> used_ranges(const store::View& view) {
   std::vector<UsedRange> used;
   view.each_network([&](const store::Row<model::Network>& network) {
-    for (const model::Subnet& one : model::subnets_of(*network)) {
-      if (one.subnet) used.push_back({one.subnet, "network " + network->spec.name});
-    }
+    const std::string user = "network " + network->spec.name;
+    if (network->subnet) used.push_back({network->subnet, user});
+    for (const model::Subnet& one : network->spec.more_subnets) used.push_back({one.subnet, user});
   });
   view.each_node([&](const store::Row<model::Node>& node) {
     const std::string& name = node->description.hostname;

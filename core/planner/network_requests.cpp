@@ -18,6 +18,8 @@ namespace {
 
 // The row is sent to every node, and written again whenever an address is allocated.
 constexpr size_t kNetworkRowBytesMax = 64 * 1024;
+// Every node has all networks, and each new one is compared with them.
+constexpr uint64_t kClusterSubnetsMax = 16'384;
 constexpr size_t kContainerIdBytes = 64;
 
 bool is_node_local(std::string_view name) {
@@ -127,6 +129,11 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
     return fail(ErrorKind::invalid, "Options: '" + key.substr(0, 200) +
                                         "' would have no effect; write '" + *intended +
                                         "', or leave it out");
+  }
+  if (!ingress && draft.totals().subnets >= kClusterSubnetsMax) {
+    return fail(ErrorKind::exhausted,
+                "the cluster has 16384 subnets, counting each KiB of labels and options as one; "
+                "remove a network");
   }
   SKEP_TRY(allocator::allocate_network(draft, network));
   draft.put(network);

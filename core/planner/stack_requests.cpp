@@ -64,7 +64,12 @@ class StackSwitch {
             "service " + name + " has a canary; first run `skep service promote` or `abort`");
     }
     SKEP_TRY(record("", "changed outside a deploy"));
+    constexpr size_t kNewSubnetsMax = 128;  // each is compared with all others and all routes
+    size_t subnets = 0;
     for (const model::NetworkSpec& spec : change_.networks) {
+      if ((subnets += 1 + spec.more_subnets.size()) > kNewSubnetsMax)
+        return fail(ErrorKind::too_large,
+                    "one deploy can add 128 subnets; deploy the networks in several steps");
       const auto made = create_network(draft_, spec, ids_, NetworkRole::overlay);
       if (!made) return fail(made.error().within("network " + spec.name));
     }

@@ -40,6 +40,11 @@ void Draft::index(const Row<model::Node>& before, const Row<model::Node>& after)
   if (!after) --totals_.nodes;
 }
 
+void Draft::index(const Row<model::Network>& before, const Row<model::Network>& after) {
+  if (!before) totals_.count(after.get(), 1);
+  if (!after) totals_.count(before.get(), -1);
+}
+
 void Draft::index(const Row<model::Service>& before, const Row<model::Service>& after) {
   writes_ += weight_of(after ? *after : *before) - 1;
   if (before) totals_.count(spec_of(*before).get(), -static_cast<int>(weight_of(*before)));

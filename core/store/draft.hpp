@@ -104,6 +104,7 @@ class Draft final : public View, private DraftOfNouns {
   template <class T>
   void index(const Row<T>&, const Row<T>&) {}  // most types have no index
   void index(const Row<model::Node>& before, const Row<model::Node>& after);
+  void index(const Row<model::Network>& before, const Row<model::Network>& after);
   void index(const Row<model::Service>& before, const Row<model::Service>& after);
   void index(const Row<model::Task>& before, const Row<model::Task>& after);
 

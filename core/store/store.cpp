@@ -47,6 +47,18 @@ void Totals::count(const model::ServiceSpec* spec, int by) {
     shared_mounts += (replicas - before) * model::shareable_volumes(*spec).size();
 }
 
+void Totals::count(const model::Network* network, int by) {
+  const model::NetworkSpec& spec = network->spec;
+  size_t bytes = 0;
+  const auto add = [&](const model::Labels& texts) {
+    for (const auto& entry : texts)
+      bytes += sizeof entry + entry.first.size() + entry.second.size();
+  };
+  for (const model::Labels* texts : {&spec.labels, &spec.options, &spec.auxiliary}) add(*texts);
+  for (const model::Subnet& one : spec.more_subnets) add(one.auxiliary);
+  subnets += static_cast<uint64_t>(by) * (1 + spec.more_subnets.size() + bytes / 1024);
+}
+
 Applied Store::apply(uint64_t index, const Transaction& transaction) {
   SKEP_ASSERT(index > applied_index_, "entries are applied in order, once");
   applied_index_ = index;
@@ -181,6 +193,11 @@ void Store::index_tags(const Row<T>& before, const Row<T>& after) {
 
 void Store::index(const Row<model::Node>&, const Row<model::Node>&) {
   totals_.nodes = node_count();
+}
+
+void Store::index(const Row<model::Network>& before, const Row<model::Network>& after) {
+  if (!before) totals_.count(after.get(), 1);
+  if (!after) totals_.count(before.get(), -1);
 }
 
 void Store::index(const Row<model::Service>& before, const Row<model::Service>& after) {

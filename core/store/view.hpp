@@ -40,9 +40,11 @@ struct Totals {
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
   uint64_t global_services = 0;  // jobs among them
   uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
+  uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
 
   // Adds a service of the weight `by`, or takes it away if that is negative. Ignores null.
   void count(const model::ServiceSpec* spec, int by);
+  void count(const model::Network* network, int by);
   // How many slots the services can have together.
   uint64_t slots() const { return replicas + global_services * nodes; }
 };

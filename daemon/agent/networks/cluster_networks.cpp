@@ -90,7 +90,13 @@ void ClusterNetworks::store_directory() {
   std::string page;
   if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
-    for (const auto* one : directory.all<NetworkEntry>()) page += transport::encode_entry(*one);
+    for (const auto* one : directory.all<NetworkEntry>()) {
+      // Only the ingress network is set up from this, so the others can do without their labels.
+      constexpr size_t kDetailedBytesMax = 512 << 10;
+      NetworkEntry brief = *one;
+      if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {.name = one->spec.name};
+      page += transport::encode_entry(brief);
+    }
   }
   const StoredNetwork row{directory_row_.id, plane_.self().str(), model::to_base64(page)};
   if (row.handle == directory_row_.handle) return;
