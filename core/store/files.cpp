@@ -17,13 +17,20 @@ Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
 }
 
 Status files_exist(const View& view, const model::ContainerSpec& container) {
+  constexpr size_t kBytesMax = 32 << 20;  // each task has them in memory, outside its own limit
+  size_t bytes = 0;
   for (const model::FileKind* kind : model::kFileKinds) {
     for (const model::FileReference& reference : container.*kind->references) {
-      if (file_of(view, *kind, reference)) continue;
-      return fail(ErrorKind::invalid, std::string(kind->noun) + " not found: " + reference.name);
+      const Row<model::FileSpec> file = file_of(view, *kind, reference);
+      if (!file)
+        return fail(ErrorKind::invalid, std::string(kind->noun) + " not found: " + reference.name);
+      bytes += file->data.size();
     }
   }
-  return {};
+  if (bytes <= kBytesMax) return {};
+  return fail(ErrorKind::too_large,
+              "a service's configs and secrets are over 32 MiB together; put some into its image "
+              "or a volume");
 }
 
 }  // namespace skep::store

@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <filesystem>
+#include <map>
 #include <set>
 #include <sstream>
 
@@ -145,21 +146,20 @@ json capability_sets(const std::set<std::string>& names, uint32_t uid) {
 // Merges "K=V" lists. A later entry replaces an earlier one of the same name in place. A name
 // without "=" unsets the variable, as with `docker service create -e NAME`.
 void merge_env(std::vector<std::string>& env, const std::vector<std::string>& more) {
+  std::map<std::string, size_t> places;
+  for (size_t at = 0; at < env.size(); ++at)
+    places.emplace(env[at].substr(0, env[at].find('=')), at);
   for (const std::string& item : more) {
     const std::string name = item.substr(0, item.find('='));
     if (name == item) {
-      std::erase_if(env, [&](const std::string& old) { return old.starts_with(name + "="); });
-      continue;
-    }
-    const auto same = std::find_if(env.begin(), env.end(), [&](const std::string& old) {
-      return old.substr(0, old.find('=')) == name;
-    });
-    if (same != env.end()) {
-      *same = item;
-    } else {
+      if (const auto place = places.extract(name)) env[place.mapped()].clear();
+    } else if (const auto [place, is_new] = places.emplace(name, env.size()); is_new) {
       env.push_back(item);
+    } else {
+      env[place->second] = item;
     }
   }
+  std::erase(env, "");
 }
 
 std::vector<std::string> arguments(const json& request, const json& image) {

@@ -74,9 +74,16 @@ boost::asio::awaitable<void> ContainerTable::changed(std::string id) {
 void ContainerTable::publish(const Container& container, std::string action, model::Labels more) {
   NodeEvent event;
   event.type = "container";
-  event.action = std::move(action);
+  constexpr size_t kTextBytesMax = 64 << 10;  // thousands of events may wait for a reader
+  event.action = action.substr(0, kTextBytesMax);
   event.id = container.id;
-  event.attributes = container.labels;
+  size_t left = kTextBytesMax;
+  for (const auto& label : container.labels) {
+    const size_t bytes = sizeof label + label.first.size() + label.second.size();
+    if (bytes > left) continue;
+    left -= bytes;
+    event.attributes.insert(label);
+  }
   event.attributes["name"] = container.name;
   event.attributes["image"] = container.image;
   for (auto& [key, value] : more) event.attributes[key] = value;

@@ -20,6 +20,7 @@ namespace skep::agent {
 namespace {
 
 constexpr size_t kExecsMax = 1024;  // kept for inspection; the oldest finished one is evicted
+constexpr size_t kExecBytesMax = 256 << 10;
 constexpr int64_t kExitMissing = 127;
 constexpr int64_t kExitNotExecutable = 126;
 constexpr int64_t kExitUnknown = 137;  // the container or runtime was lost while the process ran
@@ -53,6 +54,13 @@ Result<std::string> NodeContainers::exec_create(ExecConfig config) {
     return fail(ErrorKind::conflict, "container " + row->id + " is not running");
   }
   if (config.argv.empty()) return fail(ErrorKind::invalid, "No exec command specified");
+  size_t bytes = config.user.size() + config.working_dir.size();
+  for (const auto* list : {&config.argv, &config.env}) {
+    for (const std::string& word : *list) bytes += sizeof word + word.size();
+  }
+  if (bytes > kExecBytesMax)
+    return fail(ErrorKind::too_large,
+                "an exec's command and environment are over 256 KiB; send the data to its input");
   const auto label = row->labels.find("com.docker.swarm.node.id");
   const auto node = label == row->labels.end() ? std::nullopt : model::NodeId::parse(label->second);
   SKEP_TRY_ASSIGN(std::string id, new_exec_id(node.value_or(model::NodeId())));
