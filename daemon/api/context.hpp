@@ -18,6 +18,7 @@
 #include "daemon/api/metrics/records.hpp"
 #include "daemon/api/options.hpp"
 #include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/name_locks.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::drivers {
@@ -49,6 +50,7 @@ struct Context {
   // For cgroups and /proc. Two threads, so that one slow `ps` doesn't hold up the statistics.
   async::BlockingWork kernel_reads{2};
   Records records{loop.get_executor()};
+  async::NameLocks role_turns{loop.get_executor()};  // see wait_for_turn() in routing.cpp
 };
 
 using Handler = asio::awaitable<Result<Response>> (*)(Context& context, const Request& request,

@@ -10,6 +10,7 @@
 
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/remote/forwarding.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/json.hpp"
 
@@ -156,6 +157,14 @@ bool waits_for_leader(const Route& route, const manager::Control& control) {
   return true;
 }
 
+// A handler may take milliseconds before it first waits, and a user has hundreds of connections. So
+// those of a lesser role begin one by one.
+asio::awaitable<void> wait_for_turn(Context& context, Role role) {
+  const std::string name(model::role_name(role));
+  const async::NameLocks::Held turn = co_await context.role_turns.hold(name);
+  co_await async::yield_to_sockets();
+}
+
 asio::awaitable<Response> response_of(const Route& route, Context& context, const Request& request,
                                       Exchange& exchange) {
   try {
@@ -169,6 +178,8 @@ asio::awaitable<Response> response_of(const Route& route, Context& context, cons
         co_return error_response(fresh.error());
       }
     }
+    if (request.principal.role != Role::admin)
+      co_await wait_for_turn(context, request.principal.role);
     Result<Response> response = co_await route.handler(context, request, exchange);
     if (!response) co_return error_response(response.error());
     co_return std::move(*response);
