@@ -16,7 +16,7 @@ import tarfile
 
 import pytest
 
-from harness import BUSYBOX
+from harness import BUSYBOX, HTTPD, eventually
 from playground import pid_of, service_spec
 
 
@@ -162,6 +162,41 @@ def test_the_search_for_a_cycle_of_dependencies_is_bounded(node):
     names = [f"dense_{number:02}" for number in range(50)]
     services = [service_spec(name, 0) | {"Labels": {"skep.depends-on": ",".join(names[:at])}} for at, name in enumerate(names)]
     assert "indirect dependencies" in refusal(node, "POST", "/skep/v1/stacks/dense/deploy", {"ResolveImage": "never", "Services": services})
+
+
+def test_a_deploy_adds_a_bounded_number_of_subnets(node):
+    networks = [{"Name": f"nets_{number}", "Driver": "overlay"} for number in range(200)]
+    deploy = {"ResolveImage": "never", "Services": [service_spec("nets_a", 0)], "Networks": networks}
+    assert "128 subnets" in refusal(node, "POST", "/skep/v1/stacks/nets/deploy", deploy)
+
+
+def test_what_is_copied_for_each_network_or_task_is_bounded(node):
+    create = "service create -d --replicas 0"
+    node.docker(create, "--label=com.docker.stack.namespace=" + "x" * 1000, BUSYBOX, fails="at most 255 bytes")
+    node.docker("config create large -", input="x" * 500_000)
+    node.docker(create, *(f"--config=source=large,target=/{number}" for number in range(100)), BUSYBOX, fails="over 32 MiB")
+
+
+def test_what_a_node_keeps_of_an_exec_is_bounded(node):
+    container = node.docker(f"run -d {BUSYBOX} sleep 600")
+    assert "256 KiB" in refusal(node, "POST", f"/containers/{container}/exec", {"Cmd": ["x" * 300_000]})
+
+
+def test_a_service_with_thousands_of_ports_takes_neither_the_source_ports_nor_the_balancer(new_cluster):
+    node = new_cluster(1)[1]
+    node.shell("echo 40000 43999 >/proc/sys/net/ipv4/ip_local_port_range")
+
+    def wide(target, image):
+        ports = [{"TargetPort": target, "PublishedPort": port} for port in range(40_000, 44_000)]
+        return service_spec("wide", 6, image) | {"EndpointSpec": {"Ports": ports}}
+
+    assert node.api.call("POST", "/services/create", wide(20_000, HTTPD))[0] == 201
+    eventually(lambda: len(node.tasks("wide", "running")), 6, within_s=180)
+    version = node.get("/services/wide")["Version"]["Index"]
+    assert node.api.call("POST", f"/services/wide/update?version={version}", wide(20_001, "missing:1"))[0] == 200
+    node.docker(f"pull {BUSYBOX}")
+    node.docker(f"service create -d -p 8080:80 {HTTPD}")
+    eventually(lambda: node.docker(f"run --rm {BUSYBOX} wget -qO- http://{node.address}:8080/who"))
 
 
 def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):

@@ -51,5 +51,31 @@ TEST_CASE("the tasks that share local volumes are bounded") {
   CHECK_THAT(outcome(world.add_service(spec)), Catch::Contains("would share local volumes"));
 }
 
+TEST_CASE("large labels count towards the cluster's subnets, until their network is removed") {
+  NetworkWorld world(1);
+  const auto add = [&](int number) {
+    return world.add_network(model::NetworkSpec{.name = "n" + std::to_string(number),
+                                                .labels = {{"a", std::string(63 << 10, 'x')}}});
+  };
+  for (int number = 0; number < 256; ++number) REQUIRE(add(number));
+  CHECK_THAT(outcome(add(256)), Catch::Contains("remove a network"));
+  REQUIRE(world.remove(world.store().network_by_name("n0")->id));
+  CHECK(add(256));
+}
+
+TEST_CASE("services can't publish all source ports of the nodes") {
+  NetworkWorld world(1);
+  const auto publish = [&](int first) {
+    model::ServiceSpec spec = NetworkWorld::attached("s" + std::to_string(first), 0, {});
+    for (int port = first; port < first + 4000; ++port)
+      spec.endpoint->ports.push_back({.target = 80, .published = static_cast<uint16_t>(port)});
+    return outcome(world.add_service(spec));
+  };
+  CHECK(publish(40'000) == "ok");
+  CHECK(publish(44'000) == "ok");
+  CHECK_THAT(publish(48'000), Catch::Contains("publish fewer"));
+  CHECK(publish(10'000) == "ok");
+}
+
 }  // namespace
 }  // namespace skep::test
