@@ -17,7 +17,7 @@ skep_library(skep_agent
     containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
     containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
     containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
-    copies/archive_process.cpp copies/node_copies.cpp volumes/node_volumes_copies.cpp
+    volumes/archive_process.cpp copies/node_copies.cpp volumes/node_volumes_copies.cpp
     images/image_config.cpp images/image_collector.cpp images/node_images.cpp images/task_images.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp

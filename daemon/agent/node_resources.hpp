@@ -6,11 +6,11 @@
 
 #include "daemon/agent/containers/container_access.hpp"
 #include "daemon/agent/containers/containers.hpp"
-#include "daemon/agent/copies/volume_copies.hpp"
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/node_events.hpp"
 #include "daemon/agent/plain/plain_containers.hpp"
+#include "daemon/agent/volumes/volume_copies.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
 
 namespace skep::agent {

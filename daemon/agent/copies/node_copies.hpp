@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/copies/archive_process.hpp"
 #include "daemon/agent/lifecycle/step.hpp"
 #include "daemon/agent/plain/plain_containers.hpp"
+#include "daemon/agent/volumes/archive_process.hpp"
 
 namespace skep::agent {
 

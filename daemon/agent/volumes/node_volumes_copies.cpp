@@ -1,6 +1,6 @@
 // What backups, restores and moves need of a node's volumes: reservations, and the label of a spare copy.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/copies/archive_process.hpp"
+#include "daemon/agent/volumes/archive_process.hpp"
 #include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/log.hpp"

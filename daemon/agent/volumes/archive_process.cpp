@@ -1,6 +1,6 @@
 // The program's messages hold file names, which containers choose. So they are made printable.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/copies/archive_process.hpp"
+#include "daemon/agent/volumes/archive_process.hpp"
 
 #include <signal.h>
 #include <spawn.h>

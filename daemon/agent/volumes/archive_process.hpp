@@ -9,7 +9,7 @@
 #include <chrono>
 #include <vector>
 
-#include "daemon/agent/copies/volume_copies.hpp"
+#include "daemon/agent/volumes/volume_copies.hpp"
 #include "daemon/archive/protocol.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "sdk/os/descriptor.hpp"
