@@ -211,7 +211,11 @@ Status decode_map(Node& node, std::string_view type, const Scope& scope) {
   }
   if (node.kind != Node::Kind::map)
     return expected(node, may_be_list ? "a map or a list" : "a map");
-  for (Node& member : node.children) SKEP_TRY(decode(member, type, scope));
+  for (Node& member : node.children) {
+    // Later passes copy a name for each of its uses.
+    if (member.key.size() > kValueBytesMax) return member.at.refuse("this name is too long");
+    SKEP_TRY(decode(member, type, scope));
+  }
   return {};
 }
 

@@ -9,6 +9,8 @@
 namespace skep::compose {
 namespace {
 
+constexpr size_t kHostBytesMax = 512;  // a name and an address
+
 // The types whose short form is the value of some of their keys.
 constexpr std::pair<std::string_view, std::string_view> kShortKeys[] = {
     {"build", "context"}, {"env_file", "path"}, {"extends", "service"},
@@ -73,6 +75,8 @@ Status expand_hosts(Node& node) {
       std::string text = (node.kind == Node::Kind::map ? entry.key + "=" : "") + one.text;
       const size_t separator = text.find_first_of("=:");
       if (separator > 255) return one.at.refuse("a host is NAME=ADDRESS");
+      if (text.size() > kHostBytesMax) return one.at.refuse("this value is too long");
+      if (hosts.size() == kChildrenMax) return node.at.refuse("this has too many entries");
       text[separator] = '=';
       std::erase_if(text, [](char c) { return c == '[' || c == ']'; });
       hosts.push_back(std::move(text));
