@@ -6,6 +6,7 @@
 // After a restart of skepd, probes go on with the stored state and the container's real age.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
+#include <set>
 
 #include "core/health/health.hpp"
 #include "core/model/files.hpp"
@@ -68,31 +69,45 @@ void note_no_result(StepContext& container, const Error& error) {
 // A probe's output is stored, logged and sent to the managers. A secret is looked for line by line,
 // because a program may print a part of it. Shorter lines than this would match by chance.
 constexpr size_t kHiddenLineBytesMin = 4;
+// Of the secrets, and of the output once for each of their lines.
+constexpr size_t kSearchedBytesMax = 2 * 1024 * 1024;
 
-void hide_secrets(const StepContext& container, std::string* output) {
-  std::vector<std::string> paths;
+using SecretTexts = std::vector<std::shared_ptr<const std::string>>;
+
+std::optional<SecretTexts> secret_texts(const StepContext& container) {
+  std::set<std::string> paths;
   for (const model::FileKind* kind : model::kFileKinds) {
     for (const model::FileReference& file : container.config.spec.container.*kind->references) {
-      if (kind->confidential) paths.push_back(model::target_path(*kind, file));
+      if (kind->confidential) paths.insert(model::target_path(*kind, file));
     }
   }
-  if (paths.empty() || output->empty()) return;
+  SecretTexts texts;
+  if (paths.empty()) return texts;
   const Result<std::vector<SecretFile>> files = container.owner.secret_files();
-  if (!files) {
-    *output = "(not shown until the node has the task's secrets again)";
-    return;
-  }
+  if (!files) return std::nullopt;
   for (const SecretFile& file : *files) {
-    if (std::ranges::count(paths, file.target) == 0) continue;
-    for (std::string_view rest = *file.data; !rest.empty();) {
+    if (paths.contains(file.target)) texts.push_back(file.data);
+  }
+  return texts;
+}
+
+std::string hide_secrets(const std::optional<SecretTexts>& secrets, std::string output) {
+  if (!secrets) return "(not shown until the node has the task's secrets again)";
+  size_t searched = 0;
+  for (const std::shared_ptr<const std::string>& secret : *secrets) {
+    for (std::string_view rest = *secret; !rest.empty();) {
       const std::string_view line = rest.substr(0, rest.find_first_of("\r\n"));
       rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+      searched += line.size() + 1 + output.size();
+      if (searched > kSearchedBytesMax)
+        return "(not shown, because it is too long to search for all of the task's secrets)";
       if (line.size() < kHiddenLineBytesMin) continue;
-      for (size_t at = output->find(line); at != output->npos; at = output->find(line, at + 1)) {
-        output->replace(at, line.size(), "***");
+      for (size_t at = output.find(line); at != output.npos; at = output.find(line, at + 1)) {
+        output.replace(at, line.size(), "***");
       }
     }
   }
+  return output;
 }
 
 // The image's configuration is missing only if agent.db was lost.
@@ -123,6 +138,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     const auto row = node.table.get(container.config.id);
     return row && row->state == ContainerState::paused;
   };
+  std::optional<SecretTexts> secrets;  // kept, because their templates are costly
   co_await prober.kill_probe();
   while (true) {
     const base::MonoTime due = last + health::pause_before_probe(check, state, last - start);
@@ -139,7 +155,10 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     if (is_paused()) continue;  // the probe was frozen too
     if (probe) {
       container.probe_trouble.clear();
-      hide_secrets(container, &probe->output);
+      if (!probe->output.empty()) {
+        if (!secrets) secrets = secret_texts(container);
+        probe->output = hide_secrets(secrets, std::move(probe->output));
+      }
       set_health(container, health::after_probe(check, state, std::move(*probe), age));
     } else {
       note_no_result(container, probe.error());
