@@ -150,6 +150,9 @@ class StackSwitch {
   Status put_service(model::ServiceSpec spec) {
     if (model::has_templates(spec.task.container))  // its error is reported below, with the others
       std::ignore = model::try_templates(spec, &template_steps_);
+    // A log's tag may run only briefly, but it is parsed several times.
+    if (const auto& log = spec.task.log_driver; log && log->options.contains("tag"))
+      template_steps_ += log->options.at("tag").size() / 2;
     SKEP_TRY(find_files<model::Config>(spec));
     SKEP_TRY(find_files<model::Secret>(spec));
     if (const store::Row<model::Service> service = own(spec.name)) {

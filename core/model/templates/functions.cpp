@@ -14,6 +14,8 @@ namespace {
 
 constexpr size_t kWidthMax = 1024;  // of printf and pad
 constexpr size_t kPartsMax = 4096;  // of split
+// Of split, whose search takes the product of both lengths.
+constexpr size_t kSeparatorBytesMax = 64;
 constexpr size_t kJoinedBytesMax = 4 * 1024 * 1024;
 
 tl::unexpected<Error> wrong_arguments(const std::string& what) {
@@ -211,6 +213,7 @@ Value recased(const Value& value, Case to) {
 Result<Value> split_text(const List& all) {
   const std::string& text = *all[0].text();
   const std::string& separator = *all[1].text();
+  if (separator.size() > kSeparatorBytesMax) return wrong_arguments("a separator up to 64 bytes");
   List parts;
   for (size_t from = 0; parts.size() < kPartsMax && !separator.empty();) {
     const size_t to = text.find(separator, from);
