@@ -12,7 +12,9 @@ using templates::Object;
 using templates::Value;
 
 constexpr std::string_view kContainerField = "TaskTemplate.ContainerSpec.";
-constexpr templates::Budget kContainerBudget{.steps = 20'000, .output_bytes = 1024 * 1024};
+// Small, because a node expands all its new tasks in one turn, and keeps the results. The output is
+// in addition to the templates' own length, for which the spec's weight pays.
+constexpr templates::Budget kContainerBudget{.steps = 3000, .output_bytes = 16 * 1024};
 constexpr templates::Budget kHostnameBudget{.steps = 500, .output_bytes = 1024};
 constexpr size_t kHostnameTemplateBytesMax = 1024;
 
@@ -103,6 +105,7 @@ Result<ContainerSpec> expand_within(ContainerSpec container, const Value& contex
   Status all;
   each_template_text(container, [&](const std::string& field, std::string& text, size_t from) {
     if (!all || !templates::is_template(text)) return;
+    budget.output_bytes += text.size();
     Result<std::string> made = templates::expand(text.substr(from), context, functions, budget);
     // The task would get an anonymous volume, which is removed with it, or the whole of a volume.
     if (made && made->empty() && (field == "Mounts: Source" || field == "Mounts: Subpath")) {
@@ -132,8 +135,7 @@ Status try_templates(const ServiceSpec& spec, size_t* steps) {
     templates::Budget left = kContainerBudget;
     auto made = expand_within(spec.task.container, context_of(task, "1", spec.labels, node), left);
     if (steps != nullptr)
-      *steps += kContainerBudget.steps - left.steps +
-                (kContainerBudget.output_bytes - left.output_bytes) / 16;
+      *steps += kContainerBudget.steps - left.steps + spec.task.container.hostname.size() / 2;
     return made;
   };
   // A template may need a long name to cut from, or a short one to stay within a limit.

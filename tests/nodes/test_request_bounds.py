@@ -154,7 +154,7 @@ def test_a_wide_body_is_parsed_in_linear_time(node):
 def test_the_templates_of_a_deploy_share_one_bound(node):
     services = [service_spec(f"loops_{number}", 0) for number in range(100)]
     for spec in services:
-        spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["A={{range 19000}}{{end}}"]
+        spec["TaskTemplate"]["ContainerSpec"]["Env"] = ["A={{range 2900}}{{end}}"]
     assert "too many steps together" in refusal(node, "POST", "/skep/v1/stacks/loops/deploy", {"ResolveImage": "never", "Services": services})
 
 

@@ -8,6 +8,7 @@
 #include <cctype>
 #include <charconv>
 #include <compare>
+#include <memory>
 
 namespace skep::templates {
 namespace {
@@ -116,11 +117,17 @@ Result<Value> joined(const List& items, size_t first, const std::string& separat
 
 // Keeps the characters that `replace` returns no text for.
 Function escaper(std::string (*replace)(unsigned char)) {
-  return [=](const List& all) {
+  const auto others = std::make_shared<std::array<std::string, 256>>();
+  for (size_t c = 0; c < others->size(); ++c) (*others)[c] = replace(static_cast<unsigned char>(c));
+  return [others](const List& all) {
     std::string out;
     for (const char c : run_together(all)) {
-      const std::string other = replace(c);
-      out += other.empty() ? std::string(1, c) : other;
+      const std::string& other = (*others)[static_cast<unsigned char>(c)];
+      if (other.empty()) {
+        out += c;
+      } else {
+        out += other;
+      }
     }
     return Value(out);
   };

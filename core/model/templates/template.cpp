@@ -179,6 +179,19 @@ std::string path_of(const Term& term) {
   return path;
 }
 
+size_t count_terms(const Term& term) {
+  size_t count = 1 + term.fields.size() / 4;
+  for (const Term& argument : term.arguments) count += count_terms(argument);
+  return count;
+}
+
+size_t count_terms(const std::vector<Piece>& pieces) {
+  size_t count = 0;
+  for (const Piece& piece : pieces)
+    count += count_terms(piece.term) + count_terms(piece.body) + count_terms(piece.otherwise);
+  return count;
+}
+
 }  // namespace
 
 Result<Template> Template::parse(std::string_view text, const Functions& functions) {
@@ -208,11 +221,11 @@ bool is_template(std::string_view text) {
 Result<std::string> expand(std::string_view text, const Value& data, const Functions& functions,
                            Budget& budget) {
   if (!is_template(text)) return std::string(text);
-  SKEP_TRY_ASSIGN(const Template parsed, Template::parse(text, functions));
+  SKEP_TRY_ASSIGN(const std::vector<Piece> pieces, parse_pieces(text, functions));
   // One text can be expanded many times, and parts that never run are parsed too.
-  if (const Status paid = spend_steps(budget, text.size()); !paid)
-    return fail(error_at(1, paid.error()));
-  return parsed.print(data, budget);
+  const Status paid = spend_steps(budget, text.size() + count_terms(pieces) * kBytesPerStep);
+  if (!paid) return fail(error_at(1, paid.error()));
+  return Printer(data, budget).all(pieces);
 }
 
 }  // namespace skep::templates

@@ -79,7 +79,7 @@ TEST_CASE("a manager refuses a template that is wrong, or whose result is") {
   Mount part{.source = "data", .target = "/a"};
   part.volume = VolumeOptions{.subpath = R"({{index .Service.Labels "x"}})"};
   CHECK(template_refusal({.mounts = {part}}) == "Mounts: Subpath: the template expands to nothing");
-  CHECK(template_refusal({.env = std::vector<std::string>(3, "A={{range 9000}}{{end}}")}) ==
+  CHECK(template_refusal({.env = std::vector<std::string>(3, "A={{range 1200}}{{end}}")}) ==
         "Env: A: template: line 1: it takes too many steps");
 }
 
