@@ -9,6 +9,7 @@
 #include "core/model/files.hpp"
 #include "daemon/agent/containers/secret_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/base/async/sleep.hpp"
 
 namespace skep::agent {
 namespace {
@@ -19,13 +20,13 @@ class SecretsStep final : public ContainerStep {
 
   // A template that can't be expanded then stops an update before the old task is taken away.
   asio::awaitable<Status> prefetch() override {
-    if (has_files()) SKEP_CO_TRY(container_.owner.secret_files());
+    if (has_files()) SKEP_CO_TRY(co_await expand_files());
     co_return Status();
   }
 
   asio::awaitable<Status> prepare() override {
     if (!has_files()) co_return Status();
-    SKEP_CO_TRY_ASSIGN(const std::vector<SecretFile> files, container_.owner.secret_files());
+    SKEP_CO_TRY_ASSIGN(const std::vector<SecretFile> files, co_await expand_files());
     std::function<Status()> write = [files, in = folder()] {
       return write_secret_files(in, files);
     };
@@ -44,6 +45,19 @@ class SecretsStep final : public ContainerStep {
   }
 
  private:
+  // A spec's weight can't know of the templates in its files. So after costly ones, the loop gets as
+  // much time for other work.
+  asio::awaitable<Result<std::vector<SecretFile>>> expand_files() {
+    constexpr std::chrono::milliseconds kCostly{1};
+    base::MonoTime& next = *container_.node.next_expansion;
+    while (base::mono_time() < next) co_await async::sleep_for(next - base::mono_time());
+    const base::MonoTime start = base::mono_time();
+    Result<std::vector<SecretFile>> files = container_.owner.secret_files();
+    const auto took = base::mono_time() - start;
+    if (took > kCostly) next = start + 2 * took;
+    co_return files;
+  }
+
   bool has_files() const {
     const model::ContainerSpec& spec = container_.config.spec.container;
     return std::ranges::any_of(model::kFileKinds, [&](const model::FileKind* kind) {

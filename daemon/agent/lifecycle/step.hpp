@@ -13,6 +13,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <variant>
@@ -32,6 +33,7 @@
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 
 namespace skep::agent {
@@ -56,6 +58,8 @@ struct NodeContext {
   async::CoroutineGroup& background;
   async::Signal& runtime_recovered;  // notified when the runtime recovers
   Attachments& attachments;
+  // No task's templated files are expanded before this time. Copies of the context share it.
+  std::shared_ptr<base::MonoTime> next_expansion = std::make_shared<base::MonoTime>();
 };
 
 // Decides when a container is prepared, started and removed, and stores its state. That is a
