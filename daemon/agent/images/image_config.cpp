@@ -49,8 +49,10 @@ model::HealthCheck health_check_of(const nlohmann::json& object) {
 }  // namespace
 
 ImageConfig parse_image_config(const std::string& json) {
-  const nlohmann::json config = parse_json(json);
   ImageConfig image;
+  image.too_large = json.size() > kImageConfigBytesMax;
+  if (image.too_large) return image;
+  const nlohmann::json config = parse_json(json);
   const nlohmann::json volumes = object_member(config, "Volumes");
   std::set<std::string> paths;
   for (const auto& volume : volumes.items()) paths.insert(model::clean_path("/" + volume.key()));
@@ -76,6 +78,11 @@ ImageConfig parse_image_config(const std::string& json) {
 }
 
 Status validate_image_config(const ImageConfig& image, const model::ContainerSpec& spec) {
+  if (image.too_large) {
+    return fail(ErrorKind::invalid,
+                "the image's configuration has more than 256 KiB; build it with "
+                "fewer labels, variables or exposed ports");
+  }
   if (spec.stop_signal.empty() && !image.stop_signal.empty() &&
       !model::is_signal(image.stop_signal)) {
     return fail(ErrorKind::invalid, "the image's STOPSIGNAL '" + image.stop_signal.substr(0, 40) +

@@ -26,13 +26,17 @@ struct ImageConfig {
   std::vector<std::string> entrypoint{};
   std::vector<std::string> command{};  // of its CMD line
   std::string user{};
+  bool too_large = false;  // then nothing was read
 };
+
+// Each container parses its image's configuration on the loop, and keeps copies.
+inline constexpr size_t kImageConfigBytesMax = 256 * 1024;
 
 // `json` is Image::config_json. Anything else gives an empty configuration.
 ImageConfig parse_image_config(const std::string& json);
 
-// Errors: invalid, if no container can have the image's volumes, or if `spec` leaves the stop signal
-// to an image that names an unknown one.
+// Errors: invalid, if it is too large, if no container can have the image's volumes, or if `spec`
+// leaves the stop signal to an image that names an unknown one.
 Status validate_image_config(const ImageConfig& image, const model::ContainerSpec& spec);
 
 // `mounts`, and an anonymous volume for each of the image's volumes whose path has no mount.

@@ -11,6 +11,7 @@
 
 #include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
+#include "daemon/agent/images/image_config.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/json.hpp"
@@ -77,6 +78,8 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   if (!image && image.error().kind == ErrorKind::not_found && !is_id) {
     image = co_await shared_pull(need, Patience::unlimited);
   } else if (image && !is_one_build && !need.is_restart) {
+    // Many tasks may wait here. This much is enough to refuse a configuration later.
+    image->config_json = image->config_json.substr(0, kImageConfigBytesMax + 1);
     Result<Image> newest = co_await shared_pull(need, Patience::while_it_progresses);
     if (newest) {
       image = std::move(newest);
