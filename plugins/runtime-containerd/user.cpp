@@ -19,6 +19,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <optional>
 #include <string_view>
 
@@ -130,14 +131,20 @@ std::optional<PasswdEntry> find_user(std::string_view passwd, std::string_view w
   return found;
 }
 
-uint32_t find_group(std::string_view group_file, const std::string& wanted) {
-  std::optional<uint32_t> found = number(wanted);
-  if (found) return *found;
+using GroupIds = std::map<std::string_view, uint32_t>;
+
+GroupIds group_ids(std::string_view group_file) {
+  GroupIds ids;
   for_each_entry(group_file, 3, [&](const std::vector<std::string_view>& fields) {
-    if (fields[0] == wanted) found = number(fields[2]);
-    return found.has_value();
+    if (const auto gid = number(fields[2])) ids.emplace(fields[0], *gid);
+    return false;
   });
-  if (found) return *found;
+  return ids;
+}
+
+uint32_t find_group(const GroupIds& ids, const std::string& wanted) {
+  if (const auto gid = number(wanted)) return *gid;
+  if (const auto found = ids.find(wanted); found != ids.end()) return found->second;
   throw sdk::Failure(SKEP_E_INVALID,
                      "unable to find group " + wanted + ": no matching entries in group file");
 }
@@ -150,6 +157,7 @@ std::vector<uint32_t> groups_of(std::string_view group_file, const std::string& 
       const size_t comma = std::min(members.find(','), members.size());
       if (members.substr(0, comma) == name) {
         if (const auto gid = number(fields[2])) found.push_back(*gid);
+        break;
       }
       members.remove_prefix(std::min(comma + 1, members.size()));
     }
@@ -166,6 +174,7 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
   const std::string name = text.empty() ? "0" : text.substr(0, colon);
   const std::string passwd = read_etc(layers, "passwd");
   const std::string group_file = read_etc(layers, "group");
+  const GroupIds ids = group_ids(group_file);
   User user;
   const std::optional<PasswdEntry> entry = find_user(passwd, name);
   if (entry) {
@@ -178,11 +187,11 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
                        "unable to find user " + name + ": no matching entries in passwd file");
   }
   if (colon != std::string::npos && colon + 1 < text.size()) {
-    user.gid = find_group(group_file, text.substr(colon + 1));
+    user.gid = find_group(ids, text.substr(colon + 1));
   } else if (entry) {
     user.groups = groups_of(group_file, entry->name);
   }
-  for (const std::string& group : groups) user.groups.push_back(find_group(group_file, group));
+  for (const std::string& group : groups) user.groups.push_back(find_group(ids, group));
   // Else a set-group-id program would shed the primary group, and with it a rule that denies that
   // group (CVE-2022-36109).
   std::erase(user.groups, user.gid);
