@@ -20,6 +20,8 @@ constexpr std::chrono::minutes kReservationTime{60};
 constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
 constexpr std::chrono::seconds kCopiesDeadline{2};
 constexpr std::chrono::seconds kImageRetryDelay{5};
+// Between two checks of an image that one node causes. Each reads all of the image.
+constexpr std::chrono::minutes kDamageReportPause{5};
 
 // A demoted manager may still have its certificate, so its row must agree.
 Status require_manager_row(const store::Store* rows, const transport::Caller& caller) {
@@ -92,7 +94,11 @@ HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string
   if (!request.damaged()) {
     piece = co_await folders_.read(request.image(), request.blob(), request.offset());
   }
-  if ((request.damaged() || !piece) && complete_.erase(request.image()) > 0) {
+  const base::MonoTime now = base::mono_time();
+  std::erase_if(reported_, [&](const auto& one) { return now - one.second > kDamageReportPause; });
+  if ((request.damaged() || !piece) && complete_.contains(request.image()) &&
+      reported_.emplace(std::pair(caller.identity->node, request.image()), now).second) {
+    complete_.erase(request.image());
     suspect_.insert(request.image());
     wake();
   }

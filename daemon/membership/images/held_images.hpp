@@ -87,6 +87,8 @@ class HeldImages {
   std::set<std::string> complete_;
   std::set<std::string> suspect_;  // the next fetch checks the bytes that are here
   std::map<std::string, Reservation> reserved_;
+  // When a node last made an image suspect.
+  std::map<std::pair<model::NodeId, std::string>, base::MonoTime> reported_;
   bool knew_list_ = false;  // in the last round
   bool outdated_ = false;   // woken since that round began
   async::Signal woken_;
