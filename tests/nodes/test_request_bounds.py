@@ -199,20 +199,83 @@ def test_a_service_with_thousands_of_ports_takes_neither_the_source_ports_nor_th
     eventually(lambda: node.docker(f"run --rm {BUSYBOX} wget -qO- http://{node.address}:8080/who"))
 
 
-def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):
-    node = new_cluster(1)[1]
-    files, manifest = {"layer.tar": bytes(1024)}, []
-    for number in range(8):
-        files[f"{number}.json"] = json.dumps({
-            "os": "linux", "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
-            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(files["layer.tar"]).hexdigest()]},
-            "config": {"Labels": {"huge": str(number)}, "Env": [""] * 290_000}}).encode()
-        manifest.append({"Config": f"{number}.json", "RepoTags": [f"huge:{number}"], "Layers": ["layer.tar"]})
-    files["manifest.json"] = json.dumps(manifest).encode()
-    with tarfile.open(tmp_path / "images.tar", "w") as archive:
+def tar_of(files):
+    out = io.BytesIO()
+    with tarfile.open(fileobj=out, mode="w") as archive:
         for name, data in files.items():
             entry = tarfile.TarInfo(name)
             entry.size = len(data)
             archive.addfile(entry, io.BytesIO(data))
-    node.docker("load -i", tmp_path / "images.tar")
+    return out.getvalue()
+
+
+def load_images(node, folder, configs, content):
+    """`configs` is by tag, `content` by path."""
+    files, manifest = {"layer.tar": tar_of(content)}, []
+    for number, (tag, config) in enumerate(configs.items()):
+        files[f"{number}.json"] = json.dumps({
+            "os": "linux", "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(files["layer.tar"]).hexdigest()]},
+            "config": config}).encode()
+        manifest.append({"Config": f"{number}.json", "RepoTags": [tag], "Layers": ["layer.tar"]})
+    files["manifest.json"] = json.dumps(manifest).encode()
+    (folder / "images.tar").write_bytes(tar_of(files))
+    node.docker("load -i", folder / "images.tar")
+
+
+def test_an_image_with_a_huge_configuration_does_not_run(node, tmp_path):
+    load_images(node, tmp_path, {"labelled:1": {"Labels": {"a": "x" * 300_000}}}, {})
+    node.docker("create labelled:1 true", fails="more than 256 KiB")
+    node.docker("service create -d --name labelled --no-resolve-image --restart-condition none labelled:1 true")
+    assert "more than 256 KiB" in eventually(lambda: node.tasks("labelled", "rejected"))[0]["Status"]["Err"]
+
+
+def test_the_group_file_is_read_once_for_all_groups(node, tmp_path):
+    load_images(node, tmp_path, {"groups:1": {}}, {"etc/group": b"\n" * 1_000_000 + b"g:x:5:\n"})
+    node.docker("run --rm", *["--group-add=g"] * 10_000, "--group-add=last", "groups:1", "true",
+                timeout_s=30, fails="unable to find group last")
+
+
+@pytest.mark.parametrize("key, why", [("extra_hosts", "value"), ("networks", "name")])
+def test_a_long_key_of_a_compose_file_is_not_copied(node, key, why):
+    text = f"services:\n a:\n  image: x\n  {key}:\n   ? a={'x' * 100_000}\n   : [{'a,' * 1000}a]\n"
+    with little_memory(node):
+        assert f"this {why} is too long" in refusal(node, "POST", "/skep/v1/compose", {"Name": "a", "File": text})
+
+
+@pytest.mark.parametrize("option, why", [
+    ('--env=A={{range 50}}{{printf "%1000s" ""}}{{end}}', "the result is too long"),
+    ("--env=A={{range 5000}}{{end}}", "too many steps"),
+    ("--env=A={{if 0}}" + "{{.}}" * 5000 + "{{end}}", "too many steps"),
+    ('--log-opt=tag={{split .Name (printf "%65s" "")}}', "a separator up to 64 bytes"),
+], ids=["output", "steps", "parsing", "split"])
+def test_the_templates_of_one_task_cost_little(node, option, why):
+    node.docker("service create -d --replicas 0 --log-driver json-file", option, BUSYBOX, fails=why)
+
+
+def test_long_and_many_ordinary_templates_work(node):
+    variables = [f"--env=A{number}=" + "{{.Task.Slot}}" for number in range(200)]
+    node.docker("service create -d --replicas 0", *variables, "--env=B={{.Node.ID}}" + "x" * 50_000, BUSYBOX)
+
+
+def test_log_tags_count_among_the_templates_of_a_deploy(node):
+    services = [service_spec(f"tags_{number}", 0) for number in range(100)]
+    for spec in services:
+        spec["TaskTemplate"]["LogDriver"] = {"Name": "json-file", "Options": {"tag": "{{1}}" * 500}}
+    assert "too many steps together" in refusal(node, "POST", "/skep/v1/stacks/tags/deploy", {"ResolveImage": "never", "Services": services})
+
+
+def test_the_search_for_secrets_in_the_output_of_a_probe_is_bounded(node):
+    node.docker("secret create lines -", input="aaab\n" * 1000)
+    node.docker("service create -d --name probed --secret lines --health-interval 1s --stop-signal KILL",
+                "--health-cmd=echo " + "a" * 4000, BUSYBOX, "sleep", "600")
+    container = eventually(lambda: node.tasks("probed", "running"))[0]["Status"]["ContainerStatus"]["ContainerID"]
+    assert "not shown" in node.get(f"/containers/{container}/json")["State"]["Health"]["Log"][0]["Output"]
+    node.docker("service rm probed")
+
+
+def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):
+    node = new_cluster(1)[1]
+    configs = {f"huge:{number}": {"Labels": {"huge": str(number)}, "Env": [""] * 290_000} for number in range(8)}
+    load_images(node, tmp_path, configs, {})
     assert len(node.docker("images -q --filter label=huge").split()) == 8
