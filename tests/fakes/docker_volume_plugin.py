@@ -9,6 +9,7 @@ appended to FOLDER/VOLUME.calls. While the file FOLDER/VOLUME.METHOD exists, its
   garbage  answers with no JSON       drop   does the work and closes the connection
   lie      names a nonexistent path   forget loses the volume first, once, and leaves its mounts
   /PATH    names that path            preempt (Mount) takes the disk from another node
+  late     hangs, and then preempts
 
 With DISKS, a folder that all nodes see, a volume is a disk that only one node can attach. Its data is in
 DISKS/VOLUME/data. The link DISKS/VOLUME/node names the FOLDER that has it, and any node's Unmount detaches it.
@@ -50,7 +51,7 @@ def work(method, name, fault):
         if disk:
             shutil.rmtree(disk)
     elif method == "Mount":
-        if disk and subprocess.run(["ln", "-sTf" if fault == "preempt" else "-sT", folder, disk / "node"]).returncode != 0:
+        if disk and subprocess.run(["ln", "-sTf" if fault in ("preempt", "late") else "-sT", folder, disk / "node"]).returncode != 0:
             return {"Err": "the disk is attached to another machine"}
         source = ["--bind", disk / "data"] if disk else ["-t", "tmpfs", "double"]
         subprocess.run(["mount", "--mkdir", *source, path], check=True)
@@ -74,7 +75,7 @@ class Handler(BaseHTTPRequestHandler):
             fault = switch.read_text().strip()
         except FileNotFoundError:
             fault = None
-        while fault == "hang" and switch.exists():
+        while fault in ("hang", "late") and switch.exists():
             time.sleep(0.05)
         if fault == "forget":
             volumes.discard(name)
