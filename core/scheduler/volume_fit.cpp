@@ -119,10 +119,13 @@ Result<VolumeFit> with_volume(const store::View& view, const Task& task, uint32_
   return fit;
 }
 
-// An entry of ClusterVolume::owners.
+// An entry of ClusterVolume::owners. A long target is cut, because all must fit one raft entry.
 std::string owner_text(const store::View& view, const Task& task, uint32_t mount) {
-  return task.service_name + "." + task.slot.str() + ":" +
-         view.spec_of(task)->task.container.mounts[mount].target;
+  constexpr size_t kTargetBytesMax = 256;
+  std::string target = view.spec_of(task)->task.container.mounts[mount].target;
+  if (target.size() > kTargetBytesMax)
+    target = target.substr(0, kTargetBytesMax) + "#" + std::to_string(mount);
+  return task.service_name + "." + task.slot.str() + ":" + target;
 }
 
 // Whether a slot that had the volume still wants a task with such a mount.
