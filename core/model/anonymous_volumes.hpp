@@ -17,6 +17,9 @@
 
 namespace skep::model {
 
+// Beside those of a task's mounts, the managers follow this many volumes that its image declares.
+inline constexpr size_t kImageVolumesMax = 16;
+
 // Service label: "keep", or "remove", which is the default.
 inline constexpr std::string_view kAnonymousVolumesLabel = "skep.anonymous-volumes";
 

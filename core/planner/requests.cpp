@@ -77,9 +77,8 @@ Status acceptable(const model::ServiceSpec& spec) {
 }
 
 // Truncates at a character boundary, so the result is still valid text.
-std::string cut(std::string text) {
-  if (text.size() <= kReportTextMax) return text;
-  size_t end = kReportTextMax;
+std::string cut(std::string text, size_t end = kReportTextMax) {
+  if (text.size() <= end) return text;
   while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0) == 0x80) --end;
   text.resize(end);
   return text;
@@ -160,11 +159,55 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
                                               std::vector<std::string> reported) {
   if (reported.empty() || !task.status.anonymous_volumes.empty())
     return task.status.anonymous_volumes;
-  reported.resize(std::min(reported.size(), model::kMountsMax));
+  const size_t mounts = view.spec_of(task)->task.container.mounts.size();
+  reported.resize(std::min(reported.size(), mounts + model::kImageVolumesMax));
   std::erase_if(reported,
                 [](const std::string& name) { return !model::validate_volume_name(name); });
   return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
+
+// When a node is lost, drained or removed, one decision rewrites all of its tasks that haven't ended.
+// That must fit the raft log, so their reports have an allowance together. Small ones always pass.
+class ReportAllowance {
+ public:
+  ReportAllowance(const store::View& view, model::NodeId node) : view_(view), node_(node) {}
+
+  // Once the allowance is used up, `status` loses most of its texts, and keeps the lists of `before`.
+  void fit(model::TaskStatus& status, const model::TaskStatus& before) {
+    if (status.state > TaskState::running || bytes_of(status) <= 4 * kShortTextBytes) return;
+    if (!used_) {
+      used_ = 0;
+      view_.each_task_of_node(node_, [&](const store::Row<model::Task>& task) {
+        if (!task->ended()) *used_ += bytes_of(task->status);
+      });
+    }
+    *used_ += bytes_of(status);
+    if (*used_ <= kBytesMax) return;
+    status.message = cut(std::move(status.message), kShortTextBytes);
+    status.error = cut(std::move(status.error), kShortTextBytes);
+    status.host_ports = before.host_ports;
+    status.nonlocal_volumes = before.nonlocal_volumes;
+    status.anonymous_volumes = before.anonymous_volumes;
+  }
+
+ private:
+  static constexpr size_t kBytesMax = 4 << 20;
+  static constexpr size_t kShortTextBytes = 128;
+
+  static size_t bytes_of(const model::TaskStatus& status) {
+    constexpr size_t kPortBytes = 24;
+    size_t bytes =
+        status.message.size() + status.error.size() + kPortBytes * status.host_ports.size();
+    for (const auto* names : {&status.nonlocal_volumes, &status.anonymous_volumes}) {
+      for (const std::string& name : *names) bytes += name.size();
+    }
+    return bytes;
+  }
+
+  const store::View& view_;
+  model::NodeId node_;
+  std::optional<size_t> used_;  // counted at the first large report
+};
 
 // A node that never releases the addresses of its failed tasks would use up the subnet. So beside
 // `reported`, only the slot's two newest ended tasks on that node keep theirs.
@@ -502,6 +545,8 @@ void node_left(store::Draft& draft, model::NodeId id) {
 
 void report_status(store::Draft& draft, model::NodeId node,
                    const std::vector<StatusReport>& reports, model::WallTime now) {
+  constexpr size_t kContainerIdBytesMax = 128;
+  ReportAllowance allowance(draft, node);
   for (const StatusReport& report : reports) {
     const store::Row<model::Task> task = draft.task(report.task);
     if (!task || task->node != node) continue;
@@ -519,8 +564,7 @@ void report_status(store::Draft& draft, model::NodeId node,
     status.message = cut(std::move(status.message));
     status.error = cut(std::move(status.error));
     if (status.container)
-      status.container->container_id.resize(
-          std::min(status.container->container_id.size(), kReportTextMax));
+      status.container->container_id = cut(status.container->container_id, kContainerIdBytesMax);
     status.host_ports.resize(std::min(status.host_ports.size(), model::kHostPortsMax));
     for (model::PortConfig& port : status.host_ports) port.name.clear();
     std::vector<std::string>& volumes = status.nonlocal_volumes;
@@ -529,6 +573,7 @@ void report_status(store::Draft& draft, model::NodeId node,
       name.resize(std::min(name.size(), model::kVolumeNameLengthMax));
     status.anonymous_volumes =
         anonymous_volumes_of(draft, *task, std::move(status.anonymous_volumes));
+    allowance.fit(status, task->status);
     status.applied_at = task->status.applied_at;
     if (status == task->status) continue;
     // applied_at is when the task entered this state, so other changes don't reset it.

@@ -38,7 +38,8 @@ void update_claim(store::Draft& draft, const std::string& volume,
   if (std::ranges::count(task.status.nonlocal_volumes, volume) > 0) return draft.erase(id);
   // A hostile node could report other anonymous volumes for each new task.
   if (!before && std::ranges::count(task.status.anonymous_volumes, volume) > 0 &&
-      store::slot_claims(draft, task).size() >= model::kMountsMax)
+      store::slot_volumes(draft, task).size() >
+          draft.spec_of(task)->task.container.mounts.size() + 2 * model::kImageVolumesMax)
     return;
   const store::Row<model::Node> node = draft.node(task.node);
   if (at_home != users.end() || !node) return;

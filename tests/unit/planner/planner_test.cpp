@@ -372,6 +372,25 @@ TEST_CASE("a node may report only agent states, with messages of bounded length"
   CHECK(wanted_in_slot(world, web, 1)->status.error.size() == planner::kReportTextMax - 1);
 }
 
+TEST_CASE("a node's reports are bounded together, so that one decision can still remove it") {
+  World world(1);
+  const model::ServiceId web = world.create("web", 1000);
+  model::TaskStatus status{.state = TaskState::preparing};
+  status.message = status.error = std::string(planner::kReportTextMax, 'x');
+  std::vector<planner::StatusReport> reports;
+  for (const auto& task : world.tasks(web)) reports.push_back({task->id, status});
+  world.ask([&](store::Draft& draft) {
+    planner::report_status(draft, world.node(0), reports, world.now());
+    return 0;
+  });
+  size_t bytes = 0;
+  for (const auto& task : world.tasks(web)) {
+    REQUIRE(task->status.state == TaskState::preparing);
+    bytes += task->status.message.size() + task->status.error.size();
+  }
+  CHECK(bytes < 5'000'000);
+}
+
 TEST_CASE("restart condition none leaves the slot as it ended") {
   World world(1);
   model::ServiceSpec spec = World::spec("once", 1);
