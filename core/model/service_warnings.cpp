@@ -11,6 +11,7 @@
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/restart_attempts.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {
@@ -47,6 +48,10 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec) {
         "an update stops all tasks of this service before it starts new ones, so Traefik will fail "
         "its requests for about half a minute: use the update order start-first, or more replicas "
         "than are updated at once, or shorten the gap with the label skep.drain=0s");
+  }
+  if (spec.task.restart && spec.task.restart->max_attempts > kCountedAttemptsMax) {
+    warnings.push_back("restarts are counted only up to " + std::to_string(kCountedAttemptsMax) +
+                       ", so this service never gives up: lower its max attempts if it should");
   }
   const auto writes_locally = [](const Mount& mount) {
     return may_be_local(mount) && !mount.read_only;

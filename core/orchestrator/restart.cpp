@@ -6,6 +6,7 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/restart_attempts.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/store/files.hpp"
@@ -188,7 +189,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
     case RestartCondition::any:
       break;
   }
-  return policy.max_attempts == 0 ||
+  return model::attempts_limit(policy) == 0 ||
          restarts_so_far(view, newest, policy, now) < policy.max_attempts;
 }
 
@@ -286,7 +287,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   }
   if (over.empty()) return;
   const RestartPolicy policy = policy_of(draft, *std::ranges::max(over, {}, &Task::spec_version));
-  if (policy.max_attempts > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
+  if (model::attempts_limit(policy) > 0) keep = static_cast<int64_t>(policy.max_attempts) + 1;
   // The last task records that the slot has terminated permanently or, if an old task is still
   // serving, that the update has tried this slot. Without it, the slot or the update would start
   // over.

@@ -4,6 +4,7 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/service.pb.h"
+#include "core/model/restart_attempts.hpp"
 #include "core/model/task_templates.hpp"
 
 namespace skep::codec {
@@ -20,6 +21,8 @@ size_t spec_weight(const model::ServiceSpec& spec) {
   for (const model::NetworkAttachment& network : task.networks)
     weight += network.aliases.size() / 16;
   if (spec.endpoint) weight += spec.endpoint->ports.size() / 64 + task.host_ports.size() / 16;
+  // A longer history than the usual five tasks; a node has the spec once for each of them.
+  if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
   // Each expansion parses its text and copies the labels. A loop can use all its steps.
   for (const std::string_view text : model::templates_of_leader(container)) {

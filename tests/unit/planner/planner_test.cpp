@@ -391,6 +391,18 @@ TEST_CASE("a node's reports are bounded together, so that one decision can still
   CHECK(bytes < 5'000'000);
 }
 
+TEST_CASE("a huge limit on restarts keeps the usual history") {
+  World world(1);
+  model::ServiceSpec spec = World::spec("web", 1);
+  spec.task.restart = model::RestartPolicy{.max_attempts = 1'000'000};
+  const model::ServiceId web = world.create(spec);
+  for (int crash = 0; crash < 10; ++crash) {
+    world.report(*wanted_in_slot(world, web, 1), TaskState::failed);
+    world.pass(1min);
+  }
+  CHECK(world.tasks(web).size() == 6);
+}
+
 TEST_CASE("restart condition none leaves the slot as it ended") {
   World world(1);
   model::ServiceSpec spec = World::spec("once", 1);
