@@ -121,6 +121,12 @@ ImageFactsPtr ImageStore::load(const std::string& target_digest) {
   facts->id = facts->blobs.front().digest;
   sdk::json& config = facts->config = parse_document(read_content(facts->id));
   drop_nulls(config);
+  constexpr size_t kRunConfigBytesMax = 256 * 1024;
+  if (facts->run_config().dump().size() > kRunConfigBytesMax) {
+    facts->short_config = {{"TooLarge", true}};
+    const sdk::json labels = facts->run_config().value("Labels", sdk::json::object());
+    if (labels.dump().size() <= kRunConfigBytesMax) facts->short_config["Labels"] = labels;
+  }
   facts->created_at = config.value("created", "1970-01-01T00:00:00Z");
   facts->platform = config.value("os", "linux") + "/" + config.value("architecture", "");
   facts->diff_ids = config.at("rootfs").value("diff_ids", std::vector<std::string>());

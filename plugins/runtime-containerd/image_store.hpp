@@ -27,6 +27,8 @@ struct ImageFacts {
   std::string platform;     // "linux/amd64"
   std::string created_at;
   sdk::json config;  // the OCI config document
+  // What replies have instead of a run_config() that the host won't run; else null.
+  sdk::json short_config;
   // The document's "config" member: Env, Cmd, User, ... Always an object, possibly empty.
   const sdk::json& run_config() const;
 };

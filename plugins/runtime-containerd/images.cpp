@@ -240,6 +240,7 @@ json Images::describe(const Known& known) {
     (mentions(record.name, "@") ? digests : tags).push_back(record.name);
   }
   const json& config = known.facts->config;
+  const json& shortened = known.facts->short_config;
   return {{"id", known.facts->id},
           {"tags", tags},
           {"digests", digests},
@@ -247,7 +248,7 @@ json Images::describe(const Known& known) {
           {"size", known.facts->size},
           {"architecture", config.value("architecture", std::string())},
           {"os", config.value("os", std::string("linux"))},
-          {"config", known.facts->run_config()},
+          {"config", shortened.is_object() ? shortened : known.facts->run_config()},
           {"layers", known.facts->diff_ids},
           {"kept", known.kept}};
 }
@@ -271,8 +272,9 @@ json Images::list() {
     json& image = list.emplace_back(describe(known));
     if (fits(image)) continue;
     image["layers"] = json::array();
-    image["config"] = {{"Labels", image["config"].value("Labels", json::object())}};
-    if (!fits(image)) image["config"] = json::object();
+    if (known.facts->short_config.is_null())
+      image["config"] = {{"Labels", image["config"].value("Labels", json::object())}};
+    if (!fits(image)) image["config"].erase("Labels");
     if (known.facts->created_at.size() > kWordBytesMax)
       image["created_at"] = "1970-01-01T00:00:00Z";
     if (known.facts->platform.size() > kWordBytesMax)

@@ -223,8 +223,11 @@ def load_images(node, folder, configs, content):
     node.docker("load -i", folder / "images.tar")
 
 
-def test_an_image_with_a_huge_configuration_does_not_run(node, tmp_path):
+def test_an_image_with_a_huge_configuration_does_not_run(new_cluster, tmp_path):
+    node = new_cluster(1)[1]
     load_images(node, tmp_path, {"labelled:1": {"Labels": {"a": "x" * 300_000}}}, {})
+    node.docker("image prune -af --filter label!=a")
+    assert len(node.docker("image inspect labelled:1")) < 10_000
     node.docker("create labelled:1 true", fails="more than 256 KiB")
     node.docker("service create -d --name labelled --no-resolve-image --restart-condition none labelled:1 true")
     assert "more than 256 KiB" in eventually(lambda: node.tasks("labelled", "rejected"))[0]["Status"]["Err"]

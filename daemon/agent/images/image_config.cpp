@@ -53,6 +53,7 @@ ImageConfig parse_image_config(const std::string& json) {
   image.too_large = json.size() > kImageConfigBytesMax;
   if (image.too_large) return image;
   const nlohmann::json config = parse_json(json);
+  image.too_large = config.contains("TooLarge");  // the driver has left it out
   const nlohmann::json volumes = object_member(config, "Volumes");
   std::set<std::string> paths;
   for (const auto& volume : volumes.items()) paths.insert(model::clean_path("/" + volume.key()));

@@ -11,7 +11,6 @@
 
 #include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
-#include "daemon/agent/images/image_config.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/json.hpp"
@@ -70,7 +69,14 @@ std::optional<RegistryAuth> registry_auth(const std::string& text) {
 asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   TaskImage here;
   here.reference = model::full_image_name(need.image);
-  Result<Image> image = co_await images_.find(need.image);
+  std::erase_if(pulls_, [](const auto& pull) { return pull.second.expired(); });
+  std::shared_ptr<Outcome> outcome = pulls_[need.deploy].lock();
+  if (!outcome) pulls_[need.deploy] = outcome = std::make_shared<Outcome>();
+  Result<Image> image;
+  {  // One by one, or the loop would parse the replies for all replicas in one turn.
+    const async::NameLocks::Held turn = co_await locks_.hold("find " + need.image);
+    image = co_await images_.find(need.image);
+  }
   // A runtime may keep no images. Its create then finds the image by its own means.
   if (!image && image.error().kind == ErrorKind::unimplemented) co_return here;
   const bool is_id = model::is_image_id(need.image);
@@ -78,8 +84,6 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   if (!image && image.error().kind == ErrorKind::not_found && !is_id) {
     image = co_await shared_pull(need, Patience::unlimited);
   } else if (image && !is_one_build && !need.is_restart) {
-    // Many tasks may wait here. This much is enough to refuse a configuration later.
-    image->config_json = image->config_json.substr(0, kImageConfigBytesMax + 1);
     Result<Image> newest = co_await shared_pull(need, Patience::while_it_progresses);
     if (newest) {
       image = std::move(newest);
@@ -98,9 +102,7 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
 }
 
 asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Patience patience) {
-  std::erase_if(pulls_, [](const auto& pull) { return pull.second.expired(); });
-  std::shared_ptr<Outcome> outcome = pulls_[need.deploy].lock();
-  if (!outcome) pulls_[need.deploy] = outcome = std::make_shared<Outcome>();
+  const std::shared_ptr<Outcome> outcome = pulls_.at(need.deploy).lock();  // ensure() holds it
   const async::NameLocks::Held turn = co_await locks_.hold(need.deploy);
   if (*outcome) co_return **outcome;
   Result<Image> pulled;

@@ -154,6 +154,8 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
+    // Its labels are unknown, and one may protect it.
+    if (filters.has("label!") && image.config_json == R"({"TooLarge":true})") continue;
     if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
       const Result<agent::Image> whole = co_await context.images.find(image.id);
       if (!whole && whole.error().kind != ErrorKind::not_found) co_return fail(whole.error());
