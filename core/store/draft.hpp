@@ -7,7 +7,7 @@
 // Rows put into a Draft have no valid Meta until apply() stamps it. Their version is the last
 // committed one if the spec is unchanged, and 0 otherwise. The base must outlive the Draft and must
 // not change under it. The tasks of a service, slot or node are visited base first, then draft;
-// callers that need a single order must sort.
+// callers that need a single order must sort. A changed row keeps its time of creation.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -133,6 +133,7 @@ void Draft::put(T row) {
   const IdOf<T> id = row.id;
   if constexpr (HasSpec<T>) {
     row.meta = {};
+    if (before) row.meta.created_at = before->meta.created_at;
     if (before && Noun<T>::same_spec(*before, row)) {
       row.meta = before->meta;
       row.meta.same_spec_since = before->meta.spec_since();
