@@ -267,6 +267,12 @@ void Faults::set_clock(size_t host, Time until) {
   machines_.note(What::fault, host, "by " + std::to_string(error / 1s) + " s");
   machines_.host(host).clock_ahead += error;
   at(until, [this, host, error] { machines_.host(host).clock_ahead -= error; });
+  // Otherwise a manager would rarely begin to lead while its clock is wrong.
+  const std::optional<size_t> leader = leader_of(nodes_);
+  if (host < managers_ && leader && !hit_[*leader] && random_.per_mille(300)) {
+    machines_.note(What::fault, *leader, "hand-over");
+    hand_over(*leader, until);
+  }
 }
 
 void Faults::hand_over(size_t host, Time) {
