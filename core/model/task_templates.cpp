@@ -74,6 +74,15 @@ bool has_templates(const ContainerSpec& container) {
   return found;
 }
 
+size_t template_steps_max(const ContainerSpec& container) {
+  size_t steps = 0;
+  each_template_text(container, [&](const std::string&, std::string_view text, size_t from) {
+    if (!templates::is_template(text.substr(from))) return;
+    steps += text.find("range") == text.npos ? (text.size() - from) / 2 : kContainerBudget.steps;
+  });
+  return std::min(steps, kContainerBudget.steps);
+}
+
 std::vector<std::string_view> templates_of_leader(const ContainerSpec& container) {
   std::vector<std::string_view> texts = {container.hostname};
   for (const Mount& mount : container.mounts) {

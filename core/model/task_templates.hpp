@@ -23,6 +23,9 @@ templates::Value template_context(const Task& task, const Labels& service_labels
 
 bool has_templates(const ContainerSpec& container);
 
+// About how many steps they can take on any node, judged by their text. The host name isn't counted.
+size_t template_steps_max(const ContainerSpec& container);
+
 // Those that the leader may expand for each task: the host name's, and those of volumes.
 std::vector<std::string_view> templates_of_leader(const ContainerSpec& container);
 

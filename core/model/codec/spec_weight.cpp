@@ -24,6 +24,7 @@ size_t spec_weight(const model::ServiceSpec& spec) {
   // A longer history than the usual five tasks; a node has the spec once for each of them.
   if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
+  weight += model::template_steps_max(container) / 128;  // a node begins its new tasks in one turn
   // Each expansion parses its text and copies the labels. A loop can use all its steps.
   for (const std::string_view text : model::templates_of_leader(container)) {
     const size_t of_loop = text.find("range") == text.npos ? 0 : 32;

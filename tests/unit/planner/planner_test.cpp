@@ -403,6 +403,15 @@ TEST_CASE("a huge limit on restarts keeps the usual history") {
   CHECK(world.tasks(web).size() == 6);
 }
 
+TEST_CASE("a node gets only a few hundred tasks whose variables have loops") {
+  World world(1);
+  model::ServiceSpec spec = World::spec("web", 600);
+  spec.task.container.env = {"A={{range .Service.Labels}}x{{end}}"};
+  const size_t placed = world.spread(world.create(spec)).at(0);
+  CHECK(placed > 300);
+  CHECK(placed < 500);
+}
+
 TEST_CASE("restart condition none leaves the slot as it ended") {
   World world(1);
   model::ServiceSpec spec = World::spec("once", 1);
