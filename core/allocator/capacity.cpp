@@ -16,6 +16,14 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                                         " too many tasks would share local volumes; use fewer "
                                         "replicas, or the label skep.volumes=pin");
   }
+  // One turn compares a node that has changed with all of them.
+  constexpr uint64_t kGlobalServicesMax = 4096;
+  if (asked.global_services > std::max(kGlobalServicesMax, view.totals().global_services)) {
+    return fail(ErrorKind::invalid,
+                "a cluster can have 4096 global services, and fewer with large specs; remove one, "
+                "or make " +
+                    after.name + " replicated");
+  }
   if (asked.slots() <= view.totals().slots()) return {};
   uint64_t limit = kSlotsMax;
   std::string why;

@@ -412,6 +412,21 @@ TEST_CASE("a node gets only a few hundred tasks whose variables have loops") {
   CHECK(placed < 500);
 }
 
+TEST_CASE("global services are limited by their weight") {
+  World world(1);
+  model::ServiceSpec spec = World::spec("", 1);
+  spec.mode = model::Global{};
+  spec.task.container.env = {"A=" + std::string(300'000, 'x')};
+  Result<model::ServiceId> made;
+  for (int number = 0; number < 100 && made; ++number) {
+    spec.name = "web" + std::to_string(number);
+    made = world.ask(
+        [&](store::Draft& draft) { return planner::create_service(draft, spec, world.ids()); });
+  }
+  REQUIRE_FALSE(made);
+  CHECK_THAT(made.error().message, Catch::Contains("4096 global services"));
+}
+
 TEST_CASE("restart condition none leaves the slot as it ended") {
   World world(1);
   model::ServiceSpec spec = World::spec("once", 1);
