@@ -36,9 +36,9 @@ Status Tunnels::admit(model::NodeId node, model::Role role) {
     if (entry && entry->node == node) ++to_node;
     return !entry;
   });
-  // A task that may only read must not be able to keep an administrator from the nodes.
-  const size_t quarters = role == model::Role::read ? 3 : 4;
-  if (to_node >= kPerNodeMax / 4 * quarters || entries_.size() >= kTunnelsMax / 4 * quarters) {
+  // No role may keep a higher one from the nodes.
+  const size_t eighths = role == model::Role::admin ? 8 : role == model::Role::deploy ? 7 : 6;
+  if (to_node >= kPerNodeMax / 8 * eighths || entries_.size() >= kTunnelsMax / 8 * eighths) {
     return fail(ErrorKind::unavailable, "this manager has too many requests to nodes in progress");
   }
   return {};

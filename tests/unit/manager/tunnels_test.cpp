@@ -74,10 +74,14 @@ TEST_CASE_METHOD(TunnelCluster, "tunnels to a node are limited, and stalled ones
   start_worker();
   const std::string window(transport::Tunnel::kWindowBytes, 'x');
   std::vector<transport::OwnedTunnel> tunnels;
-  while (tunnels.size() < Tunnels::kPerNodeMax - 1) tunnels.push_back(open_to(2).value());
-  const model::Principal reader{"uid:0", model::Role::read};
-  CHECK_FALSE(run(manager->open_tunnel(id(2), reader)).has_value());
-  tunnels.push_back(open_to(2).value());
+  using enum model::Role;
+  for (const auto& [role, limit] :
+       {std::pair(read, 150u), std::pair(deploy, 175u), std::pair(admin, 200u)}) {
+    const model::Principal user{"uid:0", role};
+    while (tunnels.size() < limit)
+      tunnels.push_back(run(manager->open_tunnel(id(2), user)).value());
+    CHECK_FALSE(run(manager->open_tunnel(id(2), user)).has_value());
+  }
   CHECK(refusal_of(2) == "this manager has too many requests to nodes in progress");
   for (const transport::OwnedTunnel& tunnel : tunnels) tunnel->widen(window.size());
   // Together more than a connection may queue.
