@@ -84,7 +84,11 @@ std::string cut(std::string text, size_t end = kReportTextMax) {
   return text;
 }
 
-Status trust_fits(const model::NodeTrust& trust) {
+Status check_reported_trust(const model::NodeTrust& trust) {
+  // Docker's client prints the roots as they are.
+  const auto is_text = [](char byte) { return byte == '\n' || (byte >= ' ' && byte <= '~'); };
+  if (!std::ranges::all_of(trust.roots_pem, is_text))
+    return fail(ErrorKind::invalid, "the root certificates that a node reports aren't PEM text");
   const size_t size = trust.roots_pem.size() + trust.issuer.subject_der.size() +
                       trust.issuer.public_key_der.size() + trust.key_digest.size();
   if (size <= kTrustBytesMax) return {};
@@ -466,7 +470,7 @@ Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescri
                   std::string address, const model::NodeTrust& trust) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
-  SKEP_TRY(trust_fits(trust));
+  SKEP_TRY(check_reported_trust(trust));
   model::Node updated = *node;
   updated.status = {NodeState::ready, "", std::move(address), {}};
   if (const auto former = replaced_by_restore(draft, updated, description.hostname)) {
@@ -497,7 +501,7 @@ Status node_describes(store::Draft& draft, model::NodeId id,
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return no_node(id);
-  SKEP_TRY(trust_fits(trust));
+  SKEP_TRY(check_reported_trust(trust));
   model::Node updated = *node;
   take_trust(updated, trust);
   draft.put(updated);
