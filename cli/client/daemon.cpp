@@ -71,10 +71,10 @@ Result<Json> Daemon::del(std::string_view path) const {
   return exchange(Method::del, path, {}, {});
 }
 
-Result<Json> Daemon::post_without_timeout(std::string_view path) const {
+Result<Json> Daemon::post_without_timeout(std::string_view path, std::string_view body) const {
   RequestOptions options;
   options.timeout = kNoTimeout;
-  return exchange(Method::post, path, {}, options);
+  return exchange(Method::post, path, body, options);
 }
 
 Status Daemon::stream_lines(Method method, std::string_view path,

@@ -37,7 +37,7 @@ class Daemon {
                         const RequestOptions& options) const;
 
   // Like get, but without a timeout (wait, stop).
-  Result<Json> post_without_timeout(std::string_view path) const;
+  Result<Json> post_without_timeout(std::string_view path, std::string_view body = {}) const;
 
   // Passes each response line to `line`, until it returns false or the stream ends.
   Status stream_lines(Method method, std::string_view path,

@@ -108,6 +108,8 @@ class ServiceLogPrinter {
       begun_.clear();
     }
     begun_ += bytes;
+    constexpr size_t kBegunBytesMax = 16 << 20;  // only a faulty node sends such a line
+    if (begun_.size() > kBegunBytesMax) feed(stream, "\n");
   }
 
  private:

@@ -117,18 +117,12 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
                                   const Words& words) {
   SKEP_TRY_ASSIGN(const Json body, run_body(options, words));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
-  std::string answer;
-  const ChunkSink keep = [&answer](std::string_view bytes) {
-    answer += bytes;
-    return true;
-  };
-  Status created = daemon.download(path, body, keep);
+  Result<Json> created = daemon.post_without_timeout(path, compact(body));
   if (!created && created.error().message.find("No such image") != std::string::npos) {
     SKEP_TRY(pull_missing_image(daemon, words[0]));
-    created = daemon.download(path, body, keep);
+    created = daemon.post_without_timeout(path, compact(body));
   }
-  SKEP_TRY(created);
-  const Json made = parse_json<Json>(answer);
+  SKEP_TRY_ASSIGN(const Json made, std::move(created));
   for (const Json& warning : array_at(made, "/Warnings")) {
     std::fprintf(stderr, "WARNING: %s\n", text_at(warning, "").c_str());
   }
@@ -139,9 +133,11 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
 Result<int> awaited_exit(HijackedConnection& wait) {
   std::string text;
   HijackedConnection::Pump pump;
-  pump.on_output = [&text](std::string_view bytes) {
+  pump.on_output = [&text](std::string_view bytes) -> Status {
+    constexpr size_t kExitBytesMax = 1 << 20;
     text += bytes;
-    return Status();
+    if (text.size() <= kExitBytesMax) return {};
+    return fail(ErrorKind::too_large, "the daemon sent an exit status of more than 1 MiB");
   };
   SKEP_TRY(wait.run(pump));
   text.erase(0, text.find('{'));
