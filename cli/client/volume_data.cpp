@@ -137,7 +137,7 @@ Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
 }
 
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
-                               const std::string& name) {
+                               const std::string& name, VolumeAccess access) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const bool is_manager = flag_at(info, "/Swarm/ControlAvailable");
   const VolumeSite here{daemon, is_manager ? text_at(info, "/Swarm/NodeID") : "",
@@ -164,6 +164,12 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                                           " nodes: choose a node with --node");
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes));
+  // Any worker can claim to have the volume. That gets it no data, and doesn't beat the managers' record.
+  const bool only_claimed = found.node != own.node && !former.contains(found.node);
+  if (only_claimed && (access == VolumeAccess::write || !former.empty()))
+    return fail(ErrorKind::conflict,
+                found.hostname + " reports a volume " + name +
+                    ", but the managers have no record of it there: choose a node with --node");
   return found.exists() || former.empty() ? found : search_homes(own, former);
 }
 

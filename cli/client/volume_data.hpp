@@ -48,8 +48,9 @@ Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
 // Looks on `node`, else where a service has it, else on all nodes, ignoring spare copies. If none has
 // it, the site is where a service last had it, or the daemon's own node.
 // Errors: conflict if the user must name the node.
+enum class VolumeAccess : uint8_t { read, write };
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
-                               const std::string& name);
+                               const std::string& name, VolumeAccess access = VolumeAccess::read);
 
 // A hold that lasts as long as this object: the manager ends it when its connection closes. A thread
 // renews it, so it expires if the process is suspended.

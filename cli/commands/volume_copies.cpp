@@ -139,7 +139,8 @@ Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, con
     return fail(ErrorKind::invalid, path + ": " + std::strerror(errno));
   if (is_terminal(file.get()))
     return fail(ErrorKind::invalid, "standard input is a terminal: name a file, or redirect it");
-  SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, words[0]));
+  SKEP_TRY_ASSIGN(VolumeSite site,
+                  find_volume(daemon, options.node, words[0], VolumeAccess::write));
   std::string query = options.stop ? "users=stop" : "users=refuse";
   const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";

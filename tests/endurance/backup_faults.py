@@ -68,7 +68,7 @@ def a_power_cut_leaves_all_old_files_or_all_new_ones():
         (root / name).touch()
     # The swap is too quick to be hit, so its first renames are made by hand.
     for moved, committed, wanted in (([], False, "a b file"), (["a"], False, "a b file"), (["a", "b", "file"], True, "file")):
-        restore = start("volume restore --replace whole -", stdin=subprocess.PIPE)
+        restore = start(f"volume restore --replace --node {PREFIX}2 whole -", stdin=subprocess.PIPE)
         restore.stdin.write(archive[:-100])
         staging = staging_of("whole", 2)
         playground("crash", 2)
@@ -158,7 +158,7 @@ def users_come_back_if_the_old_files_cannot_be_deleted():
     skep(f"run -d -v deep:/deep {IMAGES[0]}", node=2)
     (root / "folder/busy").mkdir(parents=True)
     playground("exec", 2, "--", "mount", "-t", "tmpfs", "busy", root / "folder/busy")
-    refused(f"volume restore --stop --replace deep {ARCHIVE}", "the new files are in place: .* can't be deleted")
+    refused(f"volume restore --stop --replace --node {PREFIX}2 deep {ARCHIVE}", "the new files are in place: .* can't be deleted")
     users_become("deep", 2, ["running"])
 
 

@@ -63,14 +63,14 @@ def a_bad_archive_leaves_the_volume_as_it_was():
             (compressed(tar_of(("link", tarfile.SYMTYPE, str(victim)), file("link/x"))), "through symlink"),
             (compressed(tar_of(("link", tarfile.LNKTYPE, "../../file"))), "contains '..'")):
         ARCHIVE.write_bytes(data)
-        refused(f"volume restore --replace kept {ARCHIVE}", sentence)
+        refused(f"volume restore --replace --node {PREFIX}2 kept {ARCHIVE}", sentence)
         expect(f"the files after: {sentence}", (contents(root), contents(victim)), (before, set()))
     refused(f"volume restore unborn {ARCHIVE}", "can't extract")
     refused("volume inspect unborn", "No such volume")
 
     new_volume("small", 2, "-o type=tmpfs -o device=tmpfs -o o=size=1m")
     ARCHIVE.write_bytes(good)
-    refused(f"volume restore small {ARCHIVE}", "No space left")
+    refused(f"volume restore --node {PREFIX}2 small {ARCHIVE}", "No space left")
     refused(f"volume move small {PREFIX}1", "isn't a local volume")
 
 
@@ -82,7 +82,7 @@ def a_restore_takes_the_room_of_an_abandoned_one():
     left = f"/tight/.skep-restore-{'0' * 25}"
     skep(f"exec tight mkdir -p {left}/old {left}/new", node=2)
     skep(f"exec tight dd if=/dev/zero of={left}/new/file bs=1M count=2", node=2)
-    skep(f"volume restore --stop tight {ARCHIVE}")
+    skep(f"volume restore --stop --node {PREFIX}2 tight {ARCHIVE}")
     expect("its files", skep("exec tight ls -A /tight", node=2), ".skep-restore-mine\n")
 
 
