@@ -65,8 +65,9 @@ model::IdBits bits_of_hex(std::string_view digits) {
 }
 
 model::NodeId node_of_exec(std::string_view id) {
-  return id.size() == 2 * kDigestBytes ? model::NodeId{bits_of_hex(id.substr(32))}
-                                       : model::NodeId();
+  const bool is_hex = id.find_first_not_of("0123456789abcdef") == id.npos;
+  return is_hex && id.size() == 2 * kDigestBytes ? model::NodeId{bits_of_hex(id.substr(32))}
+                                                 : model::NodeId();
 }
 
 }  // namespace skep::agent

@@ -2,13 +2,15 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import json
 import select
 import subprocess
 
 import pytest
 
-from fake_worker import STATUS, FakeWorker, encode
+from fake_worker import HEARTBEAT, STATUS, FakeWorker, encode
 from harness import BUSYBOX, DOCKER, Cluster, eventually
+from playground import Lost
 
 NESTED = b"[" * 130_000 + b"]" * 130_000
 
@@ -21,6 +23,7 @@ def pair(shared):
     cluster[1].docker(f"service create -d --name greeter --mode global {BUSYBOX} sh -c 'echo hello; sleep 1000'")
     eventually(lambda: len(cluster[1].tasks("greeter", "running")), 2)
     eventually(lambda: cluster[1].docker("service logs --raw greeter"), "hello\nhello")
+    cluster[1].docker(f"exec greeter.{cluster[2].name} true")  # an honest answer passes
     return cluster
 
 
@@ -69,3 +72,22 @@ def test_a_worker_that_answers_net_check_with_nested_arrays_is_reported_as_fault
     worker.body = b'{"findings":[],"tables":%s}' % NESTED
     pair[1].skep("net check", fails=f"{pair[2].name} .*the node is faulty")
     assert pair[1].docker("node ls --format {{.Status}}") == "Ready\nReady"
+
+
+@pytest.mark.parametrize("answer", [{"Id": "../containers/other"}, {"iD": "a" * 64}, {"Name": "/other"}])
+def test_a_worker_can_not_steer_a_client_to_another_container(pair, worker, answer):
+    worker.body = json.dumps(answer).encode()
+    slot = f"greeter.{pair[2].name}"
+    task = pair[1].docker(f"service ps -q -f node={pair[2].name} greeter")
+    for method, path in (("POST", f"{slot}/exec"), ("GET", f"{slot}/json"), ("GET", f"{task}/json")):
+        with pytest.raises(Lost, match="isn't about this container"):
+            pair[1].api.call(method, f"/containers/{path}")
+
+
+def test_a_worker_gets_no_backup_by_claiming_the_volume(pair, worker):
+    worker.body = b'{"Driver":"local"}'
+    pair[1].skep("volume restore vault /dev/null", fails="no record of it there: choose a node")
+
+
+def test_a_workers_trust_root_has_no_control_characters(worker):
+    assert "aren't PEM text" in worker.refusal(HEARTBEAT, {1: worker.session, 2: {1: b"\x1b[2J"}})

@@ -3,10 +3,12 @@
 #include "daemon/api/remote/forwarding.hpp"
 
 #include <charconv>
+#include <functional>
 #include <nlohmann/json.hpp>
 #include <tuple>
 
 #include "daemon/agent/identity_text.hpp"
+#include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/slot_name.hpp"
@@ -17,7 +19,37 @@ namespace skep::api {
 namespace {
 
 constexpr size_t kIdPrefixMin = 6;
-constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
+constexpr JsonBounds kInspectBounds{.values = 400'000};  // twice the parts of an assignment
+
+bool may_be_container_id(std::string_view reference) {
+  return reference.size() >= kIdPrefixMin &&
+         reference.find_first_not_of("0123456789abcdef") == reference.npos;
+}
+
+enum class AnswerAbout : uint8_t { container, exec };
+
+// Clients put an answer's Id or Name into their next request, so with a false one a worker would
+// choose that request's target. Go ignores the case of a key, and also folds letters beyond ASCII.
+Status check_answered_names(const model::Task& task, AnswerAbout about, std::string_view body) {
+  const nlohmann::json answer = parse_json(body, kInspectBounds);
+  bool honest = answer.is_object();
+  for (auto member = answer.begin(); honest && member != answer.end(); ++member) {
+    const std::string text = member->is_string() ? member->get<std::string>() : "";
+    if (docker_json::same_word(member.key(), "Id")) {
+      honest = about == AnswerAbout::exec ? agent::node_of_exec(text) == task.node
+                                          : text == agent::container_id_of(task.id);
+    } else if (docker_json::same_word(member.key(), "Name")) {
+      honest = text == "/" + model::task_name(task);
+    } else {
+      honest = std::ranges::all_of(member.key(), [](unsigned char byte) { return byte < 0x80; });
+    }
+  }
+  if (honest) return {};
+  return fail(
+      ErrorKind::unavailable,
+      "node " + task.node.str() +
+          " is faulty: its answer isn't about this container; see its log, or remove the node");
+}
 
 // "web.2", or for a global service "agent.NODE" with a node's id or name.
 Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::string_view reference) {
@@ -67,6 +99,7 @@ asio::awaitable<Result<Response>> inspect_with_task(Context& context, const Requ
       co_await fetch_from_node(context, request, task->node, "GET", path, kInspectBytesMax);
   // Only after a 404 does the client go on to ask for the task, which matters most on a dead node.
   if (!body) co_return fail(ErrorKind::not_found, body.error().message);
+  SKEP_CO_TRY(check_answered_names(*task, AnswerAbout::container, *body));
   co_return Response::json(body->substr(0, body->rfind('}')) + "," + members.dump().substr(1));
 }
 
@@ -85,6 +118,21 @@ asio::awaitable<Result<store::Row<model::Task>>> locate_container(Context& conte
   co_return task;
 }
 
+// The role deploy could name a plain container "web.1", and get the execs that are meant for the task.
+asio::awaitable<Status> check_no_task_has_name(Context& context, const store::View& rows,
+                                               const agent::Container& plain) {
+  store::Row<model::Task> task;
+  if (may_be_container_id(plain.name)) {  // only this search reads all tasks
+    SKEP_CO_TRY_ASSIGN(task, co_await locate_container(context, plain.name));
+  } else {
+    SKEP_CO_TRY_ASSIGN(task, find_container_task(rows, plain.name));
+  }
+  if (!task) co_return Status();
+  co_return fail(ErrorKind::invalid,
+                 plain.name + " is ambiguous: use " + plain.id.substr(0, 12) +
+                     " for the plain container, or rename it to reach the task");
+}
+
 }  // namespace
 
 Result<store::Row<model::Task>> find_container_task(const store::View& store,
@@ -96,7 +144,7 @@ Result<store::Row<model::Task>> find_container_task(const store::View& store,
   if (by_task) found = *by_task;
   bool several = !by_task && by_task.error().kind != ErrorKind::not_found;
   const bool is_whole_id = found && found->id.str() == reference;
-  if (!is_whole_id && reference.find_first_not_of("0123456789abcdef") == std::string_view::npos) {
+  if (!is_whole_id && may_be_container_id(reference)) {
     store.each_task([&](const store::Row<model::Task>& task) {
       // A node can report any id, so the true one decides. It is too slow to compute for all.
       const auto& container = task->status.container;
@@ -120,6 +168,7 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
                                                                  Exchange& exchange) {
   std::optional<Response> answer;
   model::NodeId node;
+  BodyCheck check;
   std::string path = request.path;
   const store::View* rows = context.control.store();
   if (!request.node.empty()) {
@@ -132,6 +181,9 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
   } else if (rows && route.pattern.starts_with("/containers/{id}")) {
     const std::string& reference = request.parameter("id");
     const auto local = context.containers.find(reference);
+    if (local && (*local)->plain && !(*local)->id.starts_with(reference)) {
+      SKEP_CO_TRY(co_await check_no_task_has_name(context, *rows, **local));
+    }
     if (local || local.error().kind != ErrorKind::not_found) co_return answer;
     SKEP_CO_TRY_ASSIGN(const store::Row<model::Task> task,
                        co_await locate_container(context, reference));
@@ -145,10 +197,14 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
       SKEP_CO_TRY_ASSIGN(answer, co_await inspect_with_task(context, request, task, path));
       co_return answer;
     }
+    if (route.pattern.ends_with("/json"))
+      check = std::bind_front(&check_answered_names, *task, AnswerAbout::container);
+    if (route.pattern.ends_with("/exec"))
+      check = std::bind_front(&check_answered_names, *task, AnswerAbout::exec);
   } else {
     co_return answer;
   }
-  SKEP_CO_TRY_ASSIGN(answer, co_await relay_to_node(context, request, node, path, exchange));
+  SKEP_CO_TRY_ASSIGN(answer, co_await relay_to_node(context, request, node, path, exchange, check));
   co_return answer;
 }
 

@@ -316,7 +316,7 @@ asio::awaitable<void> for_many_nodes(Context& context, size_t count,
 
 asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
                                                 model::NodeId node, std::string path,
-                                                Exchange& exchange) {
+                                                Exchange& exchange, BodyCheck check) {
   if (request.minor_version) path = fmt::format("/v1.{}{}", *request.minor_version, path);
   if (!request.query_text.empty()) path += "?" + request.query_text;
   std::string fields = request.wants_upgrade ? "Upgrade: tcp\r\n" : "";
@@ -335,14 +335,16 @@ asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request&
   }
   const std::string type = reply.header("Content-Type");
   if (reply.hijacked()) {
+    if (check) co_return reply.broken("its answer has no length");
     if (!co_await exchange.hijack(type)) co_return Response::sent();
     co_await exchange.until_first_ends(relay_output(reply, exchange),
                                        relay_input(reply.tunnel(), exchange));
-  } else if (reply.is_small()) {
+  } else if (check || reply.is_small()) {
     Response response;
     response.status = reply.status();
     response.content_type = type;
-    SKEP_CO_TRY_ASSIGN(response.body, co_await reply.read_all(kReplyHeldMax));
+    SKEP_CO_TRY_ASSIGN(response.body, co_await reply.read_all(kInspectBytesMax));
+    if (check && response.status < 400) SKEP_CO_TRY(check(response.body));
     co_return response;
   } else if (co_await exchange.begin_stream(reply.status(), type)) {
     co_await exchange.until_gone(relay_body(reply, exchange));

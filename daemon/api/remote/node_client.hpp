@@ -68,12 +68,16 @@ asio::awaitable<void> wait_to_ask(base::MonoTime begun, size_t index);
 asio::awaitable<void> for_many_nodes(Context& context, size_t count,
                                      std::function<asio::awaitable<void>(size_t)> step);
 
+constexpr size_t kInspectBytesMax = 4 << 20;  // as large as a spec may be
+using BodyCheck = std::function<Status(std::string_view)>;
+
 // Has `node` answer `request` at `path` (escaped, without version and query), and passes the answer
 // on: whole, streamed, or hijacked in both directions. Waits as long as the client and the node live.
 // A streamed body is passed on as it arrives. Of the node's header only the content type and
 // kPathStatField are kept. Errors: those of ask_node() and of Exchange::read_body().
+// With `check`, the answer is held, up to kInspectBytesMax, and a successful one must pass it.
 asio::awaitable<Result<Response>> relay_to_node(Context& context, const Request& request,
                                                 model::NodeId node, std::string path,
-                                                Exchange& exchange);
+                                                Exchange& exchange, BodyCheck check);
 
 }  // namespace skep::api

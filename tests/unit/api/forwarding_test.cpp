@@ -133,10 +133,10 @@ TEST_CASE_METHOD(ForwardingWorld, "any request can name its node, once, and with
 
 TEST_CASE_METHOD(ForwardingWorld,
                  "inspecting a task's id gives the members of its container and its own") {
-  reply = node_says(R"({"Id":"c"})");
+  reply = node_says(R"({"Id":")" + container + "\"}");
   const auto both =
       nlohmann::json::parse(send("GET /containers/" + running.id.str() + "/json").substr(4));
-  CHECK(both.value("Id", "") == "c");
+  CHECK(both.value("Id", "") == container);
   CHECK(both.value("NodeID", "") == running.node.str());
   CHECK_FALSE(both.contains("ID"));
 

@@ -26,6 +26,7 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
     AttachStderr: true,
   };
   const { Id } = await call<{ Id: string }>("POST", `/containers/${taskId}/exec`, exec);
+  const path = `/exec/${encodeURIComponent(Id)}`; // a worker chose the id
   if (signal.aborted) return;
 
   const { fontFamily, color, backgroundColor } = getComputedStyle(box.parentElement!);
@@ -48,13 +49,13 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
       const input = new TextEncoder().encode(text);
       for (let at = 0; at < input.length; at += INPUT_BYTES_MAX) socket.send(input.subarray(at, at + INPUT_BYTES_MAX));
     });
-    terminal.onResize(({ rows, cols }) => call("POST", `/exec/${Id}/resize?h=${rows}&w=${cols}`).catch(report));
+    terminal.onResize(({ rows, cols }) => call("POST", `${path}/resize?h=${rows}&w=${cols}`).catch(report));
     observer.observe(box);
     terminal.focus();
     return (bytes: Uint8Array) => terminal.write(bytes);
   }
   const body = { Tty: true, ConsoleSize: [terminal.rows, terminal.cols] };
-  await stream(`/exec/${Id}/start`, { signal, body, open }).finally(() => observer.disconnect());
+  await stream(`${path}/start`, { signal, body, open }).finally(() => observer.disconnect());
   if (!signal.aborted) terminal.options.disableStdin = true;
 }
 
