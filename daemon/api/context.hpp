@@ -129,11 +129,10 @@ Result<const store::View*> need_store(const Context& context);
 asio::awaitable<Status> resolve_plain_networks(Context& context,
                                                std::vector<model::NetworkAttachment>& networks);
 
-// The plain container that `reference` names, or else the route's {id}. With RunsIt::yes, the user
+// The plain container that `reference` names, or else the route's {id}. The user
 // needs the role that it takes to create such a container. The pointer is good for one request, which
 // must be awaited at once. Errors: not_found; conflict for a task's container; denied.
-enum class RunsIt : uint8_t { no, yes };
-Result<agent::PlainContainer*> plain_owner(Context& context, const Request& request, RunsIt runs_it,
+Result<agent::PlainContainer*> plain_owner(Context& context, const Request& request,
                                            const std::string& reference = "");
 
 // Logs who did `what`, whatever the log level. Every request that may change something gets a line

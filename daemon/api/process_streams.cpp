@@ -66,11 +66,18 @@ struct StreamRelay {
 
 }  // namespace
 
-Status may_enter(const Request& request, const agent::Container& container, std::string_view what) {
+Status may_enter(const Context& context, const Request& request, const agent::Container& container,
+                 std::string_view what) {
   std::string_view access = container.plain ? model::host_access(container.plain->spec.task)
                                             : model::host_access(container.spec);
   for (const agent::ContainerNetwork& network : container.networks) {
     if (network.name == model::kHostNetwork) access = "the host network";
+  }
+  if (access.empty() && container.plain && !container.plain->spec.network_of.empty()) {
+    // The owner of a namespace shares no other's. Once it is removed, its id may be anybody's name.
+    const std::string& id = container.plain->spec.network_of;
+    if (const auto owner = context.containers.find(id); owner && (*owner)->id == id)
+      return may_enter(context, request, **owner, std::string(what) + " a sidecar of");
   }
   if (access.empty()) return {};
   return model::admin_only(request.principal,

@@ -16,7 +16,8 @@ namespace skep::api {
 
 // Whoever gets into a container has all that the container has. `what` is for the message: "an exec
 // in". Errors: denied.
-Status may_enter(const Request& request, const agent::Container& container, std::string_view what);
+Status may_enter(const Context& context, const Request& request, const agent::Container& container,
+                 std::string_view what);
 
 // The rows and columns that a resize asks for. Errors: invalid.
 Result<std::pair<uint16_t, uint16_t>> terminal_size_query(const Request& request);

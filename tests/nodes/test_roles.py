@@ -143,3 +143,27 @@ def test_a_failing_update_brings_back_no_privilege_that_an_administrator_has_dro
     node.docker(f"{CREATE} --name tamed --cap-add SYS_ADMIN {BUSYBOX}")
     node.docker("service update -d --cap-drop SYS_ADMIN --update-monitor 1h tamed")
     deploy("service update -d --update-failure-action rollback --entrypoint /nope tamed", fails="until its last update has succeeded")
+
+
+def test_a_plain_container_gets_no_exec_that_is_meant_for_a_task(node, deploy):
+    node.docker(f"service create -d --name web --hostname task {BUSYBOX} sleep 1000")
+    eventually(lambda: node.docker("exec web.1 hostname"), "task")
+    plain = deploy(f"run -d --name web.1 {BUSYBOX} sleep 1000")
+    node.docker("exec web.1 hostname", fails=f"ambiguous: use {plain[:12]}")
+    node.docker(f"rename {plain[:12]} other")
+    assert node.docker("exec web.1 hostname") == "task"
+
+
+def test_deploy_does_not_reach_a_privileged_network_through_a_sidecar(node, deploy):
+    node.docker(f"run -d --name router --cap-add NET_ADMIN {BUSYBOX} sleep 1000")
+    node.docker(f"run -d --name side --network container:router {BUSYBOX} sleep 1000")
+    for command in (f"create --network container:side {BUSYBOX}", "exec side true", "restart side"):
+        deploy(command, fails="a sidecar of a container with .* needs the role admin")
+
+
+def test_deploy_only_stops_a_privileged_container(node, deploy):
+    node.docker(f"run -d --name vpn --cap-add NET_ADMIN {BUSYBOX} sleep 1000")
+    for command in ("pause", "unpause", "kill -s USR1"):
+        deploy(f"{command} vpn", fails="needs the role admin")
+    deploy("kill vpn")
+    deploy("stop vpn")

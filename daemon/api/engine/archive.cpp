@@ -40,7 +40,7 @@ std::string path_stat_text(const drivers::FileFacts& facts) {
 asio::awaitable<Result<Response>> run_copy(Context& context, const Request& request,
                                            Exchange& exchange, agent::FileCopy wanted) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
-  SKEP_CO_TRY(may_enter(request, *container, "copying files of"));
+  SKEP_CO_TRY(may_enter(context, request, *container, "copying files of"));
   wanted.path = request.query_value("path");
   if (wanted.path.empty() || wanted.path.size() > kCopiedPathMax) {
     co_return fail(ErrorKind::invalid, "query path: a path of 1 to 4095 bytes is needed");

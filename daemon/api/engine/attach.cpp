@@ -50,7 +50,7 @@ asio::awaitable<Status> send_past_output(Context& context, const std::string& id
 asio::awaitable<Result<Response>> attach_container(Context& context, const Request& request,
                                                    Exchange& exchange) {
   SKEP_CO_TRY_ASSIGN(const auto container, context.containers.find(request.parameter("id")));
-  SKEP_CO_TRY(may_enter(request, *container, "attaching to"));
+  SKEP_CO_TRY(may_enter(context, request, *container, "attaching to"));
   SKEP_CO_TRY_ASSIGN(const StreamRules rules, attach_rules(request, *container));
   if (container->state == agent::ContainerState::paused) {
     co_return fail(ErrorKind::conflict, "container " + container->name +

@@ -47,7 +47,7 @@ Status may_exec(const Context& context, const Request& request, const agent::Exe
   if (request.principal.role == Role::admin) return {};
   if (config.privileged) return model::admin_only(request.principal, "a privileged exec");
   SKEP_TRY_ASSIGN(const auto container, context.containers.find(config.container_id));
-  return may_enter(request, *container, "an exec in");
+  return may_enter(context, request, *container, "an exec in");
 }
 
 asio::awaitable<Result<Response>> create_exec(Context& context, const Request& request, Exchange&) {

@@ -362,8 +362,7 @@ Status aim_at(const NetworkView& network, model::NetworkAttachment& settings) {
 asio::awaitable<Result<std::string>> edit_networks(Context& context, const Request& request,
                                                    std::string container,
                                                    agent::PlainContainer::NetworksEdit edit) {
-  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner,
-                     plain_owner(context, request, RunsIt::yes, container));
+  SKEP_CO_TRY_ASSIGN(agent::PlainContainer* const owner, plain_owner(context, request, container));
   std::string id = owner->record().id;
   SKEP_CO_TRY(co_await owner->change_networks(std::move(edit)));
   co_return id;

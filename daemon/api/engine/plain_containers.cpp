@@ -83,7 +83,7 @@ Status resolve_shared_network(const Context& context, const Request& request,
                               agent::PlainSpec& spec) {
   if (spec.network_of.empty()) return {};
   SKEP_TRY_ASSIGN(const ContainerRow other, context.containers.find(spec.network_of));
-  SKEP_TRY(may_enter(request, *other, "using the network of"));
+  SKEP_TRY(may_enter(context, request, *other, "using the network of"));
   const bool passes_on = other->plain && !other->plain->spec.network_of.empty();
   spec.network_of = passes_on ? other->plain->spec.network_of : other->id;
   const std::string& hostname = other->spec.hostname;
@@ -147,14 +147,14 @@ asio::awaitable<Result<Response>> create_plain(Context& context, const Request& 
 asio::awaitable<Result<Response>> start_plain(Context& context, const Request& request, Exchange&) {
   if (!request.query_value("checkpoint").empty())
     co_return fail(ErrorKind::unimplemented, "not implemented yet: checkpoint");
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY_ASSIGN(const bool started, co_await owner->start());
   co_return Response::empty(started ? 204 : 304);
 }
 
 asio::awaitable<Result<Response>> restart_plain(Context& context, const Request& request,
                                                 Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
   SKEP_CO_TRY(co_await owner->restart(how));
   co_return Response::empty(204);
@@ -172,6 +172,7 @@ asio::awaitable<Result<Response>> stop_container(Context& context, const Request
                                                  Exchange&) {
   SKEP_CO_TRY_ASSIGN(const ContainerRow row, context.containers.find(request.parameter("id")));
   SKEP_CO_TRY_ASSIGN(const PlainContainer::Stop how, stop_query(request));
+  if (!how.signal.empty()) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
   SKEP_CO_TRY_ASSIGN(const bool stopped, co_await stop_row(context, row, how));
   co_return Response::empty(stopped ? 204 : 304);
 }
@@ -184,6 +185,7 @@ asio::awaitable<Result<Response>> kill_container(Context& context, const Request
   SKEP_CO_TRY_ASSIGN(const std::string signal, signal_query(request));
   const bool kills = signal.empty() || signal == "9" || docker_json::same_word(signal, "KILL") ||
                      docker_json::same_word(signal, "SIGKILL");
+  if (!kills) SKEP_CO_TRY(may_enter(context, request, *row, "choosing a signal for"));
   if (!row->plain || !kills) {
     SKEP_CO_TRY(co_await context.containers.kill(row->id, signal));
     co_return Response::empty(204);
@@ -214,21 +216,21 @@ asio::awaitable<Result<Response>> remove_container(Context& context, const Reque
 
 template <bool Paused>
 asio::awaitable<Result<Response>> pause_plain(Context& context, const Request& request, Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::no));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY(co_await owner->set_paused(Paused));
   co_return Response::empty(204);
 }
 
 asio::awaitable<Result<Response>> rename_plain(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   SKEP_CO_TRY(context.plain.rename(owner->record().id, std::string(request.query_value("name"))));
   co_return Response::empty(204);
 }
 
 asio::awaitable<Result<Response>> update_plain(Context& context, const Request& request,
                                                Exchange&) {
-  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request, RunsIt::yes));
+  SKEP_CO_TRY_ASSIGN(PlainContainer* const owner, plain_owner(context, request));
   std::function<Status(agent::PlainSpec&)> edit = [&request](agent::PlainSpec& spec) -> Status {
     SKEP_TRY(docker_json::apply_container_update(request.body, spec));
     return model::validate_plain_task(spec.task);
@@ -268,7 +270,7 @@ asio::awaitable<Result<Response>> prune_plain(Context& context, const Request& r
 
 }  // namespace
 
-Result<PlainContainer*> plain_owner(Context& context, const Request& request, RunsIt runs_it,
+Result<PlainContainer*> plain_owner(Context& context, const Request& request,
                                     const std::string& reference) {
   SKEP_TRY_ASSIGN(const ContainerRow row,
                   context.containers.find(reference.empty() ? request.parameter("id") : reference));
@@ -276,9 +278,7 @@ Result<PlainContainer*> plain_owner(Context& context, const Request& request, Ru
     return fail(ErrorKind::conflict,
                 "container " + row->name + " belongs to a service: use `docker service update`");
   }
-  const std::string_view access = model::host_access(row->plain->spec.task);
-  if (runs_it == RunsIt::yes && !access.empty())
-    SKEP_TRY(model::admin_only(request.principal, "a container with " + std::string(access)));
+  SKEP_TRY(may_enter(context, request, *row, "controlling"));
   return context.plain.owner(row->id);
 }
 
