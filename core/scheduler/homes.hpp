@@ -36,8 +36,8 @@ store::Row<model::Node> node_of(const store::View& view, const model::VolumeClai
 std::optional<Home> home_of(const store::View& view, const model::Task& task);
 
 // The home that a slot without one takes over from `claim`, if that is a removed service's: this may be
-// the same service under a new name. It may also be a stranger, so there is none on a node that has
-// left, or that the task's constraints rule out.
+// the same service under a new name. It may also be an unrelated service, so this returns nullopt
+// if the claim's node has left, or if the task's constraints rule that node out.
 std::optional<Home> inherited_home(const store::View& view, const model::Task& task,
                                    const Demand& demand, model::VolumeClaim claim);
 

@@ -53,7 +53,7 @@ class SharedVolumes {
     std::set<std::pair<uint64_t, model::VolumeClaimId>> claims;  // by slot
   };
   using Claims = std::vector<store::Row<model::VolumeClaim>>;
-  // Of each sharer that was read: its tasks that have a node or a claim.
+  // A cache: for each service that shares a volume, its tasks that have a node or a claim.
   using TasksRead = std::map<model::ServiceId, std::vector<store::Row<model::Task>>>;
 
   // Where the volume is, by the rules above. Nullopt if it isn't local.

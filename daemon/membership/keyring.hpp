@@ -40,7 +40,7 @@ class Keyring {
   const std::string& folder() const { return pki_dir_; }
   // This empty file says that the credentials were removed on purpose, and aren't lost.
   const std::string& outside_path() const { return outside_path_; }
-  // nullopt: there are none.
+  // Returns nullopt if the node has no stored credentials.
   Result<std::optional<StoredCredentials>> load_credentials() const;
   // Seals a manager's TLS key so that each of keys() opens it. A worker's is never sealed.
   Status save_credentials(const transport::NodeCredentials& credentials) const;

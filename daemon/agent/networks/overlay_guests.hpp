@@ -46,7 +46,7 @@ class OverlayGuests {
  private:
   using Key = std::pair<std::string, model::NetworkId>;
 
-  // Waits for a new round, and for the next session if there is none.
+  // Waits until the leader has the wanted list. Without a session, waits a few seconds for one.
   boost::asio::awaitable<void> ask();
   boost::asio::awaitable<Status> send();
   void wake();
