@@ -82,6 +82,10 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
     task.must_move = true;
     draft.put(std::move(task));
   }
+  // The new status won't say that the previous spec was rejected, so nothing may fall back to it.
+  if (service.update_status &&
+      service.update_status->state == model::UpdateState::rollback_completed)
+    service.previous_spec_version = service.spec_version;
   service.update_status = model::UpdateStatus{.started_at = now,
                                               .message = std::string(model::kRebalanceInProgress),
                                               .slots = moves.size(),

@@ -70,6 +70,7 @@ class Updater::Pass {
   void await_promotion();
   void end_rebalance(std::string message);
   void recheck_reached();
+  void resume();
 
   Updater& updater_;
   Summary& slots_;
@@ -305,13 +306,25 @@ void Updater::Pass::recheck_reached() {
     pass_.status->message = kRollbackCompleted;
 }
 
+// Begins again because an old task has turned up, for example with a node that returns. A rollback
+// stays the same rollback: an update would fall back to the previous spec, which is the rejected one.
+void Updater::Pass::resume() {
+  std::optional<model::UpdateStatus>& status = pass_.status;
+  status = pass_.is_rollback()
+               ? model::UpdateStatus{.state = UpdateState::rollback_started,
+                                     .started_at = status->started_at,
+                                     .message = "rollback in progress",
+                                     .reached = status->reached}
+               : model::UpdateStatus{.started_at = pass_.now,
+                                     .message = std::string(model::kUpdateInProgress)};
+}
+
 Updater::Outcome Updater::Pass::run() {
   std::optional<model::UpdateStatus>& status = pass_.status;
   if (pass_.is_active() && !status->started_at) status->started_at = pass_.now;
   if (!read_slots()) return Outcome::unfinished;
   if (!pass_.is_active() && !pass_.is_paused() && !due_slots().empty()) {
-    status = model::UpdateStatus{.started_at = pass_.now,
-                                 .message = std::string(model::kUpdateInProgress)};
+    resume();
     return Outcome::watching;  // the changed row begins the next phase
   }
   if (!swap_slots()) return Outcome::unfinished;

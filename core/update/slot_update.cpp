@@ -55,13 +55,11 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
       status(service->update_status),
       deadline(model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault)) {
   // A rollback may complete while slots keep their old task. Its settings still apply to those.
-  const bool back = is_rollback() || (status && status->state == UpdateState::rollback_completed);
-  config = (back ? spec->rollback : spec->update).value_or(model::UpdateConfig{});
+  config = (is_rollback() ? spec->rollback : spec->update).value_or(model::UpdateConfig{});
 }
 
 bool PassContext::is_rollback() const {
-  return status && (status->state == UpdateState::rollback_started ||
-                    status->state == UpdateState::rollback_paused);
+  return status && status->state >= UpdateState::rollback_started;
 }
 
 bool PassContext::is_paused() const {
