@@ -53,4 +53,12 @@ std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId 
   return blamed;
 }
 
+std::string_view missing_for_ingress(const store::View& view, const model::Node& node) {
+  if (!model::has_balancer(node)) return "load balancer";
+  if (!node.description.public_key.empty()) return {};
+  const store::Row<model::Network> ingress = allocator::ingress_network(view);
+  const store::Row<model::Cluster> cluster = view.cluster();
+  return ingress && cluster && model::is_encrypted(ingress->spec, cluster->spec) ? "WireGuard" : "";
+}
+
 }  // namespace skep::scheduler

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <set>
+#include <string_view>
 
 #include "core/store/view.hpp"
 
@@ -17,5 +18,9 @@ namespace skep::scheduler {
 // overlay, or the service an ingress port.
 std::set<model::NodeId> cut_off_nodes(const store::View& view, model::ServiceId service,
                                       const model::TaskSpec& task);
+
+// What `node` lacks for ingress ports to reach its tasks: "load balancer", or "WireGuard" if the ingress
+// network is encrypted. Empty if it lacks nothing.
+std::string_view missing_for_ingress(const store::View& view, const model::Node& node);
 
 }  // namespace skep::scheduler

@@ -6,8 +6,8 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/local_volumes.hpp"
-#include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
+#include "core/scheduler/tunnels.hpp"
 
 namespace skep::update {
 namespace {
@@ -33,10 +33,11 @@ bool meets_constraints(const store::View& view, const model::Task& task, const T
 }
 
 // A task that is tied to its node stays, because its replacement could run nowhere.
-bool must_move_to_a_balancer(const store::View& view, const model::Service& service,
-                             const model::Task& task) {
+bool must_move_for_ports(const store::View& view, const model::Service& service,
+                         const model::Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
-  if (service.ports.empty() || !node || model::has_balancer(*node)) return false;
+  if (service.ports.empty() || !node || scheduler::missing_for_ingress(view, *node).empty())
+    return false;
   const auto holds_data = [](const model::Mount& mount) {
     return model::may_be_local(mount) || (mount.type == model::MountType::bind && !mount.read_only);
   };
@@ -80,7 +81,7 @@ Match::Verdict Match::judge(const model::Task& task) {
     case Difference::none:
       return Verdict::current;
     case Difference::ports:
-      if ((!task.ended() || task.outgoing) && must_move_to_a_balancer(view_, service_, task))
+      if ((!task.ended() || task.outgoing) && must_move_for_ports(view_, service_, task))
         return Verdict::outdated;
       return task.ended() ? Verdict::current : Verdict::takes_over;
     case Difference::constraints_or_credentials: {
@@ -88,7 +89,7 @@ Match::Verdict Match::judge(const model::Task& task) {
       const bool has_image =
           task.status.state >= TaskState::ready && task.status.state <= TaskState::complete;
       const bool stays = has_image && meets_constraints(view_, task, present_->task) &&
-                         !must_move_to_a_balancer(view_, service_, task);
+                         !must_move_for_ports(view_, service_, task);
       return stays ? Verdict::takes_over : Verdict::outdated;
     }
     case Difference::template_:

@@ -9,6 +9,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
+#include "core/scheduler/tunnels.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::api {
@@ -103,9 +104,9 @@ std::string TaskViews::port_warning(const model::Task& task, const model::Servic
     const auto found = warnings_->find({port.published, port.protocol});
     if (found != warnings_->end()) return found->second;
   }
-  if (const auto node = store_.node(task.node); node && !model::has_balancer(*node))
-    return "published ports don't reach this task: its node has no load balancer";
-  return "";
+  const auto node = store_.node(task.node);
+  const std::string missing(node ? scheduler::missing_for_ingress(store_, *node) : "");
+  return missing.empty() ? "" : "published ports don't reach this task: its node has no " + missing;
 }
 
 }  // namespace skep::api

@@ -97,6 +97,21 @@ TEST_CASE_METHOD(KeyedCluster, "in an encrypted cluster a published port needs a
   CHECK(world.tasks(web)[0]->node);
 }
 
+TEST_CASE_METHOD(KeyedCluster, "a service's first port moves its tasks off a node without a key") {
+  report(0, "a");
+  report(1, "b");
+  REQUIRE(update(true));
+  report(1, "");
+  model::ServiceSpec spec = world.attached("web", 2, {});
+  const model::ServiceId web = world.create(spec);
+  world.agents_obey();
+  REQUIRE(world.spread(web)[0] == 1);
+  spec.endpoint->ports = {{.target = 80}};
+  REQUIRE(world.update(web, spec));
+  for (int step = 0; step < 4; ++step) world.agents_obey();
+  CHECK(world.spread(web)[0] == 2);
+}
+
 TEST_CASE_METHOD(KeyedCluster, "the port of encrypted networks can't be published") {
   model::ServiceSpec spec = world.attached("gossip", 1, {});
   spec.endpoint->ports = {
