@@ -1,9 +1,42 @@
 // Reads the store's totals and the managers' rows, and no service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/capacity.hpp"
+
+#include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
+#include "core/store/stored_bytes.hpp"
 
 namespace skep::allocator {
+
+Status check_stored_bytes(const store::View& view, Storing storing) {
+  // A manager also has copies in its raft log, and three more while it restores a snapshot.
+  constexpr uint64_t kMemoryShare = 16, kLimitMin = 64 << 20, kLimitMax = 512 << 20;
+  const uint64_t stored = store::stored_bytes(view);
+  if (stored <= kLimitMin) return {};
+  uint64_t limit = kLimitMax;
+  for (const store::Row<model::Node>& manager : view.tagged<model::Node>(store::kManagerTag)) {
+    const auto bytes = static_cast<uint64_t>(manager->description.resources.memory_bytes);
+    if (bytes != 0) limit = std::clamp(bytes / kMemoryShare, kLimitMin, limit);
+  }
+  if (stored <= (storing == Storing::more ? limit : 2 * limit)) return {};
+  return fail(
+      ErrorKind::invalid,
+      "services, stacks, configs, secrets and cluster volumes take more than their limit of " +
+          std::to_string(limit >> 20) + " MiB of a manager's memory; remove some of them");
+}
+
+Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,
+                          const model::ServiceSpec& after) {
+  constexpr size_t kSmallEditBytes = 1024;  // a longer image name, or a client's defaults
+  Status room = check_stored_bytes(view, Storing::more);
+  if (room || codec::heap_bytes(after) > codec::heap_bytes(before) + kSmallEditBytes) return room;
+  const auto cost = [](const model::ServiceSpec& spec) {
+    store::Totals own{.nodes = 1};
+    own.count(&spec, 1);
+    return (own.slots() + 1) * codec::spec_weight(spec);
+  };
+  return cost(after) < cost(before) ? Status() : check_stored_bytes(view, Storing::replacement);
+}
 
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after) {

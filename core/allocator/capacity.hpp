@@ -1,4 +1,4 @@
-// How many tasks a cluster can hold, so that a request for more is refused before any is created.
+// How many tasks and bytes a cluster can hold, so that a request for more is refused at once.
 //
 // Every manager keeps all rows in memory, so the smallest one sets the limit. What counts is what
 // the specs ask for, whether or not the tasks exist yet. Pure; any thread.
@@ -22,5 +22,15 @@ inline constexpr uint64_t kSharedMountsMax = 50'000;
 // passes. Errors: invalid, with the limit.
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
+
+// A replacement adds bytes too, because tasks and revisions keep old specs. It passes up to twice
+// the limit, so a full cluster still takes new images and rollbacks.
+enum class Storing : uint8_t { more, replacement };
+
+// Fails if store::stored_bytes() is over its limit. Errors: invalid, with the limit.
+Status check_stored_bytes(const store::View& view, Storing storing);
+// The same for a service's update. One that lowers its replicas or its weight always passes.
+Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,
+                          const model::ServiceSpec& after);
 
 }  // namespace skep::allocator

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "core/allocator/capacity.hpp"
+#include "core/model/codec/codec.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -23,6 +25,9 @@ Status put_file(store::Draft& draft, File file) {
                                           " bytes with its labels is over the limit of " +
                                           std::to_string(kFileRowBytesMax));
   }
+  const store::Row<File> before = draft.get(file.id);
+  if (!before || codec::heap_bytes(file) > codec::heap_bytes(*before))
+    SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   draft.put(std::move(file));
   return {};
 }

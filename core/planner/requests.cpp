@@ -260,6 +260,7 @@ Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec 
   SKEP_TRY(resolve_networks(draft, spec.task));
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   SKEP_TRY(update::check_dependencies(draft, spec));
+  SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   SKEP_TRY(allocator::check_capacity(draft, nullptr, spec));
   model::Service service;
   service.id = model::ServiceId{ids.next()};
@@ -343,6 +344,7 @@ Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version
   SKEP_TRY(store::files_exist(draft, spec.task.container));
   if (dependency_names(spec) != dependency_names(*present))
     SKEP_TRY(update::check_dependencies(draft, spec));
+  SKEP_TRY(allocator::check_stored_bytes(draft, *present, spec));
   SKEP_TRY(allocator::check_capacity(draft, present.get(), spec));
   SKEP_TRY(canary_allows(draft, *service, spec.task));
   model::Service updated = *service;
@@ -369,6 +371,7 @@ Status rollback_service(store::Draft& draft, model::ServiceId id, uint64_t versi
     return fail(ErrorKind::invalid,
                 "service " + service->name + " is a job, and a job can't be rolled back");
   }
+  SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::replacement));
   return update::roll_back(draft, *service, update::Afterwards::swapped,
                            "manually requested rollback");
 }

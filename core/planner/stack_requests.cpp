@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <set>
 
+#include "core/allocator/capacity.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/task_templates.hpp"
@@ -230,6 +231,7 @@ class StackSwitch {
                                             std::to_string(kStackBytesMax / 1024) +
                                             " KiB together; split the stack");
     }
+    SKEP_TRY(allocator::check_stored_bytes(draft_, allocator::Storing::replacement));
     draft_.put(std::move(next));
     return {};
   }

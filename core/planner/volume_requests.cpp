@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_requests.hpp"
 
+#include "core/allocator/capacity.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/templates/template.hpp"
 #include "core/model/volume_steps.hpp"
@@ -45,6 +46,7 @@ Result<model::VolumeId> create_volume(store::Draft& draft, model::ClusterVolumeS
   const store::Row<ClusterVolume> known = store::volume_named(draft, spec.name);
   if (known && known->spec == spec && known->state != StorageState::removing) return known->id;
   SKEP_TRY(store::check_new_volume_name(draft, spec.name));
+  SKEP_TRY(allocator::check_stored_bytes(draft, allocator::Storing::more));
   const ClusterVolume volume{.id = {ids.next()}, .spec = std::move(spec)};
   if (store::encoded_bytes(store::upsert(volume)) > kNewVolumeBytesMax)
     return fail(ErrorKind::too_large,

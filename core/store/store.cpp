@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <tuple>
 
+#include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
 #include "core/model/result.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/store/clock_step.hpp"
+#include "core/store/stored_bytes.hpp"
 
 namespace skep::store {
 namespace {
@@ -20,6 +22,22 @@ Row<T> stamped(const Row<T>& row, const Row<T>& before, uint64_t index, model::W
   copy->meta.created_at = before ? before->meta.created_at : time;
   copy->meta.updated_at = time;
   return copy;
+}
+
+template <class T, class... Types>
+constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
+
+// Updates stored_bytes(). The other types of rows are limited in number.
+template <class T>
+void count_bytes(Table<model::SpecKey, size_t>& weights, const Row<T>& before,
+                 const Row<T>& after) {
+  if constexpr (kIsOneOf<T, model::Service, model::ServiceSpec, model::Config, model::Secret,
+                         model::StackRevision, model::ClusterVolume>) {
+    constexpr size_t kIndexBytes = 256;  // an estimate for a row's entries in tables and indexes
+    size_t& total = weights.at(kStoredBytesKey);
+    if (after) total += kIndexBytes + sizeof(T) + codec::heap_bytes(*after);
+    if (before) total -= kIndexBytes + sizeof(T) + codec::heap_bytes(*before);
+  }
 }
 
 }  // namespace
@@ -84,18 +102,24 @@ void Store::put(const Upsert<T>& change, Applied& out) {
   Row<T> after = stamped(change.row, place, out.version, out.time);
   index_tags(place, after);
   index(place, after);
+  count_bytes(weights_, place, after);
   out.changes.emplace_back(Replaced<T>{place, after});
   place = std::move(after);
 }
 
 void Store::put(const SpecRow& change, Applied&) {
+  count_bytes(weights_, spec(change.key), change.spec);
   specs_.at(change.key) = change.spec;
   weigh(change.key, *change.spec);
   touched_specs_.insert(change.key);
 }
 
 void Store::put(const Erase& gone, Applied& out) {
-  if (gone.kind == Kind::spec) specs_.erase({model::ServiceId{gone.id}, gone.version});
+  if (gone.kind == Kind::spec) {
+    const model::SpecKey key{{gone.id}, gone.version};
+    count_bytes(weights_, spec(key), {});
+    specs_.erase(key);
+  }
   each_noun([&]<class T>() {
     if (gone.kind == Noun<T>::kKind) this->erase<T>(IdOf<T>{gone.id}, out);
   });
@@ -108,6 +132,7 @@ void Store::erase(IdOf<T> id, Applied& out) {
   stored<T>().table.erase(id);
   index_tags(before, Row<T>());
   index(before, Row<T>());
+  count_bytes(weights_, before, {});
   out.changes.emplace_back(Replaced<T>{std::move(before), nullptr});
 }
 
@@ -154,7 +179,10 @@ void Store::load(uint64_t index_loaded, State state) {
   *this = Store();
   applied_index_ = index_loaded;
   specs_ = std::move(state.specs);
-  specs_.each([this](const model::SpecKey& key, const auto& spec) { weigh(key, *spec); });
+  specs_.each([this](const model::SpecKey& key, const auto& spec) {
+    weigh(key, *spec);
+    count_bytes(weights_, {}, spec);
+  });
   each_noun([&]<class T>() {
     store::StoredRows<T>& rows = this->stored<T>();
     rows.table = std::move(state.rows<T>());
@@ -164,6 +192,7 @@ void Store::load(uint64_t index_loaded, State state) {
       rows.table.each([&](const IdOf<T>&, const Row<T>& row) {
         this->index_tags(Row<T>(), row);
         this->index(Row<T>(), row);
+        count_bytes(weights_, {}, row);
       });
     }
   });
@@ -277,6 +306,7 @@ size_t Store::weight_max(model::ServiceId id) const {
 void Store::drop_unreferenced_specs() {
   for (const model::SpecKey& key : touched_specs_) {
     if (spec_references_.count(key) != 0) continue;
+    count_bytes(weights_, spec(key), {});
     specs_.erase(key);
     weights_.erase(key);
   }

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
+#include "core/planner/file_requests.hpp"
+#include "core/store/stored_bytes.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
 namespace skep::test {
@@ -75,6 +77,51 @@ TEST_CASE("services can't publish all source ports of the nodes") {
   CHECK(publish(44'000) == "ok");
   CHECK_THAT(publish(48'000), Catch::Contains("publish fewer"));
   CHECK(publish(10'000) == "ok");
+}
+
+TEST_CASE("the stored bytes include old specs, also after a snapshot, until they are dropped") {
+  NetworkWorld world(1);
+  const model::ServiceId heavy = world.create(heavy_spec(0));
+  for (int round = 0; round < 3; ++round) REQUIRE(world.update(heavy, heavy_spec(0)));
+  CHECK(store::stored_bytes(world.store()) / (99 * 4096) == 2);
+  store::Store loaded;
+  loaded.load(1, world.store().dump());
+  CHECK(store::stored_bytes(loaded) == store::stored_bytes(world.store()));
+  REQUIRE(world.remove(heavy));
+  CHECK(store::stored_bytes(world.store()) == 0);
+}
+
+TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking nor removal") {
+  NetworkWorld world(1);
+  const auto set_memory_mib = [&](int64_t size) {
+    world.edit(world.node(0), [&](model::Node& node) {
+      node.manager.emplace();
+      node.description.resources.memory_bytes = size << 20;
+    });
+  };
+  std::vector<model::ConfigId> configs;
+  const auto add_config = [&](store::Draft& draft) {
+    const model::FileSpec spec{
+        "c" + std::to_string(configs.size()), {}, std::string(1'000'000, 'x'), ""};
+    const auto id = planner::create_file<model::Config>(draft, spec, world.ids());
+    if (id) configs.push_back(*id);
+    return id;
+  };
+  const model::ServiceId service = world.create("heavy", 2);
+  set_memory_mib(2048);
+  while (world.ask(add_config)) REQUIRE(configs.size() < 140);
+  CHECK_THAT(outcome(world.add_service(World::spec("new", 0))), Catch::Contains("128 MiB"));
+  CHECK_FALSE(world.update(service, heavy_spec(2)));
+  CHECK(world.scale(service, 3));
+  CHECK(world.roll_back(service));
+
+  set_memory_mib(1024);  // now it stores twice the limit
+  CHECK_FALSE(world.scale(service, 3));
+  CHECK(world.scale(service, 1));
+  CHECK(world.remove(service));
+  for (const model::ConfigId id : configs)
+    REQUIRE(world.ask([&](auto& draft) { return planner::remove_file<model::Config>(draft, id); }));
+  CHECK(world.ask(add_config));
 }
 
 }  // namespace
