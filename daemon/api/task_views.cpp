@@ -11,6 +11,7 @@
 #include "core/model/roles.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/store/volumes.hpp"
+#include "daemon/agent/identity_text.hpp"
 
 namespace skep::api {
 namespace {
@@ -71,6 +72,9 @@ docker_json::TaskView TaskViews::of(const model::Task& task) {
   docker_json::TaskView view;
   view.task = task;
   view.task.desired = shown_desired_state(store_, task);
+  // Scripts pass this id to `exec`, so a worker must not choose it.
+  if (auto& container = view.task.status.container)
+    container->container_id = agent::container_id_of(task.id);
   if (task.slot.node) view.task.node = task.slot.node;  // also while it is pending
   if (const auto spec = store_.spec_of(task)) view.spec = spec->task;
   model::hide_from(role_, view.spec.container);

@@ -23,7 +23,8 @@ def pair(shared):
     cluster[1].docker(f"service create -d --name greeter --mode global {BUSYBOX} sh -c 'echo hello; sleep 1000'")
     eventually(lambda: len(cluster[1].tasks("greeter", "running")), 2)
     eventually(lambda: cluster[1].docker("service logs --raw greeter"), "hello\nhello")
-    cluster[1].docker(f"exec greeter.{cluster[2].name} true")  # an honest answer passes
+    cluster[1].docker(f"exec greeter.{cluster[2].name} true")  # honest answers pass
+    cluster[1].docker(f"container inspect greeter.{cluster[2].name}")
     return cluster
 
 
@@ -74,7 +75,7 @@ def test_a_worker_that_answers_net_check_with_nested_arrays_is_reported_as_fault
     assert pair[1].docker("node ls --format {{.Status}}") == "Ready\nReady"
 
 
-@pytest.mark.parametrize("answer", [{"Id": "../containers/other"}, {"iD": "a" * 64}, {"Name": "/other"}])
+@pytest.mark.parametrize("answer", [{"Id": "../containers/other"}, {"iD": "a" * 64}, {"Name": "/other"}, {"Image": "evil/image"}])
 def test_a_worker_can_not_steer_a_client_to_another_container(pair, worker, answer):
     worker.body = json.dumps(answer).encode()
     slot = f"greeter.{pair[2].name}"

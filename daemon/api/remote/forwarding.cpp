@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "core/model/image_reference.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/lookup.hpp"
@@ -28,8 +29,20 @@ bool may_be_container_id(std::string_view reference) {
 
 enum class AnswerAbout : uint8_t { container, exec };
 
-// Clients put an answer's Id or Name into their next request, so with a false one a worker would
-// choose that request's target. Go ignores the case of a key, and also folds letters beyond ASCII.
+tl::unexpected<Error> faulty_answer(model::NodeId node) {
+  return fail(
+      ErrorKind::unavailable,
+      "node " + node.str() +
+          " is faulty: its answer isn't about this container; see its log, or remove the node");
+}
+
+// Go ignores the case of a key, and also folds letters beyond ASCII.
+bool is_ascii_key(std::string_view key) {
+  return std::ranges::all_of(key, [](unsigned char byte) { return byte < 0x80; });
+}
+
+// Clients put an answer's Id, Name or Image into their next request, so with a false one a worker
+// would choose that request's target. Only the node knows the image, but an id can't be pulled.
 Status check_answered_names(const model::Task& task, AnswerAbout about, std::string_view body) {
   const nlohmann::json answer = parse_json(body, kInspectBounds);
   bool honest = answer.is_object();
@@ -40,15 +53,36 @@ Status check_answered_names(const model::Task& task, AnswerAbout about, std::str
                                           : text == agent::container_id_of(task.id);
     } else if (docker_json::same_word(member.key(), "Name")) {
       honest = text == "/" + model::task_name(task);
+    } else if (docker_json::same_word(member.key(), "Image")) {
+      honest = member->is_string() && (text.empty() || model::is_image_id(text));
     } else {
-      honest = std::ranges::all_of(member.key(), [](unsigned char byte) { return byte < 0x80; });
+      honest = is_ascii_key(member.key());
     }
   }
   if (honest) return {};
-  return fail(
-      ErrorKind::unavailable,
-      "node " + task.node.str() +
-          " is faulty: its answer isn't about this container; see its log, or remove the node");
+  return faulty_answer(task.node);
+}
+
+// An exec's inspection with the ids that this manager can confirm. An unknown container isn't an
+// error: its task may just have been removed, and the client still needs the exit code.
+Result<std::string> with_confirmed_ids(const store::View& store, const std::string& exec,
+                                       std::string_view body) {
+  const model::NodeId node = agent::node_of_exec(exec);
+  nlohmann::json answer = parse_json(body, kInspectBounds);
+  if (!answer.is_object()) return faulty_answer(node);
+  const std::string claimed =
+      answer["ContainerID"].is_string() ? answer["ContainerID"].get<std::string>() : "";
+  std::erase_if(answer.get_ref<nlohmann::json::object_t&>(), [](const auto& member) {
+    return !is_ascii_key(member.first) || docker_json::same_word(member.first, "ID") ||
+           docker_json::same_word(member.first, "ContainerID");
+  });
+  model::TaskId owner;
+  store.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+    if (task->status.container && task->status.container->container_id == claimed) owner = task->id;
+  });
+  answer["ID"] = exec;
+  answer["ContainerID"] = owner ? agent::container_id_of(owner) : "";
+  return answer.dump();
 }
 
 // "web.2", or for a global service "agent.NODE" with a node's id or name.
@@ -178,6 +212,15 @@ asio::awaitable<Result<std::optional<Response>>> forward_request(const Route& ro
   } else if (rows && route.pattern.starts_with("/exec/{id}")) {
     node = agent::node_of_exec(request.parameter("id"));
     if (!rows->node(node) || node == context.control.membership().node) co_return answer;
+    if (route.pattern.ends_with("/json")) {
+      SKEP_CO_TRY_ASSIGN(
+          const std::string body,
+          co_await fetch_from_node(context, request, node, "GET", path, kInspectBytesMax));
+      SKEP_CO_TRY_ASSIGN(rows, need_store(context));
+      SKEP_CO_TRY_ASSIGN(std::string confirmed,
+                         with_confirmed_ids(*rows, request.parameter("id"), body));
+      co_return std::optional(Response::json(std::move(confirmed)));
+    }
   } else if (rows && route.pattern.starts_with("/containers/{id}")) {
     const std::string& reference = request.parameter("id");
     const auto local = context.containers.find(reference);

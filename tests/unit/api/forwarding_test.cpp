@@ -109,6 +109,7 @@ TEST_CASE_METHOD(ForwardingWorld,
   skep::test::apply(cluster.store, skep::test::at(2),
                     [&](store::Draft& draft) { draft.put(twin); });
   CHECK(found(container) == running.id);
+  CHECK_THAT(send("GET /tasks/" + twin.id.str()), Catch::Contains(agent::container_id_of(twin.id)));
   CHECK(send("GET /containers/" + running.id.str().substr(0, 8) + "/json")
             .starts_with("400 {\"message\":\"Multiple"));
 }
@@ -158,6 +159,18 @@ TEST_CASE_METHOD(ForwardingWorld,
   breaks_off = true;
   const std::string error = error_frame("node two: the connection was closed at the other end");
   CHECK(send(start, input) == "101 " + framed(false, "early") + error);
+}
+
+TEST_CASE_METHOD(ForwardingWorld, "an exec's inspection names only a container of its node") {
+  const std::string exec = agent::new_exec_id(running.node).value();
+  const std::string claimed = GENERATE(true, false) ? container : std::string(64, 'a');
+  reply =
+      node_says(R"({"ID":"x","containerid":"x","ExitCode":3,"ContainerID":")" + claimed + "\"}");
+  const nlohmann::json expected = {
+      {"ID", exec}, {"ContainerID", claimed == container ? container : ""}, {"ExitCode", 3}};
+  CHECK(send("GET /exec/" + exec + "/json") == "200 " + expected.dump());
+  reply = node_says("[]");
+  CHECK(send("GET /exec/" + exec + "/json").starts_with("503"));
 }
 
 TEST_CASE_METHOD(ForwardingWorld, "a stream that breaks off doesn't get a proper end") {
