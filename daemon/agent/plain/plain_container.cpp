@@ -236,8 +236,13 @@ asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
 
 asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)> edit) {
   SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
-  PlainSpec spec = record().spec;
+  StoredPlain wanted = stored_;
+  PlainSpec& spec = wanted.record.spec;
   SKEP_CO_TRY(edit(spec));
+  if (record().stage == PlainStage::restarting && !wants_restart(wanted.record))
+    wanted.record.stage = PlainStage::idle;
+  // The record comes first, because the runtime can't take a new limit off a running container.
+  SKEP_CO_TRY(context_.db.put(wanted));
   if (has_process() && spec.task != record().spec.task) {
     drivers::ContainerRequest limits;
     limits.id = record().id;
@@ -245,11 +250,13 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
     limits.limits = spec.task.limits.value_or(model::Resources());
     const Status done = co_await node_.runtime.update(std::move(limits));
     // If it has just ended, its next start has the new limits.
-    if (!done && done.error().kind != ErrorKind::precondition) co_return done;
+    if (!done && done.error().kind != ErrorKind::precondition) {
+      enter_or_warn(record().stage);  // stores the old spec again
+      co_return done;
+    }
   }
   stored_.record.spec = std::move(spec);
-  const bool gives_up = record().stage == PlainStage::restarting && !wants_restart(record());
-  SKEP_CO_TRY(enter(gives_up ? PlainStage::idle : record().stage));
+  enter_or_warn(wanted.record.stage);
   container_.publish("update");
   co_return Status();
 }

@@ -33,7 +33,7 @@ void let_write(const World& world) {
   alter_database(world, "DROP TRIGGER full");
 }
 
-TEST_CASE("a plain container can be stopped and removed while its record can't be written") {
+TEST_CASE("a plain container whose record can't be written doesn't change, but can be removed") {
   World world;
   world.start_agent();
   world.agent->assign_nothing();
@@ -45,6 +45,14 @@ TEST_CASE("a plain container can be stopped and removed while its record can't b
   alter_database(world,
                  "CREATE TRIGGER full BEFORE INSERT ON plain "
                  "BEGIN SELECT RAISE(FAIL, 'the disk is full'); END");
+  CHECK_FALSE(world.run(container.update([](PlainSpec& spec) {
+    spec.restart = RestartRule::always;
+    return Status();
+  })));
+  CHECK_FALSE(container.rename("other"));
+  const auto row = world.agent->resources().containers.list().at(0);
+  CHECK(row->plain->spec.restart == RestartRule::no);
+  CHECK(row->name != "other");
   CHECK(world.run(container.stop({"SIGKILL", model::Nanoseconds(0)})));
   CHECK(world.run(container.remove({true, true})));
   CHECK(world.runtime.containers.empty());
