@@ -21,6 +21,12 @@ namespace {
 using Json = nlohmann::ordered_json;
 using ContainerRows = std::vector<std::shared_ptr<const agent::Container>>;
 
+// Whether the runtime driver has left out the labels because of their size.
+bool has_unknown_labels(const agent::Image& image) {
+  const nlohmann::json config = parse_json(image.config_json);
+  return config.contains("TooLarge") && !config.contains("Labels");
+}
+
 // The blobs of some images, and how many of the images have each.
 class BlobUse {
  public:
@@ -154,12 +160,12 @@ asio::awaitable<Result<Response>> prune_images(Context& context, const Request& 
         containers_of(image, context.containers.list()) > 0) {
       continue;
     }
-    // Its labels are unknown, and one may protect it.
-    if (filters.has("label!") && image.config_json == R"({"TooLarge":true})") continue;
+    if (filters.has("label!") && has_unknown_labels(image)) continue;  // one may protect it
     if (filters.has("label!") && image.config_json == "{}") {  // a list may leave out huge labels
       const Result<agent::Image> whole = co_await context.images.find(image.id);
       if (!whole && whole.error().kind != ErrorKind::not_found) co_return fail(whole.error());
-      if (!whole || !filters.allows_prune(image_labels(*whole))) continue;
+      if (!whole || has_unknown_labels(*whole) || !filters.allows_prune(image_labels(*whole)))
+        continue;
     }
     const Result<agent::ImageRemoval> gone = co_await agent::remove_whole(context.images, image);
     if (!gone) {
