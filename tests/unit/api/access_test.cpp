@@ -1,5 +1,7 @@
 // Tests what each role may call, see and ask for.
 // SPDX-License-Identifier: Apache-2.0
+#include <boost/asio/post.hpp>
+#include <boost/asio/write.hpp>
 #include <catch2/catch.hpp>
 #include <set>
 #include <sstream>
@@ -290,6 +292,25 @@ TEST_CASE("deploy gets no more through a rollback, a volume or an exec") {
   CHECK(world.needs_admin("/containers/hosted/exec", R"({"Cmd":["sh"]})"));
   CHECK(world.needs_admin("/containers/c1/exec", R"({"Cmd":["sh"]})"));
   CHECK(world.needs_admin("/exec/of-an-admin/start", "{}"));
+}
+
+TEST_CASE("other work runs between the requests of a lesser role, but an admin's don't wait") {
+  ApiWorld world;
+  world.principal.role = GENERATE(Role::deploy, Role::admin);
+  std::string order;  // R: a request's handler; o: other work, which became ready meanwhile
+  world.volumes.while_removed = [&](const std::string&) {
+    order += 'R';
+    asio::post(world.loop(), [&] { order += 'o'; });
+  };
+  const std::string request = "DELETE /volumes/x HTTP/1.1\r\n\r\n";
+  std::vector<asio::local::stream_protocol::socket> clients;
+  while (clients.size() < 4)
+    asio::write(clients.emplace_back(world.connect()), asio::buffer(request));
+  world.loop().restart();
+  while (order.size() < 8) REQUIRE(world.loop().run_one_for(std::chrono::seconds(30)) == 1);
+  CHECK(order == (world.principal.role == Role::admin ? "RRRRoooo" : "RoRoRoRo"));
+  clients.clear();
+  world.loop().poll();
 }
 
 }  // namespace
