@@ -2,7 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/updates.hpp"
 
+#include "core/model/constraint.hpp"
 #include "core/model/modes.hpp"
+#include "core/planner/stack_requests.hpp"
 
 namespace skep::planner {
 
@@ -25,6 +27,10 @@ void Updates::follow(const store::View& view, const store::RowChange& change) {
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     const auto& [before, after] = *service;
     if (!before) return;  // a new one has nothing to update
+    if (after && before->spec_version != after->spec_version) {
+      const std::string stack = model::stack_name(view.spec_of(*before)->labels);
+      if (stack != model::stack_name(view.spec_of(*after)->labels)) left_stacks_.insert(stack);
+    }
     if (!after || before->spec_version != after->spec_version ||
         before->update_status != after->update_status || before->waits_for != after->waits_for)
       wake(before->id);
@@ -106,6 +112,8 @@ bool Updates::advance(store::Draft& draft, model::ServiceId id, model::WallTime 
 }
 
 void Updates::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
+  // No command could remove the revisions of a stack without services.
+  for (const std::string& stack : std::exchange(left_stacks_, {})) forget_empty_stack(draft, stack);
   for (; !by_time_.empty() && by_time_.begin()->first <= now; by_time_.erase(by_time_.begin()))
     due_.insert(by_time_.begin()->second);
   // Half of the backlog's allowance is kept for the updates, however many tasks end.

@@ -44,6 +44,7 @@ class Updates final : public Module {
   std::set<std::pair<model::WallTime, model::ServiceId>> by_time_;
   std::set<model::ServiceId> roomless_;  // their updaters lack room
   DueSet<model::NodeId> freed_;          // a task there has ended meanwhile
+  std::set<std::string> left_stacks_;    // a new spec has taken a service out of each
 };
 
 }  // namespace skep::planner

@@ -103,6 +103,19 @@ TEST_CASE_METHOD(StackWorld, "a deploy whose last service is refused leaves noth
   CHECK(entries() == before);
 }
 
+TEST_CASE_METHOD(StackWorld, "a stack's revisions go when its last service loses the label") {
+  REQUIRE(deploy() == "");
+  for (const std::string name : {"app_web", "app_db"}) {
+    CHECK(history() != "");
+    model::ServiceSpec alone = stored(name);
+    alone.labels.erase(model::kStackLabel);
+    REQUIRE(ask([&](store::Draft& draft) {
+      return planner::update_service(draft, service(name).id, service(name).meta.version, alone);
+    }));
+  }
+  CHECK(history() == "");
+}
+
 TEST_CASE_METHOD(StackWorld, "two services of a stack swap their ports") {
   publish(web(), 80);
   publish(db(), 81);
