@@ -13,6 +13,7 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
+#include "core/scheduler/sharing.hpp"
 #include "core/store/files.hpp"
 #include "core/store/volumes.hpp"
 
@@ -144,8 +145,7 @@ void Evictions::follow(const store::View& view, const store::RowChange& change) 
     if (!had_node && policy_of_pending_move(view, row) == model::VolumePolicy::move) watch(row);
     if (!had_node && may_await_volumes(row)) watch(row);
   } else if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change)) {
-    if (const auto user = claim->after ? view.service_by_name(claim->after->service) : nullptr)
-      due_.merge(wake(user->id, claim->after->slot));
+    follow_claim(view, *claim);
   } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
     const model::ServiceId id = (service->after ? service->after : service->before)->id;
     for (const model::TaskId woken : wake(id, std::nullopt)) of_changed_services_.insert(woken);
@@ -166,6 +166,22 @@ void Evictions::follow_node(const store::View& view, const store::Replaced<model
                 before->spec.availability != after->spec.availability || is_down(*before) ||
                 model::constraint_values_differ(*before, *after));
   if (changed) changed_.insert(id);
+}
+
+void Evictions::follow_claim(const store::View& view,
+                             const store::Replaced<model::VolumeClaim>& change) {
+  if (!change.after) return;
+  const model::VolumeClaim& claim = *change.after;
+  if (const auto user = view.service_by_name(claim.service)) due_.merge(wake(user->id, claim.slot));
+  // On a replaced machine, a sharer or a renamed service may wait because of another slot's claim.
+  const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
+  if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
+    return;
+  view.each_task_of_node(former->id, [&](const store::Row<Task>& task) {
+    if (!scheduler::may_await_volume(*task, claim.volume)) return;
+    due_.insert(task->id);
+    left_behind_.insert(task->id);
+  });
 }
 
 std::set<model::TaskId> Evictions::wake(model::ServiceId service, std::optional<model::Slot> only) {
@@ -202,6 +218,7 @@ void Evictions::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
     deadlines_.erase(id);
     if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
   }
+  left_behind_.clear();
   for (const model::NodeId node : std::exchange(changed_, {})) {
     std::vector<model::TaskId> moved;
     scheduler::enforce(draft, node, now, [&](const Task& task) {
@@ -230,7 +247,10 @@ void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now
   } else if (may_await_volumes(task)) {
     // The operator may give up the data, or send the slot to a copy on another node.
     const std::optional<scheduler::Home> home = scheduler::home_of(draft, task);
-    if (!home || (home->policy == model::VolumePolicy::pin && home->node == node))
+    const bool has_moved = left_behind_.contains(task.id) || (home && home->node != node);
+    const store::Row<model::Service> service = draft.service(task.service);
+    if (!service ||
+        (!has_moved && model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))
       return watch(task);
     orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
   } else if (const auto policy = policy_of_pending_move(draft, task)) {

@@ -38,6 +38,7 @@ class Evictions final : public Module {
 
  private:
   void follow_node(const store::View& view, const store::Replaced<model::Node>& change);
+  void follow_claim(const store::View& view, const store::Replaced<model::VolumeClaim>& change);
   // Stops watching the tasks of one slot, or of all the service's slots, and returns them.
   std::set<model::TaskId> wake(model::ServiceId service, std::optional<model::Slot> only);
   // Checks `task` again when its slot or service changes, and at `deadline` if there is one.
@@ -51,6 +52,7 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::set<model::TaskId> due_;
+  std::set<model::TaskId> left_behind_;  // of due_: they wait for a volume that has just moved away
   DueSet<model::TaskId> of_changed_services_;
   DueSet<model::NodeId> inherited_;  // not checked since this leader began
   std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot

@@ -42,6 +42,17 @@ constexpr size_t kNamesPerWrite = 4;
 struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
+
+  // Requires: the claim leads to the home's node. If it names another, the machine was replaced.
+  void add(const model::VolumeClaim& claim, const Home& home) {
+    if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
+    are_awaited |=
+        home.policy == model::VolumePolicy::pin && claim.node && claim.node != home.node->id;
+  }
+
+  void add_shared(const VolumeGroup& sharers) {
+    for (const auto& [volume, claim] : sharers.claims_at_home) add(*claim, *sharers.home);
+  }
 };
 
 // An empty `node` leaves the task unplaced.
@@ -86,11 +97,9 @@ store::Row<Task> removed_sharer(const store::View& view, const Task& task, model
 }
 
 // Whether the task's local volumes let it run on the node.
-bool volumes_allow(const store::View& view, const Task& task, const store::Row<model::Node>& node) {
+bool volumes_allow(const store::View& view, const Task& task, const VolumeGroup& sharers,
+                   const store::Row<model::Node>& node) {
   if (removed_sharer(view, task, node->id)) return false;
-  const std::vector<std::string> shared = volumes_shared_by(view, task);
-  const VolumeGroup sharers =
-      shared.empty() ? VolumeGroup() : SharedVolumes(view).group_of(view, shared);
   const std::optional<Home> home = home_in(view, sharers, task);
   if (!home) return suits_group(view, sharers, node);
   return home->policy == model::VolumePolicy::move || (!home->apart && home->node == node);
@@ -134,7 +143,7 @@ class GroupPass {
       }
       std::optional<Home> home = home_in(draft_, *sharers, *task);
       if (!home) home = home_under_former_name(*task);
-      if (home && keep_at_home(task, *home)) continue;
+      if (home && keep_at_home(task, *home, *sharers)) continue;
       Refusals ignored;
       if (demand_.volumes.is_empty()) {
         free.push_back(std::move(task));
@@ -161,15 +170,13 @@ class GroupPass {
   }
 
   // The task's local volumes that were last used at its home, or moved there.
-  ExpectedVolumes volumes_at(const Home& home, const Task& task) {
+  ExpectedVolumes volumes_at(const Home& home, const Task& task, const VolumeGroup& sharers) {
     ExpectedVolumes expected;
-    for (std::string& volume : store::slot_volumes(draft_, task)) {
+    for (const std::string& volume : store::slot_volumes(draft_, task)) {
       const auto claim = shared_.nearest_claim(draft_, task, volume, budget_);
-      if (!claim || node_of(draft_, *claim) != home.node) continue;
-      expected.names.push_back(std::move(volume));
-      expected.are_awaited |=
-          home.policy == model::VolumePolicy::pin && claim->node && claim->node != home.node->id;
+      if (claim && node_of(draft_, *claim) == home.node) expected.add(*claim, home);
     }
+    expected.add_shared(sharers);
     return expected;
   }
 
@@ -185,7 +192,7 @@ class GroupPass {
   }
 
   // Places the task at its home, or lets it wait. Returns false if it must go elsewhere.
-  bool keep_at_home(const store::Row<Task>& task, const Home& home) {
+  bool keep_at_home(const store::Row<Task>& task, const Home& home, const VolumeGroup& sharers) {
     Refusals refused;
     if (home.node && !home.is_split()) {
       const store::Row<Task> former = removed_sharer(draft_, *task, home.node->id);
@@ -194,7 +201,7 @@ class GroupPass {
                "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
-      if (try_node(task, home.node->id, refused, volumes_at(home, *task))) return true;
+      if (try_node(task, home.node->id, refused, volumes_at(home, *task, sharers))) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
         settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
         return true;
@@ -218,7 +225,7 @@ class GroupPass {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
     if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
-      keep_at_home(task, *home);
+      keep_at_home(task, *home, sharers);
     } else if (!nodes) {
       settle(task, {}, nodes.error().message);
     } else {
@@ -332,16 +339,21 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   if (!fit) return false;
   demand.volumes = std::move(*fit);
   if (!Refusals().passes(demand, {load, copies_on(draft, demand, old.node, old.id)})) return false;
-  if (!volumes_allow(draft, next, node)) return false;
+  const std::vector<std::string> shared = volumes_shared_by(draft, next);
+  const VolumeGroup sharers =
+      shared.empty() ? VolumeGroup() : SharedVolumes(draft).group_of(draft, shared);
+  if (!volumes_allow(draft, next, sharers, node)) return false;
   Task placed = at_node(next, old.node, now);
   placed.generic_resources = *load.generic_share(demand.reserved);
   placed.desired = TaskState::ready;
   placed.start_at = now;
   placed.start_after = old.id;
   placed.volumes = demand.volumes.volumes;
-  placed.expected_volumes = old.expected_volumes;
-  placed.awaits_expected_volumes =
-      old.awaits_expected_volumes && old.status.state < model::TaskState::starting;
+  ExpectedVolumes expected{old.expected_volumes,
+                           old.awaits_expected_volumes && old.status.state < TaskState::starting};
+  expected.add_shared(sharers);
+  placed.expected_volumes = std::move(expected.names);
+  placed.awaits_expected_volumes = expected.are_awaited;
   enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;

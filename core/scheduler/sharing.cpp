@@ -115,6 +115,8 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
       if (std::ranges::count(task->status.nonlocal_volumes, volume) > 0) is_local = false;
       const store::Row<model::Node> node = view.node(task->node);
       if (!node || task->ended() || !store::mounts_volume(view, *task, volume)) return;
+      // A claim has led it there, and a move may have changed that claim since.
+      if (may_await_volume(*task, volume)) return;
       placed.push_back(
           std::make_shared<VolumeClaim>(VolumeClaim{.meta = node->meta,
                                                     .volume = volume,
@@ -127,6 +129,17 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
   if (!placed.empty()) return placed;
   for (const auto& [slot, id] : users.claims) former.push_back(view.get(id));
   return former;
+}
+
+store::Row<VolumeClaim> SharedVolumes::claim_at(const store::View& view, const Users& users,
+                                                const store::Row<model::Node>& node) {
+  store::Row<VolumeClaim> found;
+  for (const auto& [slot, id] : users.claims) {
+    store::Row<VolumeClaim> claim = view.get(id);
+    if (claim->node == node->id) return claim;
+    if ((!found || !found->node) && node_of(view, *claim) == node) found = claim;
+  }
+  return found;
 }
 
 VolumeGroup SharedVolumes::group_of(const store::View& view,
@@ -145,6 +158,10 @@ VolumeGroup SharedVolumes::group_of(const store::View& view,
     group.volumes.push_back(volume);
     if (next < asked || !group.home) {
       for (const store::Row<VolumeClaim>& claim : *claims) add_to_home(view, *claim, group.home);
+    }
+    if (next < asked && group.home && group.home->node) {
+      if (const auto claim = claim_at(view, users, group.home->node))
+        group.claims_at_home[volume] = claim;
     }
     for (const model::ServiceId sharer : users.sharers) {
       if (group.services.insert(sharer).second)
@@ -168,6 +185,11 @@ store::Row<VolumeClaim> SharedVolumes::nearest_claim(const store::View& view, co
     if (!found || claim->meta.version > found->meta.version) found = claim;
   }
   return found;
+}
+
+bool may_await_volume(const Task& task, const std::string& volume) {
+  return task.awaits_expected_volumes && task.status.state < model::TaskState::ready &&
+         std::ranges::count(task.expected_volumes, volume) > 0;
 }
 
 std::vector<std::string> volumes_shared_by(const store::View& view, const Task& task) {

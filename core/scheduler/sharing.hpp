@@ -26,6 +26,8 @@ struct VolumeGroup {
   std::set<model::ServiceId> services;
   // Of the volumes that were asked for, or else of another. Its claims name no service.
   std::optional<Home> home;
+  // For each volume that was asked for and has data at the home, a claim of any slot that says so.
+  std::map<std::string, store::Row<model::VolumeClaim>> claims_at_home;
 };
 
 // An index of sharers and claims by volume. It is derived state, like NodeLoads.
@@ -59,12 +61,18 @@ class SharedVolumes {
   // Where the volume is, by the rules above. Nullopt if it isn't local.
   static std::optional<Claims> locate(const store::View& view, const std::string& volume,
                                       const Users& users, TasksRead& read);
+  // A claim on `node`, or else on the machine that it has replaced. Null if there is none.
+  static store::Row<model::VolumeClaim> claim_at(const store::View& view, const Users& users,
+                                                 const store::Row<model::Node>& node);
   bool follow_service(const store::View& view, model::ServiceId id);
   void forget_if_unused(const std::string& volume);
 
   std::map<std::string, Users> users_;
   std::map<model::ServiceId, std::vector<std::string>> volumes_;  // of each sharer
 };
+
+// Whether the task may be waiting for this volume, because it is on a replaced machine.
+bool may_await_volume(const model::Task& task, const std::string& volume);
 
 // The volumes that the task shares. Its own spec has the mounts, and its service's the label.
 std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);

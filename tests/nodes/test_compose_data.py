@@ -151,3 +151,22 @@ def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster
         [task] = running(manager, f"s_{name}", other_than=tasks[name])
         assert manager.docker("exec", container(task), "ls", "/data") == ("rows" if name in ("intact", "restored", "moved") else "")
         assert ("is new" in task["Status"].get("Err", "")) == (name == "abandoned")
+
+
+def test_on_a_replaced_machine_a_new_sharer_waits_for_the_volume_and_follows_it(new_cluster):
+    manager, worker = new_cluster(2)
+    manager.docker("node update --availability pause", manager.name)
+    manager.docker("service create -d --name app --stop-signal KILL --label skep.volumes=share --mount source=data,target=/data",
+                   BUSYBOX, "sleep", "600")
+    tasks = running(manager, "app")
+    worker.docker("swarm leave")
+    eventually(lambda: worker.docker("volume rm data"))
+    manager.docker("node rm --force", worker.name)
+    manager.docker("node update --availability active", manager.name)
+    worker.docker("swarm join --token", manager.docker("swarm join-token -q worker"), manager.address)
+    manager.docker("service scale -d app=2")
+    eventually(lambda: sum("lacks since it joined" in one["Status"].get("Err", "") for one in manager.tasks("app")), 2)
+    manager.docker("volume create data")
+    manager.skep("volume move --no-copy data", manager.name)
+    running(manager, "app", 2, other_than=tasks)
+    assert worker.docker("volume ls -q") == ""

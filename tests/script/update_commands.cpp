@@ -15,6 +15,7 @@
 //   drain N | pause N | activate N     changes its availability
 //   zone N VALUE                       sets its label "zone"
 //   join | remove N                    adds a node, or removes one by force
+//   name N HOSTNAME                    sets its host name
 //   files SLOT                         its node reports that the task's binds are no folders
 //   anonymous SLOT PATH|NAME           its node reports an anonymous volume of the task
 //   claims                             lists where the slots have their local volumes
@@ -250,7 +251,7 @@ class UpdateScript {
     if (verb == "files") return binds_files_only(slot_of(words));
     if (verb == "anonymous") return report_anonymous_volume(words);
     if (verb == "join") return world_->join(), "";
-    for (const char* known : {"drain", "pause", "activate", "zone", "remove"}) {
+    for (const char* known : {"drain", "pause", "activate", "zone", "name", "remove"}) {
       if (verb == known) return change_node(verb, words);
     }
     if (verb == "pass") {
@@ -267,6 +268,7 @@ class UpdateScript {
       if (verb == "remove") return planner::remove_node(draft, id, /*force=*/true, world_->now());
       model::NodeSpec spec = draft.node(id)->spec;
       if (verb == "zone") words >> spec.labels["zone"];
+      if (verb == "name") words >> spec.labels["skep.hostname"];
       if (verb == "drain") spec.availability = model::NodeAvailability::drain;
       if (verb == "pause") spec.availability = model::NodeAvailability::pause;
       if (verb == "activate") spec.availability = model::NodeAvailability::active;
@@ -381,6 +383,7 @@ class UpdateScript {
                        node_name(task.node) + " " +
                        std::string(model::task_state_name(task.status.state));
     if (task.desired == TaskState::ready) text += " held";
+    if (task.awaits_expected_volumes) text += " if it finds its volumes";
     if (task.desired > TaskState::running) text += " stopping";
     if (!task.status.error.empty()) text += " \"" + task.status.error + "\"";
     return text;
