@@ -50,6 +50,43 @@ Status check_folder_volumes(const model::ContainerSpec& before, const model::Con
   return {};
 }
 
+// Gives `spec` the labels of `before` that protect data, if it lacks them. Returns them as a list.
+std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSpec& before) {
+  std::string kept;
+  const auto keep = [&](std::string_view name, const std::string& value) {
+    const auto label = before.labels.find(std::string(name));
+    const bool is_restored =
+        label != before.labels.end() && label->second == value && spec.labels.insert(*label).second;
+    if (is_restored) kept += (kept.empty() ? "" : ", ") + label->first + "=" + value;
+    return is_restored;
+  };
+  const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
+  keep(model::kVolumesLabel, "pin");
+  keep(model::kVolumesLabel, "share");
+  // The kept label must not tie a service to its node that was free to leave (compose/storage_keys.cpp).
+  if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
+      std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
+    keep(model::kVolumesLabel, "move");
+  return kept;
+}
+
+void warn_of_anonymous_volumes(const model::ServiceSpec& before, const model::ServiceSpec& after,
+                               std::vector<std::string>& warnings) {
+  const bool keeps = model::keeps_anonymous_volumes(after.labels);
+  if (keeps == model::keeps_anonymous_volumes(before.labels)) return;
+  const std::string way_out =
+      keeps ? "to keep their data, run `skep volume backup --pause OLD FILE` now, and `skep volume "
+              "restore --stop --replace NEW FILE` once the next task runs (`docker inspect "
+              "CONTAINER` names the volumes)"
+            : "the kept volumes stay on their nodes, and `docker service update --force "
+              "--label-add skep.anonymous-volumes=keep " +
+                  after.name + "` mounts them again";
+  warnings.push_back(
+      "the label skep.anonymous-volumes changes, so the next tasks don't get the anonymous volumes "
+      "of the present ones; " +
+      way_out);
+}
+
 }  // namespace
 
 Status login_is_usable(const std::string& registry_auth) {
@@ -81,26 +118,24 @@ Status may_change_service(const model::Principal& principal, const store::View& 
 
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings) {
-  std::string kept;
-  const auto keep = [&](std::string_view name, const std::string& value) {
-    const auto label = before.labels.find(std::string(name));
-    const bool is_restored =
-        label != before.labels.end() && label->second == value && spec.labels.insert(*label).second;
-    if (is_restored) kept += (kept.empty() ? "" : ", ") + label->first + "=" + value;
-    return is_restored;
-  };
-  const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");
-  keep(model::kVolumesLabel, "pin");
-  keep(model::kVolumesLabel, "share");
-  // The kept label must not tie a service to its node that was free to leave (compose/storage_keys.cpp).
-  if (keep(model::kAnonymousVolumesLabel, "keep") && !is_for_one_machine &&
-      std::ranges::none_of(spec.task.container.mounts, &model::may_be_local))
-    keep(model::kVolumesLabel, "move");
+  const std::string kept = restore_data_labels(spec, before);
   if (!kept.empty()) {
     warnings.push_back(spec.name + " keeps " + kept +
                        ": a label that protects data stays until you give it another value");
   }
   return check_folder_volumes(before.task.container, spec.task.container);
+}
+
+std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
+                                           model::ServiceSpec previous) {
+  std::vector<std::string> warnings;
+  warn_of_anonymous_volumes(present, previous, warnings);
+  if (const std::string lost = restore_data_labels(previous, present); !lost.empty()) {
+    warnings.push_back("the rollback removes " + lost + " from " + present.name +
+                       ", so its next tasks may start without their data; `docker service update "
+                       "--label-add` puts a label back");
+  }
+  return warnings;
 }
 
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
@@ -120,12 +155,7 @@ Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,
         (logs->name.empty() || logs->name == model::kDefaultLogDriver) && logs->options.empty();
     if (is_nodes_own || model::is_chosen(spec.task.log_driver)) logs.reset();
   }
-  if (before && model::keeps_anonymous_volumes(before->labels) !=
-                    model::keeps_anonymous_volumes(spec.labels)) {
-    warnings.emplace_back(
-        "the label skep.anonymous-volumes changes, so the next tasks don't get the anonymous "
-        "volumes of the present ones; `skep volume backup` saves any data in them");
-  }
+  if (before) warn_of_anonymous_volumes(*before, spec, warnings);
   for (std::string& one : model::service_warnings(spec)) warnings.push_back(std::move(one));
   return {};
 }

@@ -32,6 +32,10 @@ Status may_change_service(const model::Principal& principal, const store::View& 
 Status keep_data_settings(model::ServiceSpec& spec, const model::ServiceSpec& before,
                           std::vector<std::string>& warnings);
 
+// What the user should read about their data when a rollback replaces `present` with `previous`.
+std::vector<std::string> rollback_warnings(const model::ServiceSpec& present,
+                                           model::ServiceSpec previous);
+
 // The last step before a spec is stored: sets the members that Docker's JSON lacks. `before` is the
 // service's present spec, or null. Appends what the user should read to `warnings`. Errors: invalid.
 Status settle_spec(model::ServiceSpec& spec, const model::ServiceSpec* before,

@@ -113,10 +113,37 @@ def test_a_deploy_announces_new_tasks_only_if_it_replaces_some(cluster):
     running(manager, "plan_db", other_than=tasks)
     service["deploy"]["labels"] = ["a=1"]
     assert "update service plan_db" in deploy(manager, "plan", {"db": service}).splitlines()
-    spec = manager.get("/services/plan_db")
-    spec["Spec"]["Labels"]["skep.anonymous-volumes"] = "remove"
-    _, answer = manager.api.call("POST", f"/services/plan_db/update?version={spec['Version']['Index']}", spec["Spec"])
-    assert "the next tasks don't get the anonymous volumes" in answer["Warnings"][0]
+
+
+def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(cluster, tmp_path):
+    manager = cluster[1]
+    manager.docker("service create -d --name notes --stop-signal KILL --constraint", f"node.hostname=={cluster[2].name}",
+                   "--mount", "target=/notes", BUSYBOX, "sleep", "600")
+    tasks = running(manager, "notes")
+    manager.docker("exec", container(tasks[0]), "touch", "/notes/kept")
+
+    def warnings(labels, query=""):
+        service = manager.get("/services/notes")
+        path = f"/services/notes/update?version={service['Version']['Index']}{query}"
+        return manager.api.call("POST", path, {**service["Spec"], "Labels": labels})[1]["Warnings"]
+
+    def files_after(*command):
+        manager.skep(*command)
+        tasks.extend(running(manager, "notes", other_than=tasks))
+        return manager.docker("exec", container(tasks[-1]), "ls", "/notes")
+
+    labels = {"skep.anonymous-volumes": "keep", "skep.volumes": "pin"}
+    warnings(labels)
+    advice, removed = warnings(labels, "&rollback=previous")
+    assert "skep.volumes=pin" in removed
+    assert "volume restore --stop --replace" in warnings(labels)[0]
+    assert files_after("service update -d --force notes") == ""
+    old, new = (json.loads(manager.docker("inspect", container(task)))[0]["Mounts"][0]["Name"] for task in tasks)
+    manager.skep("volume backup --pause", old, tmp_path / "backup")
+    assert files_after("volume restore --stop --replace", new, tmp_path / "backup") == "kept"
+    assert warnings({"skep.anonymous-volumes": "remove", "skep.volumes": "pin"}) == [advice]
+    assert files_after("service update -d --force notes") == ""
+    assert files_after(advice.split("`")[1].removeprefix("docker "), "-d") == "kept"
 
 
 def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster, tmp_path):

@@ -139,9 +139,12 @@ asio::awaitable<Result<Response>> update_service(Context& context, const Request
   const std::string_view rollback = request.query_value("rollback");
   if (rollback == "previous") {  // the body only echoes what the client saw
     SKEP_CO_TRY(may_roll_back(*store, *service, version, request.principal));
+    std::vector<std::string> warnings;
+    if (const auto previous = store->spec({service->id, service->previous_spec_version}))
+      warnings = rollback_warnings(*before, *previous);
     const manager::RollbackService roll_back{service->id, version};
     SKEP_CO_TRY(co_await context.control.write(roll_back));
-    co_return Response::json("{\"Warnings\":null}");
+    co_return Response::json(with_warnings("{\"Warnings\":null}", warnings));
   }
   if (!rollback.empty() && rollback != "none") {
     co_return fail(ErrorKind::invalid,

@@ -12,10 +12,9 @@ type Distribution = { Descriptor: { digest: string }; Platforms?: { architecture
 
 const command = (...words: string[]) => shell("skep", "service", ...words);
 
-async function update({ ID }: Service, version: number, spec: ServiceSpec): Promise<string[]> {
-  return (
-    (await call<{ Warnings?: string[] }>("POST", `/services/${ID}/update?version=${version}`, spec)).Warnings ?? []
-  );
+async function update({ ID }: Service, version: number, spec: ServiceSpec, query = ""): Promise<string[]> {
+  const path = `/services/${ID}/update?version=${version}${query}`;
+  return (await call<{ Warnings?: string[] }>("POST", path, spec)).Warnings ?? [];
 }
 
 /** Pins the image to its digest and platforms, as the command does. */
@@ -103,9 +102,7 @@ const rollBack: Maker = (service) => ({
       after: PreviousSpec,
       effect: "this undoes the last change",
       command: command("rollback", service.Name),
-      async run(version) {
-        await call("POST", `/services/${service.ID}/update?version=${version}&rollback=previous`, Spec);
-      },
+      run: (version) => update(service, version, Spec, "&rollback=previous"),
     };
   },
 });
