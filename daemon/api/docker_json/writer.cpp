@@ -15,8 +15,12 @@ void Writer::string(std::string_view bytes) {
   text += '"';
 }
 
-void Writer::separate() {
-  if (text.back() != '{' && text.back() != '[') text += ',';
+void Writer::insert_key(size_t start, std::string_view key) {
+  Writer head;
+  if (text[start - 1] != '{') head.text += ',';
+  head.string(key);
+  head.text += ':';
+  text.insert(start, head.text);
 }
 
 Writer::Place Writer::enter(std::string_view name) {

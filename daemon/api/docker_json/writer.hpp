@@ -54,16 +54,13 @@ class Writer {
   template <class V>
   void member(std::string_view key, const V& value, Show show = Show::always) {
     const size_t start = text.size();
-    separate();
-    string(key);
-    text += ':';
-    const size_t value_start = text.size();
     const Place outer = enter(key);
     const std::string* given = given_here();
     if (!given) print(value);
     if (given && *given != "null") raw(*given);
     leave(outer);
-    if (!is_shown(value_start, given ? Show::always : show)) text.resize(start);
+    if (!is_shown(start, given ? Show::always : show)) return text.resize(start);
+    insert_key(start, key);
   }
   // A member that is an object.
   template <std::invocable Members>
@@ -77,7 +74,7 @@ class Writer {
     text += '[';
     size_t index = 0;
     for (const auto& element : elements) {
-      separate();
+      if (text.back() != '[') text += ',';
       const Place outer = enter(std::to_string(index++));
       print_one(element);
       leave(outer);
@@ -101,7 +98,8 @@ class Writer {
     size_t pointer_size;
   };
 
-  void separate();
+  // Puts `key` before the value printed from `start` on. Most members are blank and never need their key.
+  void insert_key(size_t start, std::string_view key);
   // Moves to a member or an element. Returns the place that leave() goes back to.
   Place enter(std::string_view name);
   void leave(const Place& outer);
