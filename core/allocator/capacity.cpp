@@ -4,14 +4,13 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
-#include "core/store/stored_bytes.hpp"
 
 namespace skep::allocator {
 
 Status check_stored_bytes(const store::View& view, Storing storing) {
   // A manager also has copies in its raft log, and three more while it restores a snapshot.
   constexpr uint64_t kMemoryShare = 16, kLimitMin = 64 << 20, kLimitMax = 512 << 20;
-  const uint64_t stored = store::stored_bytes(view);
+  const uint64_t stored = view.totals().stored_bytes;
   if (stored <= kLimitMin) return {};
   uint64_t limit = kLimitMax;
   for (const store::Row<model::Node>& manager : view.tagged<model::Node>(store::kManagerTag)) {

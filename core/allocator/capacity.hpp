@@ -27,7 +27,7 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
 // the limit, so a full cluster still takes new images and rollbacks.
 enum class Storing : uint8_t { more, replacement };
 
-// Fails if store::stored_bytes() is over its limit. Errors: invalid, with the limit.
+// Fails if Totals::stored_bytes is over its limit. Errors: invalid, with the limit.
 Status check_stored_bytes(const store::View& view, Storing storing);
 // The same for a service's update. One that lowers its replicas or its weight always passes.
 Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,

@@ -10,7 +10,6 @@
 #include "core/model/result.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/store/clock_step.hpp"
-#include "core/store/stored_bytes.hpp"
 
 namespace skep::store {
 namespace {
@@ -27,14 +26,12 @@ Row<T> stamped(const Row<T>& row, const Row<T>& before, uint64_t index, model::W
 template <class T, class... Types>
 constexpr bool kIsOneOf = (std::is_same_v<T, Types> || ...);
 
-// Updates stored_bytes(). The other types of rows are limited in number.
+// Updates Totals::stored_bytes. The other types of rows are limited in number.
 template <class T>
-void count_bytes(Table<model::SpecKey, size_t>& weights, const Row<T>& before,
-                 const Row<T>& after) {
+void count_bytes(uint64_t& total, const Row<T>& before, const Row<T>& after) {
   if constexpr (kIsOneOf<T, model::Service, model::ServiceSpec, model::Config, model::Secret,
                          model::StackRevision, model::ClusterVolume>) {
     constexpr size_t kIndexBytes = 256;  // an estimate for a row's entries in tables and indexes
-    size_t& total = weights.at(kStoredBytesKey);
     if (after) total += kIndexBytes + sizeof(T) + codec::heap_bytes(*after);
     if (before) total -= kIndexBytes + sizeof(T) + codec::heap_bytes(*before);
   }
@@ -102,13 +99,13 @@ void Store::put(const Upsert<T>& change, Applied& out) {
   Row<T> after = stamped(change.row, place, out.version, out.time);
   index_tags(place, after);
   index(place, after);
-  count_bytes(weights_, place, after);
+  count_bytes(totals_.stored_bytes, place, after);
   out.changes.emplace_back(Replaced<T>{place, after});
   place = std::move(after);
 }
 
 void Store::put(const SpecRow& change, Applied&) {
-  count_bytes(weights_, spec(change.key), change.spec);
+  count_bytes(totals_.stored_bytes, spec(change.key), change.spec);
   specs_.at(change.key) = change.spec;
   weigh(change.key, *change.spec);
   touched_specs_.insert(change.key);
@@ -117,7 +114,7 @@ void Store::put(const SpecRow& change, Applied&) {
 void Store::put(const Erase& gone, Applied& out) {
   if (gone.kind == Kind::spec) {
     const model::SpecKey key{{gone.id}, gone.version};
-    count_bytes(weights_, spec(key), {});
+    count_bytes(totals_.stored_bytes, spec(key), {});
     specs_.erase(key);
   }
   each_noun([&]<class T>() {
@@ -132,7 +129,7 @@ void Store::erase(IdOf<T> id, Applied& out) {
   stored<T>().table.erase(id);
   index_tags(before, Row<T>());
   index(before, Row<T>());
-  count_bytes(weights_, before, {});
+  count_bytes(totals_.stored_bytes, before, {});
   out.changes.emplace_back(Replaced<T>{std::move(before), nullptr});
 }
 
@@ -181,7 +178,7 @@ void Store::load(uint64_t index_loaded, State state) {
   specs_ = std::move(state.specs);
   specs_.each([this](const model::SpecKey& key, const auto& spec) {
     weigh(key, *spec);
-    count_bytes(weights_, {}, spec);
+    count_bytes(totals_.stored_bytes, {}, spec);
   });
   each_noun([&]<class T>() {
     store::StoredRows<T>& rows = this->stored<T>();
@@ -192,7 +189,7 @@ void Store::load(uint64_t index_loaded, State state) {
       rows.table.each([&](const IdOf<T>&, const Row<T>& row) {
         this->index_tags(Row<T>(), row);
         this->index(Row<T>(), row);
-        count_bytes(weights_, {}, row);
+        count_bytes(totals_.stored_bytes, {}, row);
       });
     }
   });
@@ -306,7 +303,7 @@ size_t Store::weight_max(model::ServiceId id) const {
 void Store::drop_unreferenced_specs() {
   for (const model::SpecKey& key : touched_specs_) {
     if (spec_references_.count(key) != 0) continue;
-    count_bytes(weights_, spec(key), {});
+    count_bytes(totals_.stored_bytes, spec(key), {});
     specs_.erase(key);
     weights_.erase(key);
   }

@@ -41,6 +41,9 @@ struct Totals {
   uint64_t global_services = 0;  // jobs among them
   uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
   uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
+  // The memory of what clients can store in any number: services with all their specs, configs, secrets,
+  // revisions of stacks and cluster volumes. A draft doesn't add its own rows.
+  uint64_t stored_bytes = 0;
 
   // Adds a service of the weight `by`, or takes it away if that is negative. Ignores null.
   void count(const model::ServiceSpec* spec, int by);

@@ -3,7 +3,6 @@
 #include <catch2/catch.hpp>
 
 #include "core/planner/file_requests.hpp"
-#include "core/store/stored_bytes.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
 namespace skep::test {
@@ -83,12 +82,12 @@ TEST_CASE("the stored bytes include old specs, also after a snapshot, until they
   NetworkWorld world(1);
   const model::ServiceId heavy = world.create(heavy_spec(0));
   for (int round = 0; round < 3; ++round) REQUIRE(world.update(heavy, heavy_spec(0)));
-  CHECK(store::stored_bytes(world.store()) / (99 * 4096) == 2);
+  CHECK(world.store().totals().stored_bytes / (99 * 4096) == 2);
   store::Store loaded;
   loaded.load(1, world.store().dump());
-  CHECK(store::stored_bytes(loaded) == store::stored_bytes(world.store()));
+  CHECK(loaded.totals().stored_bytes == world.store().totals().stored_bytes);
   REQUIRE(world.remove(heavy));
-  CHECK(store::stored_bytes(world.store()) == 0);
+  CHECK(world.store().totals().stored_bytes == 0);
 }
 
 TEST_CASE("a cluster that stores too much refuses growth, but neither shrinking nor removal") {
