@@ -57,13 +57,17 @@ bool is_current(const store::View& view, const model::Service& service, const mo
 }
 
 // Whether a task of the dependency's current version has come far enough, or it wants none.
-bool has_run(const store::View& view, const model::Dependency& dependency) {
+// One entry may record that a task runs and then stop it, so a task also counts if it was wanted `before`.
+bool has_run(const store::View& before, const store::View& view,
+             const model::Dependency& dependency) {
   const store::Row<model::Service> service = view.service_by_name(dependency.service);
   if (!service) return false;
   const bool must_end = dependency.condition == model::Dependency::Condition::completed;
   bool has = slots_wanted(view, *view.spec_of(*service)) == 0;
   view.each_task_of_service(service->id, [&](const TaskRow& task) {
-    has |= is_current(view, *service, *task) && (is_complete(task) || (!must_end && serves(task)));
+    const bool runs = task->status.state == TaskState::running &&
+                      (serves(task) || is_live(before.task(task->id)));
+    has |= is_current(view, *service, *task) && (is_complete(task) || (!must_end && runs));
   });
   return has;
 }
@@ -289,7 +293,8 @@ Status ServiceChecks::check_rollout(const Decision& decision, const Slots& slots
   const model::UpdateStatus status = decision.service.update_status.value_or(model::UpdateStatus());
   const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
   if (dependencies.empty() || status.state >= UpdateState::rollback_started ||
-      has_run(decision.before, dependencies[0]) || has_run(decision.after, dependencies[0]))
+      has_run(decision.before, decision.before, dependencies[0]) ||
+      has_run(decision.before, decision.after, dependencies[0]))
     released_.insert(spec.task.container.image);
   uint64_t current = 0;
   for (const auto& [name, tasks] : slots) {
