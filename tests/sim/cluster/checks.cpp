@@ -122,11 +122,13 @@ void Checks::check_evictions(const store::View& after) {
   });
 }
 
-// An entry may be committed long after it got its time.
+// An entry may be committed long after it got its time. The first leader after a stop of all managers
+// takes the time from its clock, however long its election took.
 void Checks::check_time(model::WallTime next) {
   constexpr Time kCommitDelayMax = std::chrono::minutes(5);
   const Time before = std::exchange(committed_at_, machines_.now());
-  const bool restarted = manager_started_at_ + std::chrono::seconds(30) > before;
+  if (!resumed_at_) resumed_at_ = committed_at_;
+  const bool restarted = *resumed_at_ + std::chrono::seconds(30) > before;
   if (restarted || clock_steps_.contains(next)) return;
   if (next - time_ > committed_at_ - before + kCommitDelayMax)
     fail("the cluster's time has jumped forward without a step");

@@ -43,7 +43,7 @@ class Checks {
   void excuse_last_worker(Time until) { last_worker_until_ = std::max(last_worker_until_, until); }
   bool excused(size_t host) const { return nodes_[host].excused_until.has_value(); }
 
-  void note_manager_start() { manager_started_at_ = machines_.now(); }
+  void note_manager_start() { resumed_at_.reset(); }
 
   // Call with what a node's session hands to its agent.
   void follows(size_t host, std::set<endpoints::Topic> topics);
@@ -77,7 +77,7 @@ class Checks {
   std::map<model::ServiceId, ServiceChecks> services_;
   std::shared_ptr<const store::View> rows_ = store::Store().snapshot();
   Time last_worker_until_{};
-  Time manager_started_at_{};
+  std::optional<Time> resumed_at_;  // the first commit since a manager last started
   Time committed_at_{};
   uint64_t index_ = 0;
   model::WallTime time_;                   // the leader's, at the last entry
