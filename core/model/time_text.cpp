@@ -2,49 +2,40 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/time_text.hpp"
 
-#include <array>
 #include <charconv>
 #include <chrono>
-#include <cstdio>
 
 namespace skep::model {
 namespace {
 
 constexpr int64_t kNanosPerSecond = 1'000'000'000;
 
-std::string print_seconds(int64_t seconds) {
+// Writes `value` over the zeros of `text` that end before index `end`. With snprintf, times took a
+// twelfth of a list of tasks.
+void put_digits(std::string& text, size_t end, int64_t value) {
+  for (; value > 0; value /= 10) text[--end] = static_cast<char>('0' + value % 10);
+}
+
+// A WallTime lies between the years 1677 and 2262, so each number fits its zeros.
+std::string print(WallTime time, bool trim) {
   using namespace std::chrono;
-  const sys_seconds moment{std::chrono::seconds(seconds)};
+  if (!time) return "0001-01-01T00:00:00Z";
+  const sys_seconds moment{floor<seconds>(nanoseconds(time.unix_ns))};
   const sys_days day = floor<days>(moment);
   const year_month_day date{day};
   const hh_mm_ss clock{moment - day};
-  std::array<char, 32> text{};
-  const int length = std::snprintf(
-      text.data(), text.size(), "%04d-%02u-%02uT%02d:%02d:%02d", static_cast<int>(date.year()),
-      static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
-      static_cast<int>(clock.hours().count()), static_cast<int>(clock.minutes().count()),
-      static_cast<int>(clock.seconds().count()));
-  return {text.data(), static_cast<size_t>(length)};
-}
-
-std::string print(WallTime time, bool trim) {
-  if (!time) return "0001-01-01T00:00:00Z";
-  int64_t seconds = time.unix_ns / kNanosPerSecond;
-  int64_t fraction = time.unix_ns % kNanosPerSecond;
-  if (fraction < 0) {
-    fraction += kNanosPerSecond;
-    --seconds;
-  }
-  std::array<char, 16> digits{};
-  std::snprintf(digits.data(), digits.size(), "%09lld", static_cast<long long>(fraction));
-  std::string decimals(digits.data());
-  if (trim) {
-    const size_t last = decimals.find_last_not_of('0');
-    decimals.resize(last == std::string::npos ? 0 : last + 1);
-  }
-  std::string text = print_seconds(seconds);
-  if (!decimals.empty()) text += "." + decimals;
-  return text + "Z";
+  std::string text = "0000-00-00T00:00:00.000000000Z";
+  put_digits(text, 4, static_cast<int>(date.year()));
+  put_digits(text, 7, static_cast<unsigned>(date.month()));
+  put_digits(text, 10, static_cast<unsigned>(date.day()));
+  put_digits(text, 13, clock.hours().count());
+  put_digits(text, 16, clock.minutes().count());
+  put_digits(text, 19, clock.seconds().count());
+  put_digits(text, 29, (time.unix_ns % kNanosPerSecond + kNanosPerSecond) % kNanosPerSecond);
+  if (!trim) return text;
+  const size_t last = text.find_last_not_of("0Z");
+  text.replace(text[last] == '.' ? last : last + 1, std::string::npos, "Z");
+  return text;
 }
 
 // Consumes exactly `width` leading digits.
