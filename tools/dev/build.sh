@@ -1,0 +1,52 @@
+# How ./dev configures and compiles the main build, in out/build.
+# SPDX-License-Identifier: Apache-2.0
+
+# Use a unity build (cmake/units.cmake) for a first build that may never be followed by an edit.
+build_in_units() { [[ -e out/build/build.ninja ]] || units=-DSKEP_UNITS=ON; }
+units=${SKEP_UNITS:+-DSKEP_UNITS=$SKEP_UNITS}
+tests=-DSKEP_TESTS=ON
+
+configure() {
+  install_missing "$build_packages$run_packages$test_packages"
+  unpack_sources
+  # Reconfigure every time, because added and removed suites are discovered by their folders.
+  say "configuring out/build"
+  cmake --preset default $units $tests -DSKEP_OPTIMIZE="${SKEP_OPTIMIZE:-ON}" \
+    >out/configure.log 2>&1 || { cat out/configure.log >&2; die "configuring failed"; }
+}
+
+# build [TARGET...]: everything when none is named.
+build() {
+  mkdir -p out
+  configure
+  say "building ${*:-everything}"
+  if [[ ${SKEP_PAGE:-ON} != OFF && " ${*:-skepd} " == *" skepd "* ]]; then compile_with_page "$@"; else compile "$@"; fi
+}
+
+compile() { cmake --build out/build --parallel "$(nproc)" ${1:+--target "$@"}; }
+
+# Debian's npm brings over 300 packages, so it is installed while the compiler runs. The page then costs one more link.
+compile_with_page() {
+  local installer status=0
+  if ! is_present npm || ! is_present esbuild; then
+    echo "meanwhile installing what is missing for $page_packages (out/page-packages.log)" >&2
+    as_root true  # sudo asks for its password now
+  fi
+  install_missing "$page_packages" >out/page-packages.log 2>&1 &
+  installer=$!
+  compile "$@" || status=$?
+  wait $installer || { cat out/page-packages.log >&2; die "can't install the packages for the web page"; }
+  ((status == 0)) || exit $status
+  compile page || die "can't build the web page"
+  compile skepd
+}
+
+programs=(skep skepd skep-plugin-host $(printf '%sall ' plugins/*/))  # the targets that a playground runs
+
+# build_programs [TARGET...]: needs none of the tests' packages. A build folder that has the tests keeps them.
+build_programs() {
+  local test_packages= tests=
+  [[ -e out/build/build.ninja ]] || tests=-DSKEP_TESTS=OFF
+  build_in_units
+  build "${programs[@]}" "$@"
+}

@@ -1,0 +1,118 @@
+# The smaller commands of ./dev: the demo, benchmarks, simulators, fuzzers and packaging.
+# SPDX-License-Identifier: Apache-2.0
+
+demo() {
+  case ${1:-} in
+    "")
+      # Most of a first demo is compiling, so it skips the optimiser. The other commands turn it on again.
+      grep -qsx SKEP_OPTIMIZE:BOOL=ON out/build/CMakeCache.txt || : "${SKEP_OPTIMIZE:=OFF}"
+      SKEP_PAGE=ON build_programs
+      fetch_docker_client
+      as_root tools/demo.sh
+      ;;
+    --down)
+      [[ -x out/bin/skep ]] || die "nothing is built here, so there is nothing to take down"
+      as_root out/bin/skep playground down
+      ;;
+    *) die "demo knows --down only" ;;
+  esac
+}
+
+# A benchmark is either a script tests/bench/bench_NAME.py, optionally with its own workload in tests/bench/NAME, or a
+# program bench_NAME.
+bench() {
+  if [[ -z ${1:-} ]]; then
+    { find tests/bench -name 'bench_*.py' -printf '%f\n' | sed 's/^bench_//; s/\.py$//'
+      find tests/bench -mindepth 2 -name CMakeLists.txt -printf '%h\n' | sed 's|.*/||'; } | sort -u
+    return
+  fi
+  local name=$1
+  shift
+  if [[ -f tests/bench/bench_$name.py ]]; then
+    install_missing "$test_packages"
+    build_programs
+    fetch_kernel_for "tests/bench/bench_$name.py"
+    ! grep -q start_engines "tests/bench/bench_$name.py" || fetch_dockerd
+    ! grep -q 'import Browser' "tests/bench/bench_$name.py" || install_missing "$browser_packages"
+    [[ ! -d tests/bench/$name ]] || build "tests/bench/$name/all"
+    as_root /usr/bin/python3 "tests/bench/bench_$name.py" "$@"
+  elif [[ -d tests/bench/$name ]]; then
+    build "bench_$name"
+    "out/bin/bench_$name" "$@"
+  else
+    die "there is no bench $name; there are: $(bench | tr '\n' ' ')"
+  fi
+}
+
+# A soak test is a script tests/soak/NAME.sh. It prints its random seed, and we print the commit first.
+soak() {
+  local name=${1:-}
+  if [[ -z $name ]]; then
+    find tests/soak -name '*.sh' -printf '%f\n' | sed 's/\.sh$//' | sort
+    return
+  fi
+  shift
+  [[ -f tests/soak/$name.sh ]] || die "there is no soak $name; there are: $(soak | tr '\n' ' ')"
+  build_in_units
+  build "${programs[@]}" skep-plugin-test tests/sim/all
+  fetch_kernel_for "tests/soak/$name.sh"
+  if grep -q start_dockerd "tests/soak/$name.sh"; then
+    fetch_dockerd
+    fetch_firewalls iptables libip4tc2 libip6tc2
+  fi
+  ! grep -q tests/apps "tests/soak/$name.sh" || python3 tests/apps/base_layer.py
+  say "$name at $(git describe --always --dirty)"
+  as_root tests/isolated.sh bash "tests/soak/$name.sh" "$@"
+}
+
+sim() {
+  local program=skep_sim
+  if [[ ${1:-} == cluster ]]; then
+    program=skep_sim_cluster
+    shift
+  fi
+  build $program
+  "out/bin/$program" "$@"
+}
+
+# A fuzzer is tests/fuzz/NAME_fuzz.cpp; its corpus is kept in out/corpus/NAME.
+fuzz() {
+  local name=${1:-}
+  if [[ -z $name ]]; then
+    find tests/fuzz -name '*_fuzz.cpp' -printf '%f\n' | sed 's/_fuzz\.cpp$//' | sort
+    return
+  fi
+  shift
+  [[ -f tests/fuzz/${name}_fuzz.cpp ]] || die "there is no fuzzer $name; there are: $(fuzz | tr '\n' ' ')"
+  install_missing "fuzzing: libclang-rt-$clang-dev llvm-$clang"
+  build "fuzz_$name"
+  mkdir -p "out/corpus/$name"
+  [[ ! -d tests/fuzz/seeds/$name ]] || cp "tests/fuzz/seeds/$name"/* "out/corpus/$name"
+  # With much code under test, libFuzzer's entropic choice of inputs takes two thirds of the time.
+  ASAN_SYMBOLIZER_PATH=/usr/bin/llvm-symbolizer-$clang "out/bin/fuzz_$name" -entropic=0 "$@" "out/corpus/$name"
+}
+
+# Installs the headers, schemas, CMake package, examples and programs. None of them refers to the build location.
+install_sdk() {
+  [[ -n ${1:-} ]] || die "where to? ./dev sdk PREFIX"
+  SKEP_PAGE=OFF build_programs skep-plugin-test
+  cmake --install out/build --prefix "$1" --component sdk
+}
+
+package() {
+  install_missing "$packaging_packages"
+  SKEP_PAGE=ON build_programs skep-plugin-test
+  cpack --config out/build/CPackConfig.cmake -B out/package
+}
+
+screenshot() {
+  install_missing "$browser_packages
+a small picture, in the same fonts everywhere: python3-pil fonts-inter fonts-sil-charis fonts-dejavu-core"
+  SKEP_PAGE=ON build_programs
+  as_root tests/isolated.sh /usr/bin/python3 -B tools/screenshot.py "$@"
+}
+
+format() {
+  install_missing 'formatting: clang-format'
+  git ls-files -z '*.cpp' '*.hpp' '*.c' '*.h' | xargs -0 -r clang-format -i
+}

@@ -1,0 +1,194 @@
+# What the commands of ./dev need from outside the repository, and how they get it.
+#
+# Libraries and tools are installed from Debian, with the reason printed. A program whose installation would change
+# the machine, such as a firewall or dockerd, is only unpacked into out/.
+# SPDX-License-Identifier: Apache-2.0
+
+# Names that differ between the two releases. CMakeLists.txt finds the compiler by itself.
+if [[ $(sed -n 's/^VERSION_ID="\(.*\)"/\1/p' /etc/os-release) == 12 ]]; then
+  clang=16 boost=1.81 docker_package=docker.io other_debian=trixie
+else
+  clang=19 boost=1.83 docker_package=docker-cli other_debian=bookworm
+fi
+
+# "why: package package ...", one line per reason; no apostrophe inside.
+build_packages="
+compile and link: clang-$clang mold ccache cmake ninja-build pkg-config libc6-dev
+protobuf between the nodes and in the log: protobuf-compiler libprotobuf-dev
+sockets, HTTP, TLS: libboost$boost-dev libssl-dev
+a heap that stays fast with a million tasks: libjemalloc-dev
+the raft log: libsqlite3-dev
+checksums and compressed logs: zlib1g-dev
+JSON, TOML, logging, Result: nlohmann-json3-dev libtomlplusplus-dev libspdlog-dev libexpected-dev
+the command line: libcli11-dev libcurl4-openssl-dev libarchive-dev
+Compose files: libyaml-dev
+backups of volumes: libzstd-dev libxxhash-dev
+names found by regular expressions, as Docker reads them: libre2-dev
+what a file of a plugin exports, without running it: libelf-dev
+the driver of containerd: libgrpc++-dev
+the driver of the bridge network: libnl-route-3-dev libnftables-dev
+the eBPF balancer: libbpf-dev
+the IPVS balancer: libnl-genl-3-dev
+telling systemd that skepd is ready: libsystemd-dev
+the precompiled headers, which would all be rebuilt if this came later: catch2
+"
+page_packages='the web page: npm esbuild'
+run_packages='
+containers: containerd runc tini
+the playground: docker-registry busybox-static iproute2 nftables procps curl ca-certificates
+volumes that nodes share: rclone fuse3
+'
+test_packages='
+tests: python3 python3-pytest jq tmux bpftool gcc
+backups as stock tar reads and writes them: zstd
+DNS as a client reads it: libldns-dev
+certificates as a client reads them: openssl
+the examples of drivers in C: libcjson-dev
+the guard of the contract with drivers: abigail-tools binutils
+the Engine API as Python and Ansible speak it: python3-docker
+Compose 1.29: docker-compose
+encrypted networks on a kernel without WireGuard: wireguard-go
+volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs
+'
+browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
+guest_packages='a guest kernel with IPVS, AppArmor and NFS: qemu-system-x86 kmod cpio xz-utils ipvsadm apparmor libwrap0'
+packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3'
+release_packages="
+$guest_packages
+$packaging_packages
+the other compiler, and the guide to drivers, which is followed with both: g++ g++-12 patch
+clean roots of Debian: debootstrap systemd-container
+"
+
+as_root() {
+  if ((EUID == 0)); then "$@"; else sudo "$@"; fi
+}
+
+# A package also counts as present if its program came from elsewhere, such as Docker's containerd.io, which installing
+# Debian's containerd would remove.
+is_present() {
+  case $1 in
+    containerd | runc | npm) type -P "$1" >/dev/null && return ;;
+  esac
+  [[ $(dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null) == installed ]]
+}
+
+install_missing() {
+  local lines=$1 line package missing=() reasons=""
+  type -P apt-get >/dev/null || die "this needs Debian 12 or 13: there is no apt-get here"
+  while IFS= read -r line; do
+    local here=()
+    for package in ${line#*: }; do is_present "$package" || here+=("$package"); done
+    ((${#here[@]})) || continue
+    missing+=("${here[@]}")
+    reasons+="  ${line%%: *}: ${here[*]}"$'\n'
+  done < <(grep . <<<"$lines")
+  ((${#missing[@]})) || return 0
+  say "installing ${#missing[@]} Debian packages"
+  printf '%s' "$reasons" >&2
+  if ((EUID != 0)); then
+    type -P sudo >/dev/null || die "installing needs root or sudo; as root: apt-get install ${missing[*]}"
+  fi
+  as_root apt-get update -qq
+  install_without_starting "${missing[@]}"
+}
+
+# Debian starts the services of containerd, docker-registry and Ceph on installation. The playground runs its own, so a
+# temporary policy-rc.d prevents that. An existing policy-rc.d is left in place.
+install_without_starting() {
+  local policy=/usr/sbin/policy-rc.d mark='# of ./dev, while it installs' ours=
+  if [[ ! -e $policy ]] || grep -qxF "$mark" "$policy"; then
+    ours=yes
+    trap 'as_root rm -f /usr/sbin/policy-rc.d' EXIT  # also on interrupt, or no service would start again
+    printf '#!/bin/sh\n%s\nexit 101\n' "$mark" | as_root tee "$policy" >/dev/null
+    as_root chmod 755 "$policy"
+  fi
+  local status=0
+  as_root env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -y -qq --no-install-recommends "$@" </dev/null >&2 || status=$?
+  if [[ $ours ]]; then
+    as_root rm -f "$policy"
+    trap - EXIT
+  fi
+  ((status == 0)) || die "apt-get ended with $status"
+  if [[ -d /run/systemd/system && " $* " == *" docker-registry "* ]]; then
+    echo "docker-registry was not started, but will be at the next boot unless you say" \
+      "\`systemctl disable docker-registry\`; skep uses only its program." >&2
+  fi
+  if [[ -d /run/systemd/system && " $* " == *" ceph-mon "* ]]; then
+    echo "Ceph's services were not started, but will be at the next boot unless you say" \
+      "\`systemctl disable ceph.target ceph-mon.target ceph-osd.target rbdmap\`." >&2
+  fi
+}
+
+# unpack PACKAGE FOLDER: puts the package's files into out/FOLDER, without its dependencies. Installs nothing.
+unpack() {
+  local partial=out/$2.partial
+  [[ ! -d out/$2/usr ]] || return 0
+  say "unpacking $1 into out/$2"
+  rm -rf "$partial" "out/$2" && mkdir -p "$partial"
+  (
+    cd "$partial"
+    download=(apt-get -qq -o APT::Sandbox::User="$(id -un)" download "$1")
+    "${download[@]}" 2>/dev/null || { as_root apt-get update -qq && "${download[@]}"; } &&
+      dpkg -x ./*.deb . && rm ./*.deb
+  ) && mv "$partial" "out/$2"
+}
+
+# The build needs headers from the first and .proto files from the second. Installing them would bring Qt, Poco and
+# about a hundred Go libraries.
+unpack_sources() {
+  local pair
+  for pair in libvalijson-dev:valijson golang-github-containerd-containerd-dev:containerd-protos; do
+    is_present "${pair%:*}" || unpack "${pair%:*}" "${pair#*:}" || die "can't fetch ${pair%:*}"
+  done
+}
+
+# Only the client is unpacked; no Docker daemon is installed. Tests have no network to fetch it themselves.
+fetch_docker_client() {
+  type -P docker >/dev/null || unpack $docker_package docker-cli ||
+    echo "dev: can't fetch the docker client; what needs it is skipped" >&2
+}
+
+# fetch_firewalls PACKAGE...: for tests/integration/firewalls.sh. Installing them would change this machine's firewall.
+fetch_firewalls() {
+  local package
+  for package; do
+    unpack "$package" "firewalls/$package" || echo "dev: can't fetch $package; the test that needs it is skipped" >&2
+  done
+}
+
+# fetch_peer FOLDER PACKAGE[=VERSION]: a program that Debian lacks. Without micromamba, its test is skipped and says so.
+fetch_peer() {
+  [[ ! -x out/$1/bin/${2%=*} ]] && type -P micromamba >/dev/null || return 0
+  micromamba create -qy --no-deps --override-channels -c conda-forge -p "$PWD/out/$1" "$2" >&2 ||
+    echo "dev: can't fetch $2; the test that needs it is skipped" >&2
+}
+
+# fetch_node_peer PACKAGE VERSION DATE: the same for a package of npm. Its dependencies are those of DATE. None of their
+# scripts runs.
+fetch_node_peer() {
+  ! grep -qsF "\"version\": \"$2\"" "out/$1/node_modules/$1/package.json" && type -P npm >/dev/null || return 0
+  npm install --silent --prefix "out/$1" --before "$3" --ignore-scripts --omit optional --no-audit --no-package-lock \
+    "$1@$2" >&2 || { rm -rf "out/${1:?}" && echo "dev: can't fetch $1; the test that needs it is skipped" >&2; }
+}
+
+# fetch_kernel_for SCRIPT: does nothing unless the script starts a guest. It may have no network to fetch it itself.
+fetch_kernel_for() {
+  grep -q tests/vm/run "$1" || return 0
+  install_missing "$guest_packages"
+  as_root tests/vm/kernel.sh >/dev/null || (($? == 77))  # the script skips
+}
+
+# Installing it would start one on this machine.
+fetch_dockerd() {
+  install_missing 'a dockerd to compare with: libdevmapper1.02.1'
+  fetch_docker_client
+  unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; its side is skipped" >&2
+}
+
+# The same holds for this. Newer releases have promtool in a package of its own.
+fetch_prometheus() {
+  unpack prometheus prometheus && { [[ -x out/prometheus/usr/bin/promtool ]] || unpack promtool promtool; } ||
+    echo "dev: can't fetch Prometheus; the test that needs it is skipped" >&2
+}

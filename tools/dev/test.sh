@@ -1,0 +1,96 @@
+# The three tiers of tests: ./dev test, --all and --release.
+#
+# The folders under tests/ give each test its label, and labels select what runs. Each command ends with a line that
+# counts the tests of all runners, and fails if any test failed.
+# SPDX-License-Identifier: Apache-2.0
+
+# The timeout for hung tests. Suites that need longer set their own.
+test_timeout_s=300
+
+# Each runner leaves JUnit files here; `closing_line` counts them all.
+results=out/results
+begin_tests() { rm -rf "$results" && mkdir -p "$results"; }
+
+# run_ctest NAME BUILD_FOLDER CTEST_ARGUMENTS...: continues after a failure, which the closing line reports. Prefix it
+# with as_root=as_root to run as root; tests that need real nodes are skipped for other users.
+run_ctest() {
+  local name=$1 folder=$2
+  shift 2
+  say "$name tests"
+  ${as_root:-} ctest --test-dir "$folder" --output-junit "$PWD/$results/$name.xml" --output-on-failure \
+    --no-tests=ignore --timeout "$test_timeout_s" --test-output-size-passed 1048576 \
+    --test-output-size-failed 1048576 "$@" </dev/null || true
+  ((EUID == 0)) || [[ -z ${as_root:-} ]] || as_root chown -R "$(id -u)" "$results" "$folder/Testing"
+  [[ -s $results/$name.xml ]] || die "the $name tests did not run"
+  print_seeds "$results/$name.xml"
+}
+
+# ctest hides the output of passing tests, but their random seeds are part of the result. A test prints its seed at the
+# start of a line, as "seed N" or "N seeds from BASE on".
+print_seeds() {
+  sed 's/<[^>]*>/\n/g' "$1" |
+    awk '/^([0-9]+ seeds from [0-9]+ on|seed [0-9]+)/ { print "drawn by chance: " $0 }'
+}
+
+closing_line() { python3 tools/count_tests.py "$results"/*.xml; }
+
+quick_tests() { run_ctest "${1:-unit}" "${2:-out/build}" -L "${3:-unit|script}" -j "$(nproc)"; }
+
+run_tests() {
+  [[ ${1:-} =~ ^(|--all|--release)$ ]] && (($# <= 1)) || die "test takes either --all or --release"
+  build_in_units
+  if [[ ${1:-} == --release ]]; then release_tests; else usual_tests "${1:-}"; fi
+  say "building and testing took $((SECONDS / 60)) min $((SECONDS % 60)) s"
+  closing_line
+}
+
+# usual_tests ALL
+usual_tests() {
+  local all=$1
+  build
+  begin_tests
+  fetch_docker_client
+  fetch_peer traefik traefik=3.7
+  fetch_peer compose docker-compose
+  fetch_node_peer testcontainers 11.14.0 2026-12-01  # 12.2 needs Node.js 22
+  fetch_node_peer typescript 5.9.3 2026-12-01  # Debian 12 has 4.8
+  fetch_firewalls iptables libip4tc2 libip6tc2
+  python3 tests/apps/base_layer.py
+  if [[ $all ]]; then
+    install_missing 'firewalld on a node: dbus-daemon python3-dbus python3-gi'
+    fetch_firewalls ufw firewalld python3-firewall python3-nftables
+    fetch_dockerd
+    fetch_prometheus
+    install_missing "$browser_packages"
+    install_missing "sanitizers: libclang-rt-$clang-dev llvm-$clang"
+    when_idle build_both_sanitized >out/sanitized.log 2>&1 &
+  fi
+  quick_tests unit out/build 'unit|script|sim|tidy'
+  as_root=as_root run_ctest integration out/build -L "integration|nodes|apps${all:+|endurance}" -j 2
+  [[ $all ]] || return 0
+  wait
+  sanitized asan address,undefined
+  sanitized tsan thread
+}
+
+node_tests() {
+  build_in_units
+  build "${programs[@]}" tests/fakes/all tests/nodes/all
+  fetch_docker_client
+  python3 tests/apps/base_layer.py
+  as_root env SKEP="$PWD/out/bin/skep" tests/isolated.sh /usr/bin/python3 -B -m pytest tests/nodes "$@"
+}
+
+release_tests() {
+  install_missing "$release_packages"
+  # Installing it would start a server on this machine.
+  fetch_firewalls iptables libip4tc2 libip6tc2
+  unpack nfs-kernel-server nfs-server || echo "dev: can't fetch the NFS server; the test that needs it is skipped" >&2
+  build "${programs[@]}" skep-plugin-test tests/release/all
+  begin_tests
+  when_idle build_with_other_compilers >out/variants.log 2>&1 &
+  as_root=as_root run_ctest release out/build -L 'release|vm' -j 2
+  wait
+  test_with_gcc
+  test_on_other_debian
+}

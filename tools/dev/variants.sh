@@ -1,0 +1,102 @@
+# The additional builds, each in its own folder under out/: with sanitizers, with g++, and on the other Debian.
+# SPDX-License-Identifier: Apache-2.0
+
+# These two run beside the tests, which mostly wait. The later steps build again, and report the errors.
+build_both_sanitized() {
+  build_sanitized asan address,undefined
+  build_sanitized tsan thread
+}
+
+build_with_other_compilers() {
+  on_other_debian ./dev build
+  build_with_gcc
+}
+
+# when_idle COMMAND...: runs a background job on the processor time that the tests leave over. The kernel shares
+# processors between cgroups before it looks at a process's priority, and tests have their own (tests/isolated.sh).
+# So the job needs an idle cgroup beside theirs.
+when_idle() {
+  cgroup=/sys/fs/cgroup
+  [[ ! -d $cgroup/cpu ]] || cgroup+=/cpu$(sed -En 's/^[0-9]+:cpu(,cpuacct)?://p' /proc/self/cgroup)  # version 1
+  cgroup+=/skep-idle-$BASHPID
+  if as_root mkdir "$cgroup"; then trap 'as_root rmdir "$cgroup"' EXIT; fi  # else the priority has to do
+  (
+    job=$BASHPID
+    chrt --idle --pid 0 "$job"
+    if [[ -e $cgroup/cpu.idle ]]; then
+      as_root sh -c "echo 1 >$cgroup/cpu.idle && echo $job >$cgroup/cgroup.procs"
+    fi
+    "$@"
+  )
+}
+
+# build_sanitized NAME SANITIZERS
+build_sanitized() {
+  local flags="-fsanitize=$2 -fno-sanitize-recover=all -fno-omit-frame-pointer" targets=(skep_unit_tests)
+  [[ $1 != asan ]] || targets+=("${programs[@]}" skep_sim_cluster)
+  cmake --preset default -B "out/$1" --log-level=WARNING -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF \
+    -DCMAKE_CXX_FLAGS="$flags" -DCMAKE_C_FLAGS="$flags" -DCMAKE_RUNTIME_OUTPUT_DIRECTORY="$PWD/out/$1/bin" \
+    -DSKEP_PLUGIN_OUTPUT_DIRECTORY="$PWD/out/$1/plugins" &&
+    cmake --build "out/$1" --parallel "$(nproc)" --target "${targets[@]}"
+}
+
+# sanitized NAME SANITIZERS: runs the unit tests again, built with the sanitizers in out/NAME. Under asan, the
+# cluster's simulator and the walkthrough on real nodes run too.
+#
+# The sanitizer runtime leaves signals alone, so a driver that crashes on purpose still dies by the signal that its test
+# expects. Findings go to files, not just to the program's output and exit code, because a driver's helper process may
+# exit or be killed unobserved. Each finding counts as a failure. By default ThreadSanitizer sleeps a second at every
+# exit, and the tests start hundreds of helpers.
+sanitized() {
+  local name=$1
+  local reports=$PWD/out/$name/reports report outcome=passed start=$SECONDS built
+  say "building with -fsanitize=$2 in out/$name"
+  if ! build_sanitized "$@"; then
+    python3 tools/count_tests.py --write "$results/$name.xml" "the build with -fsanitize=$2" failed
+    return
+  fi
+  built=$SECONDS
+  rm -rf "$reports"
+  mkdir -m 1777 "$reports"  # some programs of a node give up root
+  local options="log_path=$reports/report:handle_segv=0:handle_abort=0:handle_sigbus=0:handle_sigfpe=0"
+  options+=":handle_sigill=0:external_symbolizer_path=/usr/bin/llvm-symbolizer-$clang"
+  local -x ASAN_OPTIONS=$options:detect_stack_use_after_return=1 UBSAN_OPTIONS=print_stacktrace=1
+  local -x TSAN_OPTIONS=$options:second_deadlock_stack=1:die_after_fork=0:atexit_sleep_ms=0
+  quick_tests "$name" "out/$name" unit
+  if [[ $name == asan ]]; then
+    as_root="as_root env ASAN_OPTIONS=$ASAN_OPTIONS UBSAN_OPTIONS=$UBSAN_OPTIONS" \
+      run_ctest asan-clusters out/asan -R '^(sim_cluster_repeats|integration_walkthrough_docker)$'
+  fi
+  for report in "$reports"/*; do
+    [[ -s $report ]] || continue
+    outcome=failed
+    head -n 200 "$report" >&2
+  done
+  python3 tools/count_tests.py --write "$results/$name-reports.xml" "no finding of -fsanitize=$2" "$outcome"
+  say "-fsanitize=$2: built in $((built - start)) s, tested in $((SECONDS - built)) s"
+}
+
+build_with_gcc() {
+  cmake -S . -B out/gcc -G Ninja --log-level=WARNING -DCMAKE_BUILD_TYPE=RelWithDebInfo -DCMAKE_CXX_COMPILER=g++-12 \
+    -DCMAKE_C_COMPILER=gcc-12 -DCMAKE_CXX_COMPILER_LAUNCHER=ccache -DSKEP_OPTIMIZE=OFF \
+    -DCMAKE_RUNTIME_OUTPUT_DIRECTORY="$PWD/out/gcc/bin" -DSKEP_PLUGIN_OUTPUT_DIRECTORY="$PWD/out/gcc/plugins" &&
+    cmake --build out/gcc --parallel "$(nproc)" --target core/all sdk/all
+}
+
+# Builds core and sdk with the other compiler. A failed build counts as one failed test.
+test_with_gcc() {
+  say "building core and sdk with g++ 12 in out/gcc"
+  local outcome=passed
+  build_with_gcc || outcome=failed
+  python3 tools/count_tests.py --write "$results/gcc.xml" "core and sdk build with g++ 12" "$outcome"
+}
+
+on_other_debian() { as_root tools/debian_root.sh "$other_debian" env SKEP_UNITS=ON SKEP_OPTIMIZE=OFF SKEP_PAGE=OFF "$@"; }
+
+# The other supported release builds everything and runs the unit tests, without the optimiser.
+test_on_other_debian() {
+  local place=out/debian-$other_debian outcome=passed
+  say "building and testing on Debian's $other_debian in $place"
+  on_other_debian ./dev || outcome=failed
+  python3 tools/count_tests.py --write "$results/$other_debian.xml" "unit tests on $other_debian" "$outcome"
+}
