@@ -7,7 +7,7 @@ units=${SKEP_UNITS:+-DSKEP_UNITS=$SKEP_UNITS}
 tests=-DSKEP_TESTS=ON
 
 configure() {
-  install_missing "$build_packages$run_packages$test_packages"
+  install_missing "$build_packages$unit_test_packages"
   unpack_sources
   # Reconfigure every time, because added and removed suites are discovered by their folders.
   say "configuring out/build"
@@ -45,7 +45,7 @@ programs=(skep skepd skep-plugin-host $(printf '%sall ' plugins/*/))  # the targ
 
 # build_programs [TARGET...]: needs none of the tests' packages. A build folder that has the tests keeps them.
 build_programs() {
-  local test_packages= tests=
+  local unit_test_packages='' tests=''
   [[ -e out/build/build.ninja ]] || tests=-DSKEP_TESTS=OFF
   build_in_units
   build "${programs[@]}" "$@"

@@ -6,6 +6,7 @@ demo() {
     "")
       # Most of a first demo is compiling, so it skips the optimiser. The other commands turn it on again.
       grep -qsx SKEP_OPTIMIZE:BOOL=ON out/build/CMakeCache.txt || : "${SKEP_OPTIMIZE:=OFF}"
+      install_missing "$build_packages$run_packages"
       SKEP_PAGE=ON build_programs
       fetch_docker_client
       as_root tools/demo.sh
@@ -29,7 +30,8 @@ bench() {
   local name=$1
   shift
   if [[ -f tests/bench/bench_$name.py ]]; then
-    install_missing "$test_packages"
+    install_missing "$node_test_packages"
+    ! grep -q volume_failover "tests/bench/bench_$name.py" || install_missing "$ceph_packages"
     build_programs
     fetch_kernel_for "tests/bench/bench_$name.py"
     ! grep -q start_engines "tests/bench/bench_$name.py" || fetch_dockerd
@@ -53,6 +55,8 @@ soak() {
   fi
   shift
   [[ -f tests/soak/$name.sh ]] || die "there is no soak $name; there are: $(soak | tr '\n' ' ')"
+  install_missing "$node_test_packages"
+  ! grep -qi ceph "tests/soak/$name.sh" || install_missing "$ceph_packages"
   build_in_units
   build "${programs[@]}" skep-plugin-test tests/sim/all
   fetch_kernel_for "tests/soak/$name.sh"
@@ -106,7 +110,7 @@ package() {
 }
 
 screenshot() {
-  install_missing "$browser_packages
+  install_missing "$run_packages$browser_packages
 a small picture, in the same fonts everywhere: python3-pil fonts-inter fonts-sil-charis fonts-dejavu-core"
   SKEP_PAGE=ON build_programs
   as_root tests/isolated.sh /usr/bin/python3 -B tools/screenshot.py "$@"

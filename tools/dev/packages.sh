@@ -30,6 +30,7 @@ the driver of the bridge network: libnl-route-3-dev libnftables-dev
 the eBPF balancer: libbpf-dev
 the IPVS balancer: libnl-genl-3-dev
 telling systemd that skepd is ready: libsystemd-dev
+scripts of the build and of the tests: python3
 the precompiled headers, which would all be rebuilt if this came later: catch2
 "
 page_packages='the web page: npm esbuild'
@@ -38,22 +39,28 @@ containers: containerd runc tini
 the playground: docker-registry busybox-static iproute2 nftables procps curl ca-certificates
 volumes that nodes share: rclone fuse3
 '
-test_packages='
-tests: python3 python3-pytest jq tmux bpftool gcc
-backups as stock tar reads and writes them: zstd
+unit_test_packages='
 DNS as a client reads it: libldns-dev
-certificates as a client reads them: openssl
 the examples of drivers in C: libcjson-dev
 the guard of the contract with drivers: abigail-tools binutils
+links and images that unit tests make: iproute2 busybox-static
+'
+node_test_packages="
+$run_packages
+tests on real nodes: python3-pytest jq tmux bpftool gcc
+backups as stock tar reads and writes them: zstd
+certificates as a client reads them: openssl
 the Engine API as Python and Ansible speak it: python3-docker
 Compose 1.29: docker-compose
 encrypted networks on a kernel without WireGuard: wireguard-go
-volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs
-'
+"
+ceph_packages='volumes that follow their task: ceph-mon ceph-osd ceph-common rbd-fuse e2fsprogs'
 browser_packages='the page in a browser: chromium chromium-driver python3-selenium'
 guest_packages='a guest kernel with IPVS, AppArmor and NFS: qemu-system-x86 kmod cpio xz-utils ipvsadm apparmor libwrap0'
 packaging_packages='the package, its manual and its dependencies: dpkg-dev file python3'
 release_packages="
+$node_test_packages
+$ceph_packages
 $guest_packages
 $packaging_packages
 the other compiler, and the guide to drivers, which is followed with both: g++ g++-12 patch
@@ -180,14 +187,14 @@ fetch_kernel_for() {
   as_root tests/vm/kernel.sh >/dev/null || (($? == 77))  # the script skips
 }
 
-# Installing it would start one on this machine.
+# Installing docker.io would start a dockerd on this machine.
 fetch_dockerd() {
   install_missing 'a dockerd to compare with: libdevmapper1.02.1'
   fetch_docker_client
   unpack docker.io dockerd && unpack iptables iptables || echo "dev: can't fetch dockerd; its side is skipped" >&2
 }
 
-# The same holds for this. Newer releases have promtool in a package of its own.
+# Installing Prometheus would start it too. Newer releases have promtool in a package of its own.
 fetch_prometheus() {
   unpack prometheus prometheus && { [[ -x out/prometheus/usr/bin/promtool ]] || unpack promtool promtool; } ||
     echo "dev: can't fetch Prometheus; the test that needs it is skipped" >&2

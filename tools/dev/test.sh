@@ -47,6 +47,7 @@ run_tests() {
 # usual_tests ALL
 usual_tests() {
   local all=$1
+  install_missing "$build_packages$unit_test_packages$node_test_packages$ceph_packages"
   build
   begin_tests
   fetch_docker_client
@@ -74,6 +75,7 @@ usual_tests() {
 }
 
 node_tests() {
+  install_missing "$node_test_packages"
   build_in_units
   build "${programs[@]}" tests/fakes/all tests/nodes/all
   fetch_docker_client
