@@ -41,7 +41,8 @@ compile_with_page() {
   compile skepd
 }
 
-programs=(skep skepd skep-plugin-host $(printf '%sall ' plugins/*/))  # the targets that a playground runs
+drivers=(plugins/*/)
+programs=(skep skepd skep-plugin-host "${drivers[@]/%/all}")  # the targets that a playground runs
 
 # build_programs [TARGET...]: needs none of the tests' packages. A build folder that has the tests keeps them.
 build_programs() {

@@ -115,8 +115,3 @@ a small picture, in the same fonts everywhere: python3-pil fonts-inter fonts-sil
   SKEP_PAGE=ON build_programs
   as_root tests/isolated.sh /usr/bin/python3 -B tools/screenshot.py "$@"
 }
-
-format() {
-  install_missing 'formatting: clang-format'
-  git ls-files -z '*.cpp' '*.hpp' '*.c' '*.h' | xargs -0 -r clang-format -i
-}
