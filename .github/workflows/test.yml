@@ -1,0 +1,20 @@
+# Runs .ci/run for each commit on main.
+#
+# The tests need root on a whole Debian machine, for namespaces, cgroups and containerd, and GitHub hosts none. Register
+# a runner that is thrown away after each job. Pull requests don't start it, since their code would run as root.
+name: test
+on:
+  push:
+    branches: [main]
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  test:
+    runs-on: [self-hosted, linux, debian]
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: .ci/run
