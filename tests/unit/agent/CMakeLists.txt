@@ -10,5 +10,5 @@ target_include_directories(agent_test PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(agent_test PRIVATE skep_agent nlohmann_json::nlohmann_json
   SQLite::SQLite3 ZLIB::ZLIB skep_test_main)
 skep_warnings(agent_test)
-add_test(NAME unit.agent COMMAND agent_test)
+add_test(NAME unit.agent COMMAND ${CMAKE_SOURCE_DIR}/tests/unit/in_user_namespace.sh $<TARGET_FILE:agent_test>)
 set_tests_properties(unit.agent PROPERTIES LABELS unit TIMEOUT 120)

@@ -310,7 +310,9 @@ TEST_CASE("a follower waits a second for the writer even if it can't detect one"
   skep::testing::need_root();
   const Folder folder;
   folder.append("json.log", line(1, "a"));
-  REQUIRE(chown(folder.file("json.log").c_str(), 65534, 65534) == 0);
+  const int changed = chown(folder.file("json.log").c_str(), 65534, 65534);
+  if (changed != 0 && errno == EINVAL) skep::testing::skip("this user namespace has one user only");
+  REQUIRE(changed == 0);
   __user_cap_header_struct about{_LINUX_CAPABILITY_VERSION_3, 0};
   __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {};
   REQUIRE(syscall(SYS_capget, &about, sets) == 0);
