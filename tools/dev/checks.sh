@@ -25,3 +25,26 @@ lint() {
   fi
   return $status
 }
+
+# What the unit tests and the transcripts reach in core/. Only core/ is instrumented, so an inline function that only
+# the daemon calls counts as not reached.
+coverage() {
+  local folder=$PWD/out/coverage program objects=()
+  install_missing "$build_packages$unit_test_packages
+coverage: libclang-rt-$clang-dev llvm-$clang"
+  unpack_sources
+  configure_variant coverage -DSKEP_COVERAGE=ON
+  cmake --build "$folder" --parallel "$(nproc)" --target skep_unit_tests tests/script/all
+  rm -rf "$folder/counts"
+  begin_tests
+  LLVM_PROFILE_FILE=$folder/counts/%m.profraw quick_tests coverage "$folder"
+  "llvm-profdata-$clang" merge -o "$folder/counts/all" "$folder"/counts/*.profraw
+  for program in "$folder"/bin/*; do
+    ! grep -qF __llvm_covmap "$program" || objects+=(-object "$program")
+  done
+  local inputs=(-instr-profile "$folder/counts/all" "${objects[@]:1}" core)
+  "llvm-cov-$clang" show -format=html -output-dir="$folder/html" "${inputs[@]}"
+  "llvm-cov-$clang" export -format=lcov "${inputs[@]}" | python3 tools/coverage.py
+  echo "Each line's count is in out/coverage/html/index.html."
+  closing_line
+}

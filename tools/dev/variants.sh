@@ -30,13 +30,17 @@ when_idle() {
   )
 }
 
+# configure_variant NAME CMAKE_OPTION...: an unoptimised build in out/NAME, with its own programs and plugins.
+configure_variant() {
+  cmake --preset default -B "out/$1" --log-level=WARNING -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF "${@:2}" \
+    -DCMAKE_RUNTIME_OUTPUT_DIRECTORY="$PWD/out/$1/bin" -DSKEP_PLUGIN_OUTPUT_DIRECTORY="$PWD/out/$1/plugins"
+}
+
 # build_sanitized NAME SANITIZERS
 build_sanitized() {
   local flags="-fsanitize=$2 -fno-sanitize-recover=all -fno-omit-frame-pointer" targets=(skep_unit_tests)
   [[ $1 != asan ]] || targets+=("${programs[@]}" skep_sim_cluster)
-  cmake --preset default -B "out/$1" --log-level=WARNING -DSKEP_UNITS=ON -DSKEP_OPTIMIZE=OFF \
-    -DCMAKE_CXX_FLAGS="$flags" -DCMAKE_C_FLAGS="$flags" -DCMAKE_RUNTIME_OUTPUT_DIRECTORY="$PWD/out/$1/bin" \
-    -DSKEP_PLUGIN_OUTPUT_DIRECTORY="$PWD/out/$1/plugins" &&
+  configure_variant "$1" -DCMAKE_CXX_FLAGS="$flags" -DCMAKE_C_FLAGS="$flags" &&
     cmake --build "out/$1" --parallel "$(nproc)" --target "${targets[@]}"
 }
 
