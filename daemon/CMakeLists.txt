@@ -1,6 +1,6 @@
 # skepd: the adapters around the core, one folder for each module.
 set(SKEP_HEADERS daemon)
-foreach(module base storage transport drivers dns ports archive agent netcheck manager membership api)
+foreach(module base storage transport drivers dns ports agent netcheck manager membership api)
   add_subdirectory(${module})
 endforeach()
 
@@ -12,5 +12,5 @@ target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager
   skep_membership skep_api ${SKEP_SYSTEMD} ${SKEP_JEMALLOC})
 skep_warnings(skepd)
-# skepd starts these from its own folder.
+# skepd starts these from its own folder, and skep-archive from that of the drivers.
 add_dependencies(skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket)

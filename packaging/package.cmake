@@ -1,8 +1,8 @@
 # The Debian package, built by `./dev package`: the install component `node`, packed by CPack.
 #
 # The libraries that it depends on are read from the binaries, so that list can't go stale.
-install(TARGETS skep skepd skep-archive skep-dns skep-plugin-host skep-plugin-test skep-ports skep-socket DESTINATION bin COMPONENT node)
-install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-copy
+install(TARGETS skep skepd skep-dns skep-plugin-host skep-plugin-test skep-ports skep-socket DESTINATION bin COMPONENT node)
+install(TARGETS lb-ebpf lb-ipvs net-bridge net-vxlan runtime-containerd skep-log skep-log-forward skep-archive
   volume-local volume-rbd volume-rexray DESTINATION lib/skep/plugins COMPONENT node)
 install(PROGRAMS packaging/docker DESTINATION lib/skep COMPONENT node)
 install(FILES packaging/skep-guard.service packaging/skepd.service DESTINATION lib/systemd/system COMPONENT node)

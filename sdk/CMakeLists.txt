@@ -13,6 +13,7 @@ include(cmake/skep_add_plugin.cmake)
 
 add_subdirectory(abi)
 if(TARGET skep_model OR EXISTS ${CMAKE_SOURCE_DIR}/core/model/result.hpp)
+  add_subdirectory(archive)
   add_subdirectory(host)
   add_subdirectory(net)
   add_subdirectory(schema)

@@ -46,7 +46,6 @@ LAYERS = [
      "names and answers do no I/O"),
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
-    (r"daemon/archive/", r"core/(?!model/)|daemon/(?!archive/)", "skep-archive knows only a folder and a stream"),
     (r"daemon/ports/", r"core/(?!model/)|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
     (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),
@@ -63,8 +62,8 @@ LAYERS = [
     (r"cli/", r"(plugins|tests)/", "the command line must not depend on plugins or tests"),
     (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/",
      "drivers may depend only on the SDK"),
-    (r"sdk/(host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
-     "driver hosts may depend only on the SDK and the project's error type"),
+    (r"sdk/(archive|host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
+     "driver hosts and skep-archive may depend only on the SDK and the project's error type"),
     (r"sdk/", r"plugins/", "the SDK must not depend on a driver"),
 ]
 
@@ -95,8 +94,8 @@ FORBIDDEN_CODE = [
     (r"\bconstexpr\s[^=(;{]*[\s&*](?!k[A-Z]|operator)[a-z]\w*(\[\w*\])?\s*[={]", EVERYWHERE, r"sdk/(include|examples|abi)/",
      "name a constant kCamelCase"),
     (r"\bspdlog(::|/)", EVERYWHERE, r"daemon/base/log\.cpp|tests/", "log through daemon/base/log.hpp"),
-    # Storage has its own seam to the file system, for tests that lose unsynced writes. Staging is inside a volume.
-    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system|archive/staging)\.cpp",
+    # Storage has its own seam to the file system, for tests that lose unsynced writes.
+    (r"\b(create_director(y|ies)|mkdir(at)?)\(", r"daemon/", r"daemon/(base/folders|storage/file_system)\.cpp",
      "make folders with base::make_folder, which states their mode"),
     # A raw string literal is blank here, and may be parsed.
     (r"[jJ]son::(parse|sax_parse|accept)\((?!\s*\))", r"(daemon|cli|plugins)/", OWN_JSON,

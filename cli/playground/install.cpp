@@ -42,7 +42,7 @@ Status install_programs(const Layout& layout, bool with_skepd) {
                                           "; build it, or take skep from out/bin");
   }
   for (const char* program :
-       {"skepd", "skep-archive", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket"}) {
+       {"skepd", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket"}) {
     SKEP_TRY(install(beside / program, layout.bin_dir() / program));
   }
   for (const fs::path& plugins : {beside / "../lib/skep/plugins", beside / "../plugins"}) {

@@ -31,6 +31,10 @@ std::string sibling_program(const char* name) {
   return (own_program().parent_path() / name).string();
 }
 
+std::string program_among_plugins(const char* name) {
+  return (shipped_plugins() / name).string();
+}
+
 drivers::PluginConfig plugin_config(const base::PluginSection& section) {
   drivers::PluginConfig plugin;
   plugin.name = section.name;

@@ -12,6 +12,8 @@ namespace skep::membership {
 
 // The path of a program in skepd's own directory.
 std::string sibling_program(const char* name);
+// The path of a program that the shipped drivers use too, and which is installed beside them.
+std::string program_among_plugins(const char* name);
 
 // A relative path in `section` names a shipped plugin.
 drivers::PluginConfig plugin_config(const base::PluginSection& section);

@@ -180,7 +180,7 @@ asio::awaitable<Status> TaskHost::start_agent() {
   options.api_socket = config_.api_socket;
   options.read_api_socket = config_.read_api_socket();
   std::string local_name(model::kLocalVolumePlugin);
-  options.archive_program = sibling_program("skep-archive");
+  options.archive_program = program_among_plugins("skep-archive");
   options.bridge_pools = config_.bridge_pools;
   options.grants = config_.services_may_use;
   options.clock = base::wall_now;

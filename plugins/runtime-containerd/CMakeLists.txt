@@ -70,10 +70,10 @@ file(CONFIGURE OUTPUT ${proto_out}/schema_members.hpp CONTENT "${members}")
 
 set(SKEP_HEADERS plugin)
 skep_add_plugin(runtime-containerd
-  apparmor.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
+  apparmor.cpp archive_job.cpp bind_sources.cpp child.cpp container_copy.cpp container_streams.cpp
   cgroup.cpp config.cpp container_create.cpp containers.cpp driver.cpp exec.cpp image_store.cpp
   images.cpp leases.cpp monitor.cpp oci_spec.cpp pending.cpp populate.cpp
-  populate_common.cpp populate_record.cpp populate_view.cpp record.cpp registries.cpp registry_client.cpp
+  populate_record.cpp record.cpp registries.cpp registry_client.cpp
   registry_hosts.cpp rpc.cpp seccomp.cpp seccomp_default.cpp strays.cpp sweep.cpp text.cpp user.cpp
   blobs.cpp image_archive.cpp image_documents.cpp transfers.cpp unpack.cpp)
 skep_warnings(runtime-containerd)
@@ -99,12 +99,4 @@ skep_warnings(skep-log-forward)
 target_include_directories(skep-log-forward PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
 target_link_libraries(skep-log-forward PRIVATE OpenSSL::SSL)
 set_target_properties(skep-log-forward PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
-add_dependencies(runtime-containerd skep-log skep-log-forward)
-
-# It runs for each `docker cp`.
-add_executable(skep-copy copy/main.cpp copy/pack.cpp copy/root.cpp copy/unpack.cpp)
-skep_warnings(skep-copy)
-target_include_directories(skep-copy PRIVATE ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/..)
-target_link_libraries(skep-copy PRIVATE skep_sdk LibArchive::LibArchive)
-set_target_properties(skep-copy PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${SKEP_PLUGIN_OUTPUT_DIRECTORY})
-add_dependencies(runtime-containerd skep-copy)
+add_dependencies(runtime-containerd skep-archive skep-log skep-log-forward)

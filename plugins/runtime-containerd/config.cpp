@@ -70,7 +70,7 @@ Config Config::parse(const sdk::json& request) {
   }
   if (!config.init_program.starts_with('/'))
     throw invalid("config.init_program: not an absolute path");
-  config.copy_program = fs::path(request.value("plugin_dir", std::string())) / "skep-copy";
+  config.copy_program = fs::path(request.value("plugin_dir", std::string())) / "skep-archive";
   config.node = request.value("node", std::string());
   if (config.node.empty()) throw invalid("node: missing");
   config.data_dir = request.value("data_dir", std::string());

@@ -19,7 +19,7 @@ struct Config {
   std::string snapshotter = "overlayfs";
   std::string runtime = "io.containerd.runc.v2";
   std::filesystem::path log_program;   // skep-log; empty when it was not found
-  std::filesystem::path copy_program;  // skep-copy
+  std::filesystem::path copy_program;  // skep-archive
   std::string init_program = "/usr/bin/tini-static";
   std::string registry_config_path;  // containerd's config_path; empty: ask containerd
   std::filesystem::path data_dir;

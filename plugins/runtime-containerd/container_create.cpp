@@ -309,6 +309,7 @@ void Containers::populate_mounts(const Draft& draft) {
     filling.layers = layers_of(draft.snapshot);
     filling.state = config_.data_dir / "populate";
     filling.check = [] { sdk::end_if_unwanted(kUndoMs); };
+    filling.program = config_.copy_program;
     populate(filling);
   }
 }

@@ -8,33 +8,29 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <chrono>
-#include <exception>
-#include <future>
 #include <optional>
-#include <thread>
-#include <vector>
 
+#include "runtime-containerd/archive_job.hpp"
 #include "runtime-containerd/populate_record.hpp"
-#include "runtime-containerd/populate_view.hpp"
 
 namespace skep::containerd {
 namespace {
 
-namespace fs = std::filesystem;
 using sdk::Failure;
 using Begun = FillingRecords::Filling;
 
-constexpr std::chrono::milliseconds kCheckInterval{50};
+constexpr int kFillingCheckMs = 50;  // between two calls of Filling::check
 
-// Populates one volume, on its own thread.
+// Populates one volume, whose lock it holds.
 class Work {
  public:
-  Work(const Filling& filling, int folder, const FillingRecords& records, const Stop& stop)
-      : filling_(filling), folder_(folder), records_(records), stop_(stop) {}
+  Work(const Filling& filling, int folder)
+      : filling_(filling),
+        folder_(folder),
+        records_(filling.state),
+        lock_(records_.lock(folder, filling.check)) {}
 
   void run() {
-    lock_.emplace(records_.lock(folder_, stop_));
     if (const std::optional<Begun> begun = records_.find(recorded_path())) {
       if (begun->moving) {
         move_up(*begun);
@@ -43,7 +39,7 @@ class Work {
       }
     }
     // Check even after recovery: the volume may have been recreated since.
-    if (has_data() || is_read_only() || !view().has_source()) return;
+    if (has_data() || is_read_only() || archive("look").at("found") == false) return;
     Begun begun = records_.begin(recorded_path());
     try {
       gather(begun);
@@ -59,9 +55,23 @@ class Work {
   }
 
  private:
-  const FillingView& view() {
-    if (!view_) view_.emplace(filling_.state, filling_.layers, filling_.target, filling_.folder);
-    return *view_;
+  // Runs skep-archive to its end, and returns its reply.
+  sdk::json archive(const char* action, const std::string& staging = {}) const {
+    filling_.check();
+    const std::vector<std::string> layers(filling_.layers.begin(), filling_.layers.end());
+    const sdk::json request = {{"layers", layers},
+                               {"path", filling_.target},
+                               {"folder", filling_.state.string()},
+                               {"volume", filling_.folder},
+                               {"staging", staging}};
+    ArchiveJob job(filling_.program, action, request, lock_);
+    while (!job.wait(kFillingCheckMs)) filling_.check();
+    try {
+      return job.reply();
+    } catch (const Failure& failure) {
+      throw Failure(failure.code() == SKEP_E_EXHAUSTED ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL,
+                    std::string("filling the empty volume: ") + failure.what());
+    }
   }
 
   // Another node may be filling the same shared volume. If its folder counted as data, both nodes
@@ -73,22 +83,14 @@ class Work {
   // For example a share that is mounted read-only, and has no files yet.
   bool is_read_only() const { return faccessat(folder_, ".", W_OK, 0) != 0 && errno == EROFS; }
 
-  Descriptor open_gathered(const Begun& begun) const {
-    return Descriptor(
-        openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-  }
-
   void gather(const Begun& begun) {
     if (mkdirat(folder_, begun.name.c_str(), 0700) != 0) throw filling_failed(begun.name);
-    const Descriptor gathered = open_gathered(begun);
-    if (!gathered) throw filling_failed(begun.name);
-    view().copy_to(begun.name, metadata_kept_by(gathered.get()), filling_.copier, *lock_, stop_);
-    stop_.check();
+    archive("populate", begun.name);
     if (syncfs(folder_) != 0) throw filling_failed("sync");
   }
 
   void take_back(const Begun& begun) {
-    view().remove(begun.name, *lock_, stop_);
+    archive("discard", begun.name);
     records_.end(begun);
   }
 
@@ -104,7 +106,8 @@ class Work {
 
   // Safe to interrupt and restart.
   void move_up(const Begun& begun) {
-    const Descriptor whole = open_gathered(begun);
+    const Descriptor whole(
+        openat(folder_, begun.name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
     if (!whole && errno == ENOENT) return records_.end(begun);  // only this step is left
     if (!whole) throw filling_failed(begun.name);
     struct stat of {};
@@ -118,7 +121,7 @@ class Work {
     }
     bool all = true;
     for (const std::string& name : names_in(whole.get())) {
-      stop_.check();
+      filling_.check();
       all = move_if_free(whole.get(), folder_, name) && all;
     }
     if (!all) return take_back(begun);
@@ -132,10 +135,8 @@ class Work {
 
   const Filling& filling_;
   const int folder_;
-  const FillingRecords& records_;
-  const Stop& stop_;
-  std::optional<Descriptor> lock_;
-  std::optional<FillingView> view_;
+  const FillingRecords records_;
+  const Descriptor lock_;
 };
 
 }  // namespace
@@ -144,28 +145,19 @@ void populate(const Filling& filling) {
   if (filling.layers.empty()) return;
   const Descriptor folder(open(filling.folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!folder) throw filling_failed(filling.folder);
-  const FillingRecords records(filling.state);
-  const Stop stop;
-  std::exception_ptr unwanted;
-  std::packaged_task<void()> work([&] { Work(filling, folder.get(), records, stop).run(); });
-  std::future<void> outcome = work.get_future();
-  std::thread thread(std::move(work));
-  while (outcome.wait_for(kCheckInterval) != std::future_status::ready) {
-    if (unwanted) continue;
-    try {
-      filling.check();
-    } catch (const std::exception&) {
-      unwanted = std::current_exception();
-      stop.request();
-    }
+  Work(filling, folder.get()).run();
+}
+
+bool move_if_free(int from, int to, const std::string& name, unsigned how) {
+  if (renameat2(from, name.c_str(), to, name.c_str(), how) == 0) return true;
+  if (errno == EEXIST) return false;
+  if (errno != EINVAL) throw filling_failed(name);
+  struct stat there {};
+  if (fstatat(to, name.c_str(), &there, AT_SYMLINK_NOFOLLOW) == 0) return false;
+  if (errno != ENOENT || renameat(from, name.c_str(), to, name.c_str()) != 0) {
+    throw filling_failed(name);
   }
-  thread.join();
-  try {
-    outcome.get();
-  } catch (const Failure& failure) {
-    if (unwanted && failure.code() == SKEP_E_CANCELLED) std::rethrow_exception(unwanted);
-    throw;
-  }
+  return true;
 }
 
 }  // namespace skep::containerd

@@ -12,11 +12,11 @@
 // renames that replace nothing. From the first rename on, the volume counts as populated: files
 // that others write then are kept, as if written afterwards.
 //
-// The copy is confined to the two directories (populate_view.hpp), and stops when no caller is
-// waiting.
+// skep-archive copies and removes the files, in its sandbox. It is killed when no caller is waiting.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <cstdio>
 #include <filesystem>
 #include <functional>
 #include <string>
@@ -34,12 +34,17 @@ struct Filling {
   // Called repeatedly on the calling thread. It may throw to abort; populate rethrows the
   // exception.
   std::function<void()> check;
-  std::string copier = "cp";   // takes cp's arguments
-  std::string lasting_path{};  // names the folder in records, if `folder` is a temporary mount
+  std::filesystem::path program;  // skep-archive
+  std::string lasting_path{};     // names the folder in records, if `folder` is a temporary mount
 };
 
 // Blocks while copying, and while another caller populates the same directory. Throws Failure
 // (EXHAUSTED if the volume is too small, otherwise INTERNAL), and whatever check throws.
 void populate(const Filling& filling);
+
+// Renames `name` from one open directory to another. Returns false if the target exists. Throws
+// Failure. On file systems that don't support the flag `how` (NFS, Ceph, 9p), it first checks that
+// the name is free.
+bool move_if_free(int from, int to, const std::string& name, unsigned how = RENAME_NOREPLACE);
 
 }  // namespace skep::containerd

@@ -2,16 +2,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/populate_record.hpp"
 
+#include <dirent.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
+#include <cstring>
 #include <limits>
+#include <memory>
 #include <string_view>
+#include <thread>
 
 namespace skep::containerd {
 namespace {
@@ -22,7 +25,7 @@ constexpr std::string_view kUnwrittenSuffix = ".new";  // nothing was written to
 constexpr std::string_view kNamePrefix = ".skep-";
 constexpr size_t kNameRandomBytes = 16;
 constexpr const char* kLockFile = "locks";
-constexpr int kLockIntervalMs = 20;
+constexpr std::chrono::milliseconds kLockInterval{20};
 
 std::string file_of(const FillingRecords::Filling& filling) {
   return filling.name + std::string(filling.moving ? kMovingSuffix : kGatheringSuffix);
@@ -61,6 +64,28 @@ std::string read_record(int folder, const std::string& name) {
 }
 
 }  // namespace
+
+sdk::Failure filling_failed(const std::string& what) {
+  const int why = errno;
+  const skep_status code = why == ENOSPC || why == EDQUOT ? SKEP_E_EXHAUSTED : SKEP_E_INTERNAL;
+  return sdk::Failure(code, "filling the empty volume: " + what + ": " + std::strerror(why));
+}
+
+std::vector<std::string> names_in(int folder) {
+  const int again = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  const std::unique_ptr<DIR, int (*)(DIR*)> list(again < 0 ? nullptr : fdopendir(again), &closedir);
+  if (!list) throw filling_failed("reading its folder");
+  std::vector<std::string> names;
+  for (;;) {
+    errno = 0;
+    const dirent* const entry = readdir(list.get());
+    if (entry == nullptr) break;
+    const std::string name = entry->d_name;
+    if (name != "." && name != "..") names.push_back(name);
+  }
+  if (errno != 0) throw filling_failed("reading its folder");
+  return names;
+}
 
 FillingRecords::FillingRecords(const std::filesystem::path& folder)
     : folder_([&] {
@@ -122,7 +147,7 @@ void FillingRecords::flush() const {
   if (fsync(folder_.get()) != 0) throw filling_failed("its record");
 }
 
-Descriptor FillingRecords::lock(int volume, const Stop& stop) const {
+Descriptor FillingRecords::lock(int volume, const std::function<void()>& check) const {
   struct stat of {};
   if (fstat(volume, &of) != 0) throw filling_failed("lock");
   Descriptor file(openat(folder_.get(), kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
@@ -135,9 +160,8 @@ Descriptor FillingRecords::lock(int volume, const Stop& stop) const {
   wanted.l_len = 1;
   while (fcntl(file.get(), F_OFD_SETLK, &wanted) != 0) {
     if (errno != EAGAIN && errno != EACCES && errno != EINTR) throw filling_failed(kLockFile);
-    pollfd ended = {stop.descriptor(), POLLIN, 0};
-    poll(&ended, 1, kLockIntervalMs);
-    stop.check();
+    std::this_thread::sleep_for(kLockInterval);
+    check();
   }
   return file;
 }

@@ -13,12 +13,22 @@
 #pragma once
 
 #include <filesystem>
+#include <functional>
 #include <optional>
 #include <string>
+#include <vector>
 
-#include "runtime-containerd/populate_common.hpp"
+#include "sdk/os/descriptor.hpp"
+#include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
+
+// Converts errno to a failure: EXHAUSTED if something is full, otherwise INTERNAL.
+sdk::Failure filling_failed(const std::string& what);
+
+// The names in an open directory, without "." and "..". Throws Failure if they can't all be read: a
+// truncated list must never be mistaken for an empty directory.
+std::vector<std::string> names_in(int folder);
 
 class FillingRecords {
  public:
@@ -41,8 +51,8 @@ class FillingRecords {
   void end(const Filling& filling) const;
 
   // Waits until no other caller is populating the open directory. Duplicates of the returned
-  // descriptor share the lock.
-  Descriptor lock(int volume, const Stop& stop) const;
+  // descriptor share the lock. Calls `check` meanwhile, which may throw to give up.
+  Descriptor lock(int volume, const std::function<void()>& check) const;
 
  private:
   void flush() const;

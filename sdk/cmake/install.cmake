@@ -33,7 +33,7 @@ endif()
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk)
 
 # Includes the daemon and its drivers, because authors try their driver in a playground.
-foreach(program skep skepd skep-archive skep-dns skep-plugin-host skep-ports skep-socket skep-plugin-test)
+foreach(program skep skepd skep-dns skep-plugin-host skep-ports skep-socket skep-plugin-test)
   if(TARGET ${program})
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT sdk)
   endif()

@@ -191,7 +191,7 @@ def main():
     users = [User(number, "upgrade", USER_PAUSE_MAX_S) for number in range(3)]
     for user in users:
         user.start()
-    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd-next", "skep-archive", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
+    install([f"{sys.argv[1]}/bin/{name}" for name in ("skepd-next", "skep-dns", "skep-plugin-host", "skep-ports", "skep-socket")], "bin")
     new = subprocess.run([f"{sys.argv[1]}/bin/skepd-next", "--version"], text=True, check=True,
                          stdout=subprocess.PIPE).stdout.split()[-1]
     for node in MANAGERS:

@@ -1,4 +1,4 @@
-// skepd's side of daemon/archive/protocol.hpp: runs skep-archive, and passes its messages on.
+// skepd's side of sdk/archive/protocol.hpp: runs skep-archive, and passes its messages on.
 //
 // Every wait for the program or the client has a limit, because containers may be paused meanwhile.
 // Runs on the loop.
@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "daemon/agent/volumes/volume_copies.hpp"
-#include "daemon/archive/protocol.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
+#include "sdk/archive/protocol.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {

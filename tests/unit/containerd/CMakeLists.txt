@@ -4,9 +4,9 @@ pkg_check_modules(SKEP_GRPC REQUIRED IMPORTED_TARGET grpc++)
 add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_test.cpp seccomp_test.cpp strays_test.cpp
   sweep_test.cpp user_test.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_common.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/archive_job.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_record.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/populate_view.cpp
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/child.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/registry_hosts.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/rpc.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/seccomp.cpp
@@ -14,7 +14,10 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/strays.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/sweep.cpp
   ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/text.cpp
-  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp)
+  ${CMAKE_SOURCE_DIR}/plugins/runtime-containerd/user.cpp
+  ${CMAKE_SOURCE_DIR}/sdk/archive/sandbox.cpp)
+target_compile_definitions(containerd_test PRIVATE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>")
+add_dependencies(containerd_test skep-archive)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
 target_link_libraries(containerd_test PRIVATE skep_test_main skep_model skep::sdk skep_containerd_messages
   PkgConfig::SKEP_GRPC Threads::Threads)

@@ -13,12 +13,15 @@
 #include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <catch2/catch.hpp>
 #include <chrono>
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -28,6 +31,7 @@
 #include <vector>
 
 #include "runtime-containerd/populate_record.hpp"
+#include "sdk/archive/sandbox.hpp"
 #include "tests/unit/skip.hpp"
 
 namespace {
@@ -93,15 +97,12 @@ class Image {
     filling.layers = {at("upper"), at("lower")};
     filling.state = at("state");
     filling.check = [] {};
+    filling.program = SKEP_TEST_ARCHIVE;
     return filling;
   }
   void fill(const std::string& target = "/srv/site") const { populate(filling(target)); }
-  // A replacement for cp. Its arguments are -a FROM TO.
-  std::string copier(const std::string& lines) const {
-    write("copier", "#!/bin/sh\n" + lines + "\n");
-    fs::permissions(at("copier"), fs::perms(0755));
-    return at("copier").string();
-  }
+  // Requires: the staging folder is all that the volume has.
+  fs::path staging() const { return *fs::directory_iterator(at("volume")); }
   // Simulates a crash's leftovers: our staging folder in the volume, and its record.
   void leave_half(const std::string& stage) const {
     fs::create_directories(at("state"));
@@ -129,7 +130,7 @@ class Image {
     CHECK(fs::read_symlink(at("volume/link")) == "/etc/passwd");
     CHECK(status("volume").st_uid == 33);
     CHECK((status("volume").st_mode & 07777) == 0750);
-    check_nothing_owed();  // and the view was never seen here
+    check_nothing_owed();  // and the program's mounts were never seen here
   }
 
   fs::path folder;
@@ -142,6 +143,60 @@ sdk::Failure failure_of(const Filling& filling) {
     return failure;
   }
   return sdk::Failure(SKEP_OK, "it was filled");
+}
+
+// Halts the copy where it opens a file of the image, by holding a lease on that file.
+class Gate {
+ public:
+  explicit Gate(const Image& image, const std::string& name = "upper/srv/site/page")
+      : file_(::open(image.at(name).c_str(), O_RDONLY | O_CLOEXEC)) {
+    std::signal(SIGIO, SIG_IGN);  // the kernel's request to give the lease up
+    REQUIRE(fcntl(file_.get(), F_SETLEASE, F_WRLCK) == 0);
+  }
+  bool is_reached() const { return file_ && fcntl(file_.get(), F_GETLEASE) != F_WRLCK; }
+  void wait() const {
+    const auto limit = std::chrono::steady_clock::now() + 20s;
+    while (!is_reached() && std::chrono::steady_clock::now() < limit)
+      std::this_thread::sleep_for(1ms);
+    CHECK(is_reached());
+  }
+  void open() { file_.reset(); }
+
+ private:
+  Descriptor file_;
+};
+
+// Populates the volume, and lets `container` act just before the file `name` is copied.
+sdk::Failure fill_beside(const Image& image, const std::string& name,
+                         const std::function<void()>& container) {
+  Gate gate(image, name);
+  bool acted = false;
+  Filling filling = image.filling();
+  filling.check = [&] {
+    if (!gate.is_reached()) return;
+    container();
+    acted = true;
+    gate.open();
+  };
+  const sdk::Failure failure = failure_of(filling);
+  CHECK(acted);
+  return failure;
+}
+
+TEST_CASE("holes, attributes and special files of the image are kept") {
+  const Image image;
+  const fs::path page = image.at("upper/srv/site/page");
+  fs::resize_file(page, 8 << 20);
+  REQUIRE(setxattr(page.c_str(), "trusted.note", "x", 1, 0) == 0);
+  REQUIRE(chmod(page.c_str(), 04711) == 0);
+  REQUIRE(mknod(image.at("upper/srv/site/null").c_str(), S_IFCHR | 0600, makedev(1, 3)) == 0);
+  image.fill();
+  CHECK(image.status("volume/page").st_size == 8 << 20);
+  CHECK(image.status("volume/page").st_blocks * S_BLKSIZE < 1 << 20);
+  CHECK(image.status("volume/page").st_mode == (S_IFREG | 04711));
+  CHECK((fs::last_write_time(image.at("volume/page")) == fs::last_write_time(page)));
+  CHECK(getxattr(image.at("volume/page").c_str(), "trusted.note", nullptr, 0) == 1);
+  CHECK(image.status("volume/null").st_rdev == makedev(1, 3));
 }
 
 TEST_CASE("an empty volume gets an exact copy of the image's folder") {
@@ -268,20 +323,19 @@ TEST_CASE("a copy interrupted at any stage is restarted or finished") {
     image.check_whole();
   }
   SECTION("killed while copying") {
+    Gate gate(image);
     const pid_t driver = fork();
-    if (driver == 0) {
-      Filling filling = image.filling();
-      filling.copier = image.copier(R"(cp "$2/page" "$3" && kill -9 $PPID; while :; do :; done)");
-      populate(filling);
-      _exit(0);
-    }
-    int status = 0;
-    REQUIRE(waitpid(driver, &status, 0) == driver);
-    CHECK(WIFSIGNALED(status));
+    if (driver == 0) _exit(failure_of(image.filling()).code());
+    gate.wait();
+    REQUIRE(kill(driver, SIGKILL) == 0);
+    REQUIRE(waitpid(driver, nullptr, 0) == driver);
     CHECK(image.entries() == 1);
     alarm(20);  // the copier dies with its driver, freeing the lock
-    image.fill();
+    const Descriptor volume(open(image.at("volume").c_str(), O_DIRECTORY | O_CLOEXEC));
+    FillingRecords(image.at("state")).lock(volume.get(), [] {});
     alarm(0);
+    gate.open();
+    image.fill();
     image.check_whole();
   }
 }
@@ -305,9 +359,8 @@ TEST_CASE("data written to the volume meanwhile is never touched") {
   }
   SECTION("during the copy, only that data remains") {
     fs::remove(image.at("volume/page"));
-    Filling filling = image.filling();
-    filling.copier = image.copier(R"(cp "$@" && echo -n mine > "$3/../page")");
-    populate(filling);
+    const auto write = [&] { image.write("volume/page", "mine"); };
+    CHECK(fill_beside(image, "upper/srv/site/page", write).code() == SKEP_OK);
     CHECK(image.entries() == 1);
   }
   CHECK(image.read("volume/page") == "mine");
@@ -317,38 +370,32 @@ TEST_CASE("data written to the volume meanwhile is never touched") {
 TEST_CASE("an abandoned copy stops at once, and the next one is complete") {
   const Image image;
   Filling filling = image.filling();
-  filling.copier = image.copier("cp $2/page $3; echo $$ > $3/../pid; exec sleep 1000");
+  Gate gate(image);
   filling.check = [&] {
-    if (!image.read("volume/pid").empty()) throw sdk::Failure(SKEP_E_DEADLINE, "it is late");
+    if (gate.is_reached()) throw sdk::Failure(SKEP_E_DEADLINE, "it is late");
   };
   const auto begun = std::chrono::steady_clock::now();
   const sdk::Failure failure = failure_of(filling);
   CHECK(std::chrono::steady_clock::now() - begun < 10s);
   CHECK(failure.code() == SKEP_E_DEADLINE);
   CHECK(std::string(failure.what()) == "it is late");
-  const pid_t program = std::stoi(image.read("volume/pid"));
-  CHECK(kill(program, 0) != 0);  // killed, and waited for
-  fs::remove(image.at("volume/pid"));
+  CHECK(waitpid(-1, nullptr, WNOHANG | __WNOTHREAD) == -1);  // killed, and waited for
+  gate.open();
   image.fill();
   image.check_whole();
 }
 
 TEST_CASE("a caller waits for a concurrent copy until it gives up") {
   const Image image;
-  Filling slow = image.filling();
-  slow.copier = image.copier("while [ ! -e " + image.at("outside/go").string() +
-                             " ]; do sleep 0.01; done; exec cp \"$@\"");
-  std::thread first([&] { populate(slow); });
-  const auto limit = std::chrono::steady_clock::now() + 20s;
-  while (image.entries() == 0 && std::chrono::steady_clock::now() < limit) {
-    std::this_thread::sleep_for(1ms);
-  }
+  Gate gate(image);
+  std::thread first([&] { image.fill(); });
+  gate.wait();
   CHECK(image.entries() == 1);  // the first has begun
   Filling second = image.filling();
   second.check = [] { throw sdk::Failure(SKEP_E_CANCELLED, "gone"); };
   CHECK(std::string(failure_of(second).what()) == "gone");
-  second.check = [&] { image.write("outside/go", ""); };
-  second.copier = "/no/such/program";  // it has nothing left to copy
+  second.check = [&] { gate.open(); };
+  second.program = "/no/such/program";  // it has nothing left to copy
   CHECK(std::string(failure_of(second).what()) == "it was filled");
   image.check_whole();
   first.join();
@@ -358,8 +405,7 @@ TEST_CASE("a caller also waits for a non-empty volume that may still be filling"
   const Image image;
   image.write("volume/page", "new");  // the first copied file
   const Descriptor folder(open(image.at("volume").c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  const Stop never;
-  std::optional<Descriptor> lock(FillingRecords(image.at("state")).lock(folder.get(), never));
+  std::optional<Descriptor> lock(FillingRecords(image.at("state")).lock(folder.get(), [] {}));
   Filling second = image.filling();
   int looks = 0;
   second.check = [&] {
@@ -397,10 +443,10 @@ TEST_CASE("a copy does not follow links planted by a container") {
   REQUIRE(mkfifo(image.at("outside/fifo").c_str(), 0666) == 0);
   const Descriptor reader(
       open(image.at("outside/fifo").c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  Filling filling = image.filling();
-  filling.copier =
-      image.copier("ln -s " + image.at("outside/fifo").string() + " $3/page; exec cp \"$@\"");
-  populate(filling);
+  const auto plant = [&] {
+    fs::create_symlink(image.at("outside/fifo"), image.staging() / "page");
+  };
+  CHECK(fill_beside(image, "upper/srv/site/page", plant).code() == SKEP_OK);
   char byte = 0;
   CHECK(read(reader.get(), &byte, 1) == 0);  // nobody has written
   image.check_whole();
@@ -408,18 +454,38 @@ TEST_CASE("a copy does not follow links planted by a container") {
 
 TEST_CASE("a copy never escapes the volume, whatever is in its way") {
   const Image image;
-  Filling filling = image.filling();
-  const std::string outside = image.at("outside").string();
-  filling.copier = image.copier("cp \"$@\"; cd $3; ln -s " + outside + " away; ln -s /proc/1/root" +
-                                outside + R"( far; mknod disk b 7 0; mknod null c 1 3
-    echo leaked > away/a; echo leaked > far/b; (: < disk) && echo opened > device
-    (: > null) && echo opened > device; mkdir up; echo leaked > up/../../../../../leaked; exit 0)");
-  populate(filling);
+  for (const std::string way : {"", "/proc/1/root", "../../../../../../../.."}) {
+    const sdk::Failure failure = fill_beside(image, "lower/srv/site/deep/file", [&] {
+      fs::remove(image.staging() / "deep");
+      fs::create_symlink(way + image.at("outside").string(), image.staging() / "deep");
+    });
+    CHECK_THAT(failure.what(), Catch::EndsWith("/deep: nothing is written through symlinks"));
+    CHECK(image.entries("outside") == 0);
+    CHECK(image.entries() == 0);
+  }
+}
+
+TEST_CASE("in the copy's sandbox, even code that follows links reaches only the volume") {
+  const Image image;
+  const std::string outside = image.at("outside");
+  fs::create_symlink(outside, image.at("volume/away"));
+  fs::create_symlink("/proc/1/root" + outside, image.at("volume/far"));
+  REQUIRE(mknod(image.at("volume/null").c_str(), S_IFCHR | 0666, makedev(1, 3)) == 0);
+  const pid_t child = fork();
+  if (child == 0) {
+    dup2(creat(image.at("log").c_str(), 0600), STDERR_FILENO);
+    closefrom(3);
+    const auto volume = archiver::isolate(image.at("volume"), archiver::Access::write);
+    if (!volume || !archiver::enter_sandbox(*volume)) _exit(1);
+    std::ofstream opened("../../opened");  // ".." ends at the volume
+    for (const char* path : {"away/a", "far/b", "../outside/c", "/../comm", "/2", "null", "mine"}) {
+      if (std::ofstream(path)) opened << path << std::endl;
+    }
+    _exit(0);
+  }
+  REQUIRE(waitpid(child, nullptr, 0) == child);
+  CHECK(image.read("volume/opened") == "mine\n");
   CHECK(image.entries("outside") == 0);
-  CHECK_FALSE(fs::exists("/leaked"));
-  CHECK_FALSE(fs::exists(image.at("leaked")));
-  CHECK_FALSE(fs::exists(image.at("volume/device")));
-  CHECK(fs::is_symlink(image.at("volume/far")));
 }
 
 TEST_CASE("an image with many layers fills a volume") {
@@ -478,10 +544,11 @@ TEST_CASE("an image of one layer fills a volume too") {
 TEST_CASE("a missing volume or a failed copy gives an error that names the volume") {
   const Image image;
   Filling filling = image.filling();
-  filling.copier = image.copier("echo no, never >&2; exit 3");
-  CHECK(std::string(failure_of(filling).what()) == "filling the empty volume: no, never");
-  filling.copier = image.copier("exit 3");
-  CHECK_THAT(failure_of(filling).what(), Catch::EndsWith("copier ended with code 3"));
+  filling.layers.push_back("/no/such/layer");
+  CHECK(std::string(failure_of(filling).what()) ==
+        "filling the empty volume: the image's layers: No such file or directory");
+  filling.program = "/bin/false";
+  CHECK_THAT(failure_of(filling).what(), Catch::EndsWith("volume: skep-archive was killed"));
   CHECK(image.entries() == 0);
   filling.folder = "/no/such/volume";
   const sdk::Failure failure = failure_of(filling);

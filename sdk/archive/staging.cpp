@@ -10,18 +10,14 @@
 //
 // tidy() is step 4. If it finds `new` instead, it moves the files of `old` back.
 // SPDX-License-Identifier: Apache-2.0
+#include "sdk/archive/staging.hpp"
+
 #include <fcntl.h>
-#include <linux/limits.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
 #include <cerrno>
-#include <filesystem>
-#include <sstream>
-#include <vector>
-
-#include "daemon/archive/files.hpp"
 
 namespace skep::archiver {
 namespace {
@@ -68,39 +64,23 @@ Status move_files(const std::string& from, const std::string& to, const std::str
   return sync_folder(to);
 }
 
-// Those that a backup has, ACLs included. The others belong to the node or to the file system.
-Result<std::vector<std::string>> attribute_names(const std::string& path) {
-  std::string list(XATTR_LIST_MAX, '\0');
-  std::vector<std::string> names;
-  const ssize_t size = listxattr(path.c_str(), list.data(), list.size());
-  if (size < 0 && errno == ENOTSUP) return names;
-  SKEP_TRY(must(size, path));
-  std::istringstream all(list.substr(0, static_cast<size_t>(size)));
-  for (std::string name; std::getline(all, name, '\0');) {
-    for (const char* prefix : {"user.", "trusted.", "system.posix_acl_"}) {
-      if (name.starts_with(prefix)) names.push_back(name);
-    }
-  }
-  return names;
+// The attributes that belong to a folder's user. The others are the node's or the file system's.
+Result<Attributes> user_attributes(const std::string& path) {
+  std::optional<Attributes> all = attributes_of(path);
+  SKEP_TRY(must(all ? 0 : -1, path));
+  std::erase_if(*all, [](const auto& one) {
+    return !one.first.starts_with("user.") && !one.first.starts_with("trusted.") &&
+           one.first != kAccessAcl && one.first != kDefaultAcl;
+  });
+  return *all;
 }
 
-Status clear_attributes(const std::string& path) {
-  SKEP_TRY_ASSIGN(const std::vector<std::string> names, attribute_names(path));
-  for (const std::string& name : names)
+Status replace_attributes(const std::string& path, const Attributes& wanted) {
+  SKEP_TRY_ASSIGN(const Attributes present, user_attributes(path));
+  for (const auto& [name, value] : present)
     SKEP_TRY(must(removexattr(path.c_str(), name.c_str()), name));
-  return {};
-}
-
-Status copy_attributes(const std::string& from, const std::string& to) {
-  SKEP_TRY(clear_attributes(to));
-  SKEP_TRY_ASSIGN(const std::vector<std::string> names, attribute_names(from));
-  std::string value(XATTR_SIZE_MAX, '\0');
-  for (const std::string& name : names) {
-    const ssize_t size = getxattr(from.c_str(), name.c_str(), value.data(), value.size());
-    SKEP_TRY(must(size, name));
-    SKEP_TRY(
-        must(setxattr(to.c_str(), name.c_str(), value.data(), static_cast<size_t>(size), 0), name));
-  }
+  for (const auto& [name, value] : wanted)
+    SKEP_TRY(must(setxattr(path.c_str(), name.c_str(), value.data(), value.size(), 0), name));
   return {};
 }
 
@@ -124,7 +104,7 @@ Result<Descriptor> lock_folder(const std::string& staging) {
 // After a failure it has another name, so that the next tidy() succeeds and the volume can be used.
 Status remove_staging(const std::string& staging) {
   std::error_code error;
-  std::filesystem::remove_all(staging, error);
+  fs::remove_all(staging, error);
   if (!error) return {};
   const std::string garbage = staging + kGarbageSuffix;
   SKEP_TRY(must(rename(staging.c_str(), garbage.c_str()), "removing " + staging));
@@ -146,11 +126,10 @@ Status remove_abandoned() {
 
 bool is_data(const std::string& name) {
   std::error_code unreadable;  // then it counts as data
-  return !is_staging(name) &&
-         !(name == "lost+found" && std::filesystem::is_empty(name, unreadable));
+  return !is_staging(name) && !(name == "lost+found" && fs::is_empty(name, unreadable));
 }
 
-Status replace_files(const std::string& id, const std::function<Status()>& fill) {
+Status replace_files(const std::string& id, const std::function<Status(const Tree&)>& fill) {
   const std::string staging = kStagingPrefix + id;
   const std::string fresh = staging + "/new";
   const std::string old = staging + "/old";
@@ -158,11 +137,13 @@ Status replace_files(const std::string& id, const std::function<Status()>& fill)
   for (const std::string& folder : {staging, old, fresh})
     SKEP_TRY(must(mkdir(folder.c_str(), 0700), "making a folder in the volume"));
   SKEP_TRY_ASSIGN(const Descriptor lock, lock_folder(staging));
-  SKEP_TRY(clear_attributes(fresh));          // or the new files would inherit the volume's ACL
+  SKEP_TRY(replace_attributes(fresh, {}));    // or the new files would inherit the volume's ACL
   SKEP_TRY(copy_owner_and_mode(".", fresh));  // for an archive that doesn't list "."
   const Descriptor volume = open_folder(".");
-  const Status filled = enter_root(open_folder(fresh)).and_then(fill);
-  SKEP_TRY(enter_root(volume));
+  const Tree staged{open_folder(fresh)};
+  SKEP_TRY(must(staged.root ? fchdir(staged.root.get()) : -1, fresh));
+  const Status filled = fill(staged);
+  SKEP_TRY(must(fchdir(volume.get()), "entering the volume"));
   SKEP_TRY(filled);
   SKEP_TRY(move_files(".", old, staging));
   SKEP_TRY(must(rename(fresh.c_str(), (staging + "/ready").c_str()), staging));
@@ -191,7 +172,8 @@ Status tidy(const std::string& id) {
   SKEP_TRY_ASSIGN(const bool has_old, is_there(staging + "/old"));
   timespec times[] = {{0, UTIME_OMIT}, {0, UTIME_OMIT}};
   if (committed) {
-    SKEP_TRY(copy_attributes(ready, "."));
+    SKEP_TRY_ASSIGN(const Attributes attributes, user_attributes(ready));
+    SKEP_TRY(replace_attributes(".", attributes));
     SKEP_TRY_ASSIGN(times[1], copy_owner_and_mode(ready, "."));
     SKEP_TRY(move_files(ready, ".", staging));
   } else if (has_new && has_old) {

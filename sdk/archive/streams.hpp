@@ -14,7 +14,7 @@
 #include <string>
 #include <string_view>
 
-#include "daemon/archive/protocol.hpp"
+#include "sdk/archive/protocol.hpp"
 
 namespace skep::archiver {
 

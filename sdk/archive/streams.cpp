@@ -1,6 +1,8 @@
+// Messages on the socket to skepd, and zstd.
+//
 // Compression has its own threads, so it overlaps with reading the disk and with sending.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/archive/streams.hpp"
+#include "sdk/archive/streams.hpp"
 
 #include <sys/socket.h>
 #include <unistd.h>

@@ -1,0 +1,80 @@
+// The sandbox of skep-archive, and access to files from inside it.
+//
+// Trees and archives may be hostile, and a container may swap a folder for a link at any moment.
+// There are three defences:
+//
+// - The root of the process is its own table of descriptors, /proc/self/fd. So a path can lead only
+//   to something that the job has opened, and no library can be loaded (CVE-2019-14271).
+// - A volume or an image is a detached mount. ".." ends at its top, and its devices can't be opened.
+// - A copy checks no path first to use it later (CVE-2018-15664). The kernel resolves each path inside
+//   the tree, and all further steps use the descriptor and a single name. A copy opens no device or
+//   FIFO of the tree, and writes only to files that it has just created.
+//
+// All calls block. One thread.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
+
+namespace skep::archiver {
+
+namespace fs = std::filesystem;
+
+// Turns a system call's negative result into "WHAT: " and the text of errno. The error is
+// `exhausted` if the disk is full, otherwise `internal`.
+Status must(long result, const std::string& what);
+// The same for a path that a user or an archive has chosen: if the path is at fault, it is `invalid`.
+Status must_at(long result, const std::string& path);
+
+// A detached copy of the mount at `file`, which lasts as long as the result. `flags` is 0 or
+// AT_RECURSIVE. `attributes` are MOUNT_ATTR_* bits; any of them needs Linux 5.12.
+Result<Descriptor> clone_mount(const Descriptor& file, unsigned flags, uint64_t attributes);
+// A detached mount of `folder`, without devices and programs. One for reading is read-only, and has
+// the mounts below it. One for writing doesn't, so that nothing is deleted through a mount.
+enum class Access : uint8_t { read, write };
+Result<Descriptor> isolate(const std::string& folder, Access access);
+// Confines the process for good, with `folder` as its working directory. Standard output and
+// standard error stop working.
+Status enter_sandbox(const Descriptor& folder);
+
+// Inside the sandbox, the path of exactly this file, even if it is a link.
+std::string path_of(const Descriptor& file);
+// Opens `path` with O_PATH and `flags`, under the RESOLVE_* `rules` of openat2. Follows no link of
+// /proc. Returns none, with errno, on failure.
+Descriptor open_within(const Descriptor& folder, const fs::path& path, int flags, uint64_t rules);
+// Calls `visit` for each name in the open folder, which errors call `path`.
+Status each_name(Descriptor folder, const std::string& path,
+                 const std::function<Status(const std::string&)>& visit);
+// The text of a link that was opened with O_PATH, and which errors call `path`.
+Result<std::string> link_text(const Descriptor& link, const std::string& path);
+
+// Extended attributes by name. ACLs are among them, in the kernel's format.
+using Attributes = std::map<std::string, std::string>;
+inline constexpr const char* kAccessAcl = "system.posix_acl_access";
+inline constexpr const char* kDefaultAcl = "system.posix_acl_default";
+// Empty if the file system has none. Returns nullopt, with errno, on failure.
+std::optional<Attributes> attributes_of(const std::string& path);
+
+// A folder that acts as the root of all paths in it.
+struct Tree {
+  // Opens `path` with O_PATH and `flags`. Returns none, with errno, on failure.
+  Descriptor find(const fs::path& path, int flags) const;
+  // Opens a folder, and first creates what is missing of it.
+  Result<Descriptor> make_folders(const fs::path& path) const;
+  // Whether `file` is stored data, unlike a container's files in /proc or in a mount that isn't there.
+  Result<bool> stores(const Descriptor& file) const;
+
+  Descriptor root;
+  // In a container's tree links are followed, but can't lead out. In any other they are refused.
+  bool is_container = false;
+  std::optional<dev_t> placeholders;  // the device of the folders that stand in for absent mounts
+};
+
+}  // namespace skep::archiver

@@ -1,0 +1,185 @@
+// The jobs for skepd, which protocol.hpp lists: measuring, packing and replacing a volume's files.
+//
+// The digest of the files is a sum of one hash for each name. So it depends neither on the order in a
+// folder nor on where a file has holes, which both differ between file systems. It detects accidents,
+// not forgery.
+// SPDX-License-Identifier: Apache-2.0
+#include <fcntl.h>
+#include <sys/statvfs.h>
+#include <xxhash.h>
+
+#include <clocale>
+
+#include "sdk/archive/copy.hpp"
+#include "sdk/archive/staging.hpp"
+#include "sdk/archive/streams.hpp"
+
+namespace skep::archiver {
+namespace {
+
+// Progress is sent after this many files or pieces. It also tells skepd that the storage answers.
+constexpr uint64_t kStepsPerReport = 32;
+
+uint64_t hash(std::string_view bytes, uint64_t seed) {
+  return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
+}
+
+uint64_t hash_of_metadata(const Entry& entry) {
+  const struct stat& about = entry.about;
+  std::string text = entry.name;
+  for (const int64_t number :
+       {int64_t{about.st_mode}, int64_t{about.st_uid}, int64_t{about.st_gid}, about.st_mtime,
+        static_cast<int64_t>(about.st_rdev), S_ISREG(about.st_mode) ? about.st_size : 0}) {
+    text += " " + std::to_string(number);
+  }
+  uint64_t attributes = 0;
+  for (const auto& [name, value] : entry.attributes) {
+    if (name == "security.selinux") continue;  // a node may add its own
+    attributes += hash(value, hash(name, 0));
+  }
+  return hash(text + entry.symlink, attributes);
+}
+
+// One pass over a volume's files, which sends progress and warnings and computes their digest.
+class Scan {
+ public:
+  Status run(const Tree& volume, ReadOptions options, const Sink& sink) {
+    options.includes = &is_data;
+    options.warn = [](const std::string& text) { return send_message({Kind::warning}, text); };
+    SKEP_TRY(read_tree(volume, volume.root, ".", options,
+                       [&](const Entry& entry) { return add(entry, sink); }));
+    return send_message(progress_);
+  }
+
+  // Requires: the sink has read all content.
+  uint64_t digest() const { return digest_; }
+
+ private:
+  // A file with several names, until the last was seen.
+  struct Linked {
+    uint64_t content = 0;  // its hash
+    nlink_t names_left = 0;
+  };
+
+  Status step() { return ++steps_ % kStepsPerReport == 0 ? send_message(progress_) : Status(); }
+
+  Status add(const Entry& entry, const Sink& sink) {
+    const struct stat& about = entry.about;
+    const uint64_t after = progress_.bytes + static_cast<uint64_t>(about.st_blocks) * S_BLKSIZE;
+    uint64_t content = 0;
+    Entry hashed = entry;
+    if (entry.content) {
+      hashed.content = [&](const PieceSink& take) {
+        return entry.content([&](off_t at, std::string_view piece) -> Status {
+          if (!zeros_.starts_with(piece)) content += hash(piece, static_cast<uint64_t>(at));
+          progress_.bytes += piece.size();
+          SKEP_TRY(step());
+          return take(at, piece);
+        });
+      };
+    }
+    SKEP_TRY(sink(hashed));
+    if (const auto first = linked_.find(entry.hardlink); first != linked_.end()) {
+      content = first->second.content;
+      ++digest_;  // unlike two equal files
+      if (--first->second.names_left == 0) linked_.erase(first);
+    } else {
+      progress_.bytes = after;
+      ++progress_.files;
+      if (about.st_nlink > 1 && !S_ISDIR(about.st_mode))
+        linked_[entry.name] = {content, about.st_nlink - 1};
+    }
+    digest_ += hash(std::to_string(content), hash_of_metadata(entry));
+    return step();
+  }
+
+  std::map<std::string, Linked> linked_;  // by first name
+  const std::string zeros_ = std::string(kPieceBytes, '\0');
+  Head progress_{Kind::progress};
+  uint64_t steps_ = 0;
+  uint64_t digest_ = 0;
+};
+
+Status pack(const Tree& volume) {
+  Compressor output;
+  Scan scan;
+  SKEP_TRY(write_tar([&](std::string_view bytes) { return output.write(bytes); }, Detail::exact,
+                     [&](const Sink& sink) { return scan.run(volume, {}, sink); }));
+  return output.finish(scan.digest());
+}
+
+Status verify(const Tree& staged, const Decompressor& input) {
+  Scan scan;
+  SKEP_TRY(scan.run(staged, {.uncached = true}, [](const Entry& entry) {
+    if (!entry.content) return Status();
+    return entry.content([](off_t, std::string_view) { return Status(); });
+  }));
+  if (input.ends_with_digest(scan.digest())) return {};
+  return fail(ErrorKind::internal, "the copy on the disk differs from the original");
+}
+
+Status stage_archive(const Tree& staged, const std::string& action) {
+  Decompressor input;
+  const Input tar = [&]() -> Result<std::string_view> {
+    SKEP_TRY_ASSIGN(const std::string_view piece, input.read());
+    // libarchive would accept a tar that ends between two files, without its end mark.
+    if (piece.empty()) return truncated();
+    return piece;
+  };
+  SKEP_TRY(
+      write_tree(staged, {}, [&](const Sink& sink) { return read_tar(tar, Detail::exact, sink); }));
+  SKEP_TRY(drain([&] { return input.read(); }));  // up to the checksum
+  // syncfs() reports the write errors since its descriptor was opened.
+  SKEP_TRY(must(syncfs(staged.root.get()), "writing to the disk"));
+  if (action == "verify") SKEP_TRY(verify(staged, input));
+  SKEP_TRY(send_message({Kind::staged}));
+  SKEP_TRY(receive_message(Kind::commit));
+  return {};
+}
+
+Status send_room() {
+  struct statvfs disk {};
+  SKEP_TRY(must(statvfs(".", &disk), "measuring the free space"));
+  Head room{.kind = Kind::room,
+            .bytes = disk.f_bavail * disk.f_frsize,
+            .files = disk.f_files == 0 ? UINT64_MAX : disk.f_favail};  // Btrfs has no limit
+  SKEP_TRY(each_name(Descriptor(open(".", O_DIRECTORY)), ".", [&](const std::string& name) {
+    room.has_data = room.has_data || is_data(name);
+    return Status();
+  }));
+  return send_message(room);
+}
+
+Status volume_job(const std::string& action, const std::string& folder, const std::string& id) {
+  std::vector<std::string> interrupted;
+  if (action == "recover") {
+    SKEP_TRY_ASSIGN(interrupted, interrupted_copies(folder));
+    if (interrupted.empty()) return {};  // the usual case, which must work before Linux 5.12 too
+  }
+  // Otherwise libarchive marks names in UTF-8 as binary. When it reads, it would normalise them.
+  if (action == "pack") std::setlocale(LC_CTYPE, "C.UTF-8");
+  const bool reads = action == "measure" || action == "pack";
+  Tree volume;
+  SKEP_TRY_ASSIGN(volume.root, isolate(folder, reads ? Access::read : Access::write));
+  SKEP_TRY(enter_sandbox(volume.root));
+  if (action == "pack") return pack(volume);
+  if (action == "measure")
+    return Scan().run(volume, {Detail::basic}, [](const Entry&) { return Status(); });
+  for (const std::string& other : interrupted) SKEP_TRY(tidy(other));
+  if (action == "recover") return {};
+  if (action == "tidy") return tidy(id).and_then(&send_room);
+  const Status replaced =
+      replace_files(id, [&](const Tree& staged) { return stage_archive(staged, action); });
+  const Status tidied = tidy(id);
+  return replaced ? tidied : replaced;
+}
+
+}  // namespace
+
+Status serve_daemon(const std::string& action, const std::string& folder, const std::string& id) {
+  const Status done = volume_job(action, folder, id);
+  return done ? send_message({Kind::done})
+              : send_message({Kind::failed, done.error().kind}, done.error().message);
+}
+
+}  // namespace skep::archiver
