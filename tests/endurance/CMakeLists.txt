@@ -9,7 +9,7 @@ set_tests_properties(endurance_chaos endurance_managers_chaos PROPERTIES PROCESS
 # This starts sixteen Ceph clients at once.
 set_tests_properties(endurance_volume_rbd_kit PROPERTIES PROCESSORS 2)
 
-skep_conformance_test(runtime_conformance runtime runtime-containerd process)
-# Every playground runs these drivers in process.
-skep_conformance_test(runtime_conformance_in_process runtime runtime-containerd in-process)
+skep_isolated_test(runtime_conformance 600 ${Python3_EXECUTABLE}
+  ${CMAKE_SOURCE_DIR}/tests/integration/conformance/runtime_conformance.py $<TARGET_FILE:runtime_contract_test>)
+# Every playground runs this driver in process.
 skep_conformance_test(network_conformance_in_process network net-bridge in-process)

@@ -1,12 +1,12 @@
-"""Runs the conformance kit on runtime-containerd, against a private containerd.
+"""Runs runtime_plugin/contract_test.cpp against a private containerd.
 
-The kit checks the contract. This program then checks containerd and the kernel for leaks. Records, tasks, snapshots,
+That test checks the contract. This program then checks containerd and the kernel for leaks. Records, tasks, snapshots,
 leases, ingests, images, shims and their sockets, loggers, runc states, cgroups and mounts must be unchanged, however
 often the driver was killed.
 
 Everything runs in a temporary network namespace and folder. The seed for the kill times is printed. SKEP_SEED sets
 it, and SKEP_TRIALS sets the number of kills.
-Usage: runtime_conformance.py KIT HOST DRIVER [process|in-process [MORE OF THE KIT'S OPTIONS]]
+Usage: runtime_conformance.py TEST_PROGRAM [ITS OPTIONS]
 SPDX-License-Identifier: Apache-2.0
 """
 import hashlib
@@ -148,20 +148,11 @@ def ids_in(folder):
     return found
 
 
-def run_kit(containerd, words, mode, port, seed, more):
-    folder = containerd.folder
-    scratch = f"{folder}/scratch-{mode}"
-    os.makedirs(scratch)
-    profile = f"{folder}/profile-{mode}.json"
-    pathlib.Path(profile).write_text(json.dumps({
-        "config": {"address": containerd.socket},
-        "runtime": {"image": IMAGE, "pull_image": f"127.0.0.1:{port}/{mode.replace('-', '')}-3-40-100000:1",
-                    "cgroup_parent": containerd.cgroup, "seed": seed,
-                    "crash_trials": int(os.environ.get("SKEP_TRIALS", TRIALS))}}))
-    kit, host, driver = words
-    command = [kit, driver, "--kind", "runtime", "--host", host, "--profile", profile,
-               "--scratch", scratch] + (["--in-process"] if mode == "in-process" else []) + more
-    return subprocess.run(command).returncode
+def run_test(containerd, command, port, seed):
+    profile = {"config": {"address": containerd.socket}, "scratch": f"{containerd.folder}/scratch", "image": IMAGE,
+               "pull_image": f"127.0.0.1:{port}/pulled-3-40-100000:1", "cgroup_parent": containerd.cgroup,
+               "seed": seed, "crash_trials": int(os.environ.get("SKEP_TRIALS", TRIALS))}
+    return subprocess.run(command, env={**os.environ, "SKEP_RUNTIME_PROFILE": json.dumps(profile)}).returncode
 
 
 def differences(containerd, before):
@@ -195,7 +186,6 @@ def main(words):
         os.environ["SKEP_OWN_NETWORK"] = "1"
         os.execvp("unshare", ["unshare", "-n", sys.executable, *sys.argv])
     shell("ip link set lo up")
-    modes = words[3:4] or ["process", "in-process"]
     seed = int(os.environ.get("SKEP_SEED", random.randrange(1 << 32)))
     print(f"seed {seed}", flush=True)
     folder = tempfile.mkdtemp(prefix="skep-conformance-")
@@ -205,12 +195,10 @@ def main(words):
         containerd.start()
         port = registry.start(PULL_RATE)
         before = containerd.state(set())
-        for mode in modes:
-            print(f"== {mode}", flush=True)
-            failed |= run_kit(containerd, words[:3], mode, port, seed, words[4:]) != 0
-            for line in settled(containerd, before):
-                print(line, flush=True)
-                failed = True
+        failed = run_test(containerd, words, port, seed) != 0
+        for line in settled(containerd, before):
+            print(line, flush=True)
+            failed = True
     finally:
         containerd.end()
         if failed and os.environ.get("SKEP_KEEP"):

@@ -11,3 +11,11 @@ target_compile_definitions(runtime_plugin_test PRIVATE
 skep_warnings(runtime_plugin_test)
 add_dependencies(runtime_plugin_test runtime-containerd)
 skep_isolated_test(integration.runtime_plugin 300 $<TARGET_FILE:runtime_plugin_test>)
+
+# The same driver in a helper process, which is killed many times. It takes minutes, so tests/endurance runs it.
+add_executable(runtime_contract_test contract_test.cpp)
+target_link_libraries(runtime_contract_test PRIVATE skep_driver_harness skep_test_main)
+target_compile_definitions(runtime_contract_test PRIVATE
+  SKEP_TEST_PLUGIN="$<TARGET_FILE:runtime-containerd>" SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
+skep_warnings(runtime_contract_test)
+add_dependencies(runtime_contract_test runtime-containerd skep-plugin-host)
