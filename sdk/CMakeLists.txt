@@ -1,7 +1,7 @@
 # The driver contract. Nothing here depends on core or daemon, so it can be installed alone (cmake/install.cmake).
 #
 # include/ is the contract itself, with convenience layers in skep/cpp/ and skep/c/. schema/ describes its documents,
-# abi/ rejects incompatible header changes, and conformance/ tests any driver against it. examples/ are the templates of
+# abi/ rejects incompatible header changes, and conformance/ tests drivers against it. examples/ are the templates of
 # `skep plugin new`. cmake/ builds a driver the same way in this tree and against an installed SDK (`./dev sdk PREFIX`).
 add_library(skep_sdk INTERFACE)
 add_library(skep::sdk ALIAS skep_sdk)

@@ -1,7 +1,7 @@
 // A conformance case, the driver kind it may need, and the context it runs in.
 //
 // A case is a function that takes a Run. It starts drivers, calls them, and returns the first
-// failed check. Checks are methods of Run, which records the details for the report:
+// failed check. Checks are methods of Run, whose errors have the details for the report:
 //
 //     Status remove_of_a_held_volume(Run& run) {
 //       SKEP_TRY_ASSIGN(Driver* const driver, run.started());
@@ -27,19 +27,28 @@
 #include "core/model/result.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"
-#include "sdk/conformance/rule.hpp"
 
 namespace skep::conformance {
 
 class Kind;
 class Run;
 
+// What a case tests. A numbered rule holds for all kinds; any other cites a section of the contract.
+struct Rule {
+  std::string_view id;        // "11", or "volume.h publish"
+  std::string_view sentence;  // what must hold, for a driver's author
+};
+
+// The rule with this number. Requires: a driver (and not only a host) can break it.
+const Rule& rule(int number);
+
+inline constexpr bool kKills = true;  // for Case::process_only
+
 struct Case {
   std::string name;   // "volume.remove.held": kind, subject, circumstance; for --filter
   std::string about;  // the claim, as a sentence
-  std::vector<Rule> rules;
-  std::function<Status(Run&)>
-      run;                     // empty: a watch, which fails if any case violates its first rule
+  Rule rule;
+  std::function<Status(Run&)> run;
   bool process_only = false;   // it kills helpers
   int limit_s = 60;            // after this, it is killed and fails
   const Kind* kind = nullptr;  // set by the kit for every case that runs on a kind
@@ -67,24 +76,19 @@ class Kind {
 
   // Checks that objects can be created here. Returns run.skip(reason) if the machine lacks
   // something.
-  virtual Status prepare(Run& run) const = 0;
+  virtual Status prepare(Run&) const { return {}; }
   // Returns object `number` (from 0) of this run, with its id, and creates the external resources
-  // that its first operation needs (a namespace, ..). They must be under run.scratch() or be
-  // removed by clean_up.
+  // that its first operation needs (a namespace, ..). They must be under run.scratch().
   virtual Result<Object> object(Run& run, int number) const = 0;
-  virtual void clean_up(Run& run, const Object& object) const;
   // All lifecycle steps in order: up, read, down. Includes only operations that `driver`
   // implements.
   virtual std::vector<Step> life(Driver& driver) const = 0;
-  // {"id", "handle", ...} for the object's current state. `done` lists the up steps completed so
-  // far.
-  virtual json restore_request(const Object& object, const std::vector<std::string>& done) const;
-  // Everything that the host restores for the object, in order, and lists in restore_done. For
-  // kinds whose objects contain others with their own handles. Usually just restore_request().
+  // The requests for restore, in order, after the up steps in `done`: {"id", "handle", ...} for the
+  // object, and for each that it contains.
   virtual std::vector<json> restore_requests(const Object& object,
                                              const std::vector<std::string>& done) const;
   // A conflicting request for the first step: same id, different arguments. It must fail with
-  // EXISTS. Null if the kind has no such request.
+  // EXISTS.
   virtual json altered(const Object& object) const = 0;
   // The ids of the objects that the driver lists, including duplicates.
   virtual Result<std::vector<std::string>> existing(Run& run, Driver& driver) const = 0;
@@ -94,36 +98,26 @@ class Kind {
   virtual bool exists_after(const std::vector<std::string>& done) const { return !done.empty(); }
   // External resources (mounts, interfaces, processes) that remain after all objects were removed,
   // one per line.
-  virtual std::vector<std::string> left_over(Run& run, Driver& driver) const;
-  // Cleans up after a case that failed or crashed: removes objects whose requests named a path
-  // under run.scratch(). Runs with its own driver, in its own process. For kinds whose leftovers
-  // would disturb later cases.
-  virtual Status remove_leftovers(Run& run) const;
+  virtual std::vector<std::string> left_over(Run&, Driver&) const { return {}; }
   // Problems with an object at this point of its lifecycle: "the mount of c1 is there twice". The
   // crash matrix calls this after each restart.
   virtual std::vector<std::string> wrong_with(Run& run, Driver& driver, const Object& object,
-                                              const std::vector<std::string>& done) const;
+                                              const std::vector<std::string>& done) const = 0;
   // Whether the host replays all up steps, in order, after a restart. If so, restore doesn't report
   // whether the driver has the object.
   virtual bool replayed_after_restart() const { return false; }
-  // Whether two instances with separate directories share no state. False if their objects live in
-  // the kernel or in a service on the node.
-  virtual bool separate(Run& run, Driver& driver) const;
   virtual std::vector<Case> cases() const = 0;
 };
 
-// A failed check, as shown in the report.
-struct Finding {
-  std::string operation;
-  std::string request;
-  std::string expected;
-  std::string came;
-};
+// The kinds that the kit has cases for.
+std::vector<const Kind*> kinds();
+// The cases for every driver, and those that run on the objects of any kind.
+std::vector<Case> generic_cases();
+std::vector<Case> life_cases(const Kind& kind);
 
 class Run {
  public:
   Run(const Plugin& plugin, const Case& about, std::string scratch, Network network);
-  ~Run();
   Run(const Run&) = delete;
   Run& operator=(const Run&) = delete;
 
@@ -140,12 +134,17 @@ class Run {
   // The driver that uses the named directory. Created on first use, not loaded. Drivers are
   // destroyed before the Run.
   Driver& driver(const std::string& folder = "driver");
-  Driver& driver(const std::string& folder, Mode mode);
   // Like driver(), but also ensures that it is loaded, configured and ready.
   Result<Driver*> started(const std::string& folder = "driver");
+  // Replaces the driver by a new one on the same directories, as a host does. Each of `objects` is a
+  // request for restore, which must end in one of the statuses `with`.
+  Status restart(Driver& driver, const std::vector<json>& objects,
+                 std::initializer_list<skep_status> with = {SKEP_OK});
 
-  // ---- checks. Each returns success, or records a Finding and returns an error to propagate.
+  // ---- checks. Each returns success, or an error to propagate, with the lines for the report.
   Status ok(const Outcome& outcome);
+  Status ok(const Status& status, std::string_view expected);
+  Status none(const std::vector<std::string>& faults, std::string_view expected);
   Status fails(const Outcome& outcome, std::initializer_list<skep_status> with);
   // Like fails(), and the error message must contain `word`.
   Status fails_naming(const Outcome& outcome, std::initializer_list<skep_status> with,
@@ -155,13 +154,13 @@ class Run {
   Status that(bool holds, std::string_view expected, std::string_view came);
   // Like the above, for the outcome of an operation.
   Status that(bool holds, std::string_view expected, std::string_view came, const Outcome& about);
+  Status that(bool holds, std::string_view expected, const Outcome& came);
   // Sets the context for findings until the next call: "killed during publish".
   void when(std::string circumstance) { when_ = std::move(circumstance); }
   // Ends the case as skipped.
   Status skip(std::string reason);
 
   // ---- for the kit
-  const std::optional<Finding>& finding() const { return finding_; }
   const std::string& circumstance() const { return when_; }
   const std::optional<std::string>& skipped() const { return skipped_; }
   std::vector<Observation> take_observations();
@@ -174,7 +173,6 @@ class Run {
   const Network network_;
   std::vector<Observation> observations_;
   std::map<std::string, std::unique_ptr<Driver>> drivers_;
-  std::optional<Finding> finding_;
   std::string when_;
   std::optional<std::string> skipped_;
 };

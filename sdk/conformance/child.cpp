@@ -33,17 +33,6 @@ namespace {
 
 constexpr size_t kCrumbSize = 4096;
 
-std::string finding_text(const Run& run, const Error& error) {
-  std::string text;
-  if (!run.circumstance().empty()) text = fmt::format("when:      {}\n", run.circumstance());
-  if (!run.finding()) return text + "came:      " + error.message;
-  const Finding& finding = *run.finding();
-  if (!finding.operation.empty()) {
-    text += fmt::format("operation: {}\nrequest:   {}\n", finding.operation, finding.request);
-  }
-  return text + fmt::format("expected:  {}\ncame:      {}", finding.expected, finding.came);
-}
-
 Ended body(const Plugin& plugin, const Case& about, const std::string& scratch) {
   Ended ended;
   const Result<Network> network = plugin.changes_network ? leave_network() : Network::given;
@@ -53,24 +42,23 @@ Ended body(const Plugin& plugin, const Case& about, const std::string& scratch) 
     return ended;
   }
   Run run(plugin, about, scratch, *network);
-  const auto begun = Clock::now();
   // The JSON library throws if a reply doesn't have the shape that the case assumes.
   try {
-    if (const Status status = about.run(run)) {
+    const Status possible = about.kind ? about.kind->prepare(run) : Status();
+    if (const Status status = possible ? about.run(run) : possible) {
       ended.verdict = Verdict::passed;
     } else if (run.skipped()) {
       ended.verdict = Verdict::skipped;
       ended.text = *run.skipped();
     } else {
-      ended.text = finding_text(run, status.error());
+      if (!run.circumstance().empty()) ended.text = "when:      " + run.circumstance() + "\n";
+      ended.text += status.error().message;
     }
   } catch (const json::exception& bad) {
     ended.text =
         fmt::format("expected:  replies of the published shape\ncame:      {}", bad.what());
   }
   ended.observations = run.take_observations();
-  ended.took_ms =
-      std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun).count();
   return ended;
 }
 
@@ -81,7 +69,7 @@ void write_result(const Ended& ended, const std::string& path) {
   }
   const json document{{"verdict", static_cast<int>(ended.verdict)},
                       {"text", ended.text},
-                      {"took_ms", ended.took_ms},
+
                       {"observations", observations}};
   std::ofstream file(path + ".new");
   file << document.dump(-1, ' ', false, json::error_handler_t::replace);
@@ -97,7 +85,6 @@ std::optional<Ended> read_result(const std::string& path) {
   Ended ended;
   ended.verdict = static_cast<Verdict>(document.at("verdict").get<int>());
   ended.text = document.at("text").get<std::string>();
-  ended.took_ms = document.at("took_ms").get<int64_t>();
   for (const json& one : document.at("observations")) {
     ended.observations.push_back({one.at("rule").get<int>(), one.at("text").get<std::string>()});
   }
@@ -159,6 +146,44 @@ std::string unescaped(std::string_view field) {  // \040 and the like, as in mou
   return text;
 }
 
+Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch) {
+  const std::string result = scratch + ".result";
+  if (plugin.crumb) plugin.crumb->write("");
+  const pid_t parent = getpid();
+  const pid_t child = fork();
+  if (child == 0) {
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent) _exit(kExitCannotRun);
+    // Restore the default handlers so that a crash is seen as a crash, whatever the caller
+    // installed.
+    for (const int fatal : {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGTERM}) {
+      signal(fatal, SIG_DFL);
+    }
+    write_result(body(plugin, about, scratch), result);
+    std::cout.flush();
+    _exit(0);  // skips the driver library's destructors: some crash, and none matters
+  }
+  Ended ended;
+  if (child < 0) {
+    ended.text = "came:      no process could be made: " + std::string(std::strerror(errno));
+    return ended;
+  }
+  const std::optional<int> status = wait_for(child, about.limit_s);
+  std::optional<Ended> told = status == 0 ? read_result(result) : std::nullopt;
+  if (told) {
+    ended = std::move(*told);
+  } else {
+    const std::string last = plugin.crumb ? plugin.crumb->read() : std::string();
+    ended.text = fmt::format(
+        "{}expected:  {}\ncame:      {}",
+        last.empty() ? std::string() : fmt::format("operation: {} (the last begun)\n", last),
+        status ? "the driver does not end its process" : "the case ends in time",
+        status ? "the process with the driver was " + how_it_died(*status)
+               : fmt::format("none within {} s", about.limit_s));
+  }
+  return ended;
+}
+
 }  // namespace
 
 Result<std::vector<std::string>> mounts_below(const std::string& folder) {
@@ -200,29 +225,6 @@ std::string Crumb::read() const {
   return page_ == nullptr ? std::string() : std::string(page_, strnlen(page_, kCrumbSize));
 }
 
-namespace {
-
-constexpr int kLeavingsLimitS = 60;
-
-// Runs the case in a child. Returns its result, or how the child died.
-Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch);
-
-void remove_leftovers(const Plugin& plugin, const Case& about, const std::string& scratch,
-                      Ended& ended) {
-  if (ended.verdict != Verdict::failed || about.kind == nullptr) return;
-  Case leavings;
-  leavings.name = about.name + ".leavings";
-  leavings.kind = about.kind;
-  leavings.limit_s = kLeavingsLimitS;
-  leavings.run = [kind = about.kind](Run& run) { return kind->remove_leftovers(run); };
-  const Ended taken = in_child(plugin, leavings, scratch);
-  if (taken.verdict == Verdict::failed) {
-    ended.text += "\nand what it left could not be taken away:\n" + taken.text;
-  }
-}
-
-}  // namespace
-
 Ended run_here(const Plugin& plugin, const Case& about, const std::string& scratch) {
   std::filesystem::create_directories(scratch);
   Ended ended = body(plugin, about, scratch);
@@ -233,56 +235,8 @@ Ended run_here(const Plugin& plugin, const Case& about, const std::string& scrat
 Ended run_in_child(const Plugin& plugin, const Case& about, const std::string& scratch) {
   std::filesystem::create_directories(scratch);
   Ended ended = in_child(plugin, about, scratch);
-  remove_leftovers(plugin, about, scratch, ended);
   take_away(scratch);
   return ended;
 }
-
-namespace {
-
-Ended in_child(const Plugin& plugin, const Case& about, const std::string& scratch) {
-  const std::string result = scratch + ".result";
-  std::error_code ignored;  // usually there is none
-  std::filesystem::remove(result, ignored);
-  if (plugin.crumb) plugin.crumb->write("");
-  const auto begun = Clock::now();
-  const pid_t parent = getpid();
-  const pid_t child = fork();
-  if (child == 0) {
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) _exit(kExitCannotRun);
-    // Restore the default handlers so that a crash is seen as a crash, whatever the caller
-    // installed.
-    for (const int fatal : {SIGSEGV, SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGTERM}) {
-      signal(fatal, SIG_DFL);
-    }
-    write_result(body(plugin, about, scratch), result);
-    std::cout.flush();
-    _exit(0);  // skips the driver library's destructors: some crash, and none matters
-  }
-  Ended ended;
-  if (child < 0) {
-    ended.text = "came:      no process could be made: " + std::string(std::strerror(errno));
-    return ended;
-  }
-  const std::optional<int> status = wait_for(child, about.limit_s);
-  std::optional<Ended> told = status == 0 ? read_result(result) : std::nullopt;
-  if (told) {
-    ended = std::move(*told);
-  } else {
-    const std::string last = plugin.crumb ? plugin.crumb->read() : std::string();
-    ended.text = fmt::format(
-        "{}expected:  {}\ncame:      {}",
-        last.empty() ? std::string() : fmt::format("operation: {} (the last begun)\n", last),
-        status ? "the driver does not end its process" : "the case ends in time",
-        status ? "the process with the driver was " + how_it_died(*status)
-               : fmt::format("none within {} s", about.limit_s));
-    ended.took_ms =
-        std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun).count();
-  }
-  return ended;
-}
-
-}  // namespace
 
 }  // namespace skep::conformance

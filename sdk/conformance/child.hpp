@@ -13,12 +13,10 @@ struct Ended {
   Verdict verdict = Verdict::failed;
   std::string text;  // the finding or the reason, as in CaseResult
   std::vector<Observation> observations;
-  int64_t took_ms = 0;
 };
 
 // Runs the case in a forked child and waits for it. Creates and removes `scratch`. The case fails
-// if the child dies or times out. After a failure the case's kind removes the leftovers; if that
-// fails too, the text says so. Requires a single-threaded process.
+// if the child dies or times out. Requires a single-threaded process.
 Ended run_in_child(const Plugin& plugin, const Case& about, const std::string& scratch);
 // Runs the case in this process, for debugging.
 Ended run_here(const Plugin& plugin, const Case& about, const std::string& scratch);

@@ -79,26 +79,23 @@ Result<int> test_file(const Asked& asked, const std::string& file, std::ostream&
   return report.exit_code();
 }
 
-}  // namespace
+constexpr const char* kUsage =
+    "Usage: skep-plugin-test FILE... [OPTIONS]\n\n"
+    "Runs a volume, network or balancer driver through the cases of its kind.\n\n"
+    "  --kind KIND      only the cases of this kind (and the generic ones)\n"
+    "  --in-process     load the driver into the test's process instead of a helper\n"
+    "  --filter GLOBS   only cases whose name matches one of them (\"volume.life.*,*.fuzz.*\");\n"
+    "                   one case in-process is not forked\n"
+    "  --list           print the cases instead of running them\n"
+    "  --config JSON    the driver's configuration\n"
+    "  --profile FILE   facts about the driver: options to create with, cases to skip\n"
+    "  --junit FILE     write a JUnit report\n"
+    "  --host PROGRAM   the skep-plugin-host to use\n"
+    "  --scratch DIR    folder for scratch files\n"
+    "  --patience-ms=N  wait for no answer longer than this, whatever its deadline\n\n"
+    "Exit code: 0 all passed or skipped, 1 a case failed, 2 the cases can't run.\n";
 
-std::string kit_usage(const std::string& program) {
-  return fmt::format(
-      "Usage: {} FILE... [OPTIONS]\n\n"
-      "Runs a driver through the conformance cases of its kind.\n\n"
-      "  --kind KIND      only the cases of this kind (and the generic ones)\n"
-      "  --in-process     load the driver into the test's process instead of a helper\n"
-      "  --filter GLOBS   only cases whose name matches one of them (\"volume.life.*,*.fuzz.*\");\n"
-      "                   one case in-process is not forked\n"
-      "  --list           print the cases instead of running them\n"
-      "  --config JSON    the driver's configuration\n"
-      "  --profile FILE   facts about the driver: options to create with, cases to skip\n"
-      "  --junit FILE     write a JUnit report\n"
-      "  --host PROGRAM   the skep-plugin-host to use\n"
-      "  --scratch DIR    folder for scratch files\n"
-      "  --patience-ms=N  wait for no answer longer than this, whatever its deadline\n\n"
-      "Exit code: 0 all passed or skipped, 1 a case failed, 2 the cases can't run.\n",
-      program);
-}
+}  // namespace
 
 int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostream& err) {
   const Result<Asked> asked = parse(words);
@@ -107,7 +104,7 @@ int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostr
     return kExitCannotRun;
   }
   if (asked->help) {
-    out << kit_usage("skep-plugin-test");
+    out << kUsage;
     return 0;
   }
   int worst = 0;

@@ -11,7 +11,6 @@
 
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/engine.hpp"
-#include "sdk/conformance/schema.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -24,11 +23,41 @@ constexpr auto kProbePause = std::chrono::milliseconds(20);
 // The host's wording when a driver gives no reason.
 constexpr std::string_view kNoReason = " and no reason";
 
+// How a reply or an item violates its schema. An operation without one accepts any JSON document.
+std::optional<std::string> misfit(const host::Operation& operation, schema::Part part,
+                                  std::string_view text) {
+  const Status status = documents().check(operation.interface, operation.name, part, text);
+  if (status) return std::nullopt;
+  if (status.error().kind == ErrorKind::not_found) {
+    if (json::accept(text)) return std::nullopt;
+    return "answered something that is not a JSON document";
+  }
+  return fmt::format("answered what does not fit the schema ({})", status.error().message);
+}
+
+// The smallest configuration: the required fields that have a default in `schema`.
+json defaults_of(std::string_view schema) {
+  json made = json::object();
+  const json document = json::parse(schema, nullptr, false);
+  if (!document.is_object() || !document.contains("required")) return made;
+  for (const json& name : document["required"]) {
+    const auto place = json::json_pointer("/properties/" + name.get<std::string>() + "/default");
+    if (document.contains(place)) made[name.get<std::string>()] = document[place];
+  }
+  return made;
+}
+
 }  // namespace
 
-const host::Operation& base(std::string_view name) {
-  const host::Operation* const found = host::find_operation(SKEP_BASE_1, name);
-  SKEP_ASSERT(found != nullptr, "an operation of skep.base/1");
+const schema::Documents& documents() {
+  static const Result<schema::Documents> all = schema::Documents::load();
+  SKEP_ASSERT(all.has_value(), "the published schemas are tested to be schemas");
+  return *all;
+}
+
+const host::Operation& operation_of(std::string_view interface, std::string_view name) {
+  const host::Operation* const found = host::find_operation(interface, name);
+  SKEP_ASSERT(found != nullptr, "an operation of the contract");
   return *found;
 }
 
@@ -139,6 +168,10 @@ void Driver::kill() {
   ledger_->close();
 }
 
+void Driver::stop() {
+  mode_ == Mode::process ? kill() : drop();
+}
+
 std::string Driver::lost() const {
   if (ledger_ == nullptr) return {};
   return ledger_->with([](Ledger& book) { return book.how_lost.value_or(std::string()); });
@@ -154,9 +187,6 @@ const std::string& Driver::config_schema() const {
 }
 const std::string& Driver::options_schema() const {
   return engine_->loaded().options_schema;
-}
-uint32_t Driver::flags() const {
-  return engine_->loaded().flags;
 }
 pid_t Driver::pid() const {
   return engine_->loaded().pid;
@@ -250,7 +280,7 @@ std::optional<json> Driver::item(uint64_t number, int64_t patience_ms) {
     entry.items.pop_front();
   });
   if (!text) return std::nullopt;
-  if (const std::optional<std::string> wrong = check_item(*operation, *text)) {
+  if (const std::optional<std::string> wrong = misfit(*operation, schema::Part::item, *text)) {
     observations_.push_back(
         {9, fmt::format("an item of {} {}: {}", operation->name, *wrong, shortened(*text))});
   }
@@ -271,14 +301,6 @@ void Driver::listen(int64_t for_ms) {
   }
 }
 
-std::vector<Observation> Driver::misdeeds() const {
-  std::vector<Observation> all;
-  for (const std::unique_ptr<Ledger>& ledger : ledgers_) {
-    ledger->with([&](Ledger& book) { all.insert(all.end(), book.seen.begin(), book.seen.end()); });
-  }
-  return all;
-}
-
 std::vector<LogLine> Driver::log() const {
   if (ledger_ == nullptr) return {};
   return ledger_->with([](Ledger& book) { return book.lines; });
@@ -290,7 +312,7 @@ std::map<std::string, int64_t> Driver::metrics() const {
 }
 
 void Driver::set_log_level(int32_t level) {
-  ledger_->with([&](Ledger& book) { book.log_level = level; });
+  ledger_->with([&](Ledger& book) { book.wanted_level = level; });
   engine_->set_log_level(level);
 }
 
@@ -322,7 +344,8 @@ void Driver::watch(const Outcome& outcome) {
                              shortened(outcome.request), what, described(outcome))});
   };
   if (outcome.ok()) {
-    if (const auto wrong = check_reply(*outcome.operation, outcome.reply_text)) seen(9, *wrong);
+    if (const auto wrong = misfit(*outcome.operation, schema::Part::reply, outcome.reply_text))
+      seen(9, *wrong);
     return;
   }
   if (outcome.error.empty() || outcome.error.ends_with(kNoReason)) {

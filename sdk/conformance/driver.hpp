@@ -23,6 +23,7 @@
 #include "sdk/host/helper.hpp"
 #include "sdk/host/instance.hpp"
 #include "sdk/host/note.hpp"
+#include "sdk/schema/documents.hpp"
 
 namespace skep::conformance {
 
@@ -112,9 +113,10 @@ class Driver {
   void drop();
   // Sends SIGKILL and waits for the exit. Requires process mode.
   void kill();
+  // Kills the driver if it has a process of its own, and otherwise drops it.
+  void stop();
 
   bool loaded() const { return engine_ != nullptr; }
-  Mode mode() const { return mode_; }
   // How the helper exited, if it did so on its own. Empty while it runs, and in in-process mode.
   std::string lost() const;
 
@@ -122,7 +124,6 @@ class Driver {
   bool has(const host::Operation& operation) const;
   const std::string& config_schema() const;
   const std::string& options_schema() const;
-  uint32_t flags() const;
   pid_t pid() const;  // of the driver's process
   // The default configuration: the plugin's, or else the schema's defaults.
   json default_config() const;
@@ -145,8 +146,6 @@ class Driver {
   void listen(int64_t for_ms);
 
   // ---- driver output
-  // The contract violations in its output so far. The watches receive them too.
-  std::vector<Observation> misdeeds() const;
   std::vector<LogLine> log() const;  // and standard error, as lines of level info
   std::map<std::string, int64_t> metrics() const;
   void set_log_level(int32_t level);
@@ -170,7 +169,13 @@ class Driver {
   std::vector<std::unique_ptr<Ledger>> ledgers_;
 };
 
-// SKEP_OPERATION for the base table, by name: base("probe").
-const host::Operation& base(std::string_view name);
+// An operation by its name, which must exist: base("probe").
+const host::Operation& operation_of(std::string_view interface, std::string_view name);
+inline const host::Operation& base(std::string_view name) {
+  return operation_of(SKEP_BASE_1, name);
+}
+
+// The published schemas, compiled at the first call.
+const schema::Documents& documents();
 
 }  // namespace skep::conformance

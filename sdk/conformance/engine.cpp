@@ -90,16 +90,32 @@ void Ledger::completed(uint64_t number, skep_status status, std::string_view rep
   changed_.notify_all();
 }
 
-void Ledger::emitted(uint64_t number, std::string_view item) {
+bool Ledger::emitted(uint64_t number, std::string_view item) {
   const std::lock_guard lock(mutex_);
   const auto found = entries.find(number);
   if (found == entries.end() || found->second.ended || closed_) {
     note(15, fmt::format("an item was emitted for an operation that has ended: {}",
                          shortened(item, kTextKept)));
-    return;
+  } else {
+    found->second.items.emplace_back(item);
+    changed_.notify_all();
   }
-  found->second.items.emplace_back(item);
-  changed_.notify_all();
+  return false;
+}
+
+bool Ledger::cancelled(uint64_t number) {
+  const std::lock_guard lock(mutex_);
+  return !entries.contains(number) || entries.at(number).cancelled;
+}
+
+int64_t Ledger::deadline_ms(uint64_t number) {
+  const std::lock_guard lock(mutex_);
+  return entries.contains(number) ? entries.at(number).deadline_ms : host::kNoDeadline;
+}
+
+int32_t Ledger::log_level() {
+  const std::lock_guard lock(mutex_);
+  return wanted_level;
 }
 
 void Ledger::logged(uint64_t number, int32_t level, std::string_view message) {
@@ -149,44 +165,6 @@ bool Ledger::wait_until(const std::function<bool()>& done, Clock::time_point unt
 
 namespace {
 
-// The listener for an in-process instance. Lives as long as the process, like its ledger.
-class Ear : public host::Listener {
- public:
-  explicit Ear(Ledger& ledger) : ledger_(ledger) {}
-  void completed(uint64_t number, skep_status status, std::string_view reply,
-                 std::string_view error) override {
-    ledger_.completed(number, status, reply, error);
-  }
-  bool emitted(uint64_t number, std::string_view item) override {
-    ledger_.emitted(number, item);
-    return false;
-  }
-  bool cancelled(uint64_t number) override {
-    return ledger_.with([number](Ledger& book) {
-      const auto found = book.entries.find(number);
-      return found == book.entries.end() || found->second.cancelled;
-    });
-  }
-  int64_t deadline_ms(uint64_t number) override {
-    return ledger_.with([number](Ledger& book) {
-      const auto found = book.entries.find(number);
-      return found == book.entries.end() ? host::kNoDeadline : found->second.deadline_ms;
-    });
-  }
-  void logged(uint64_t number, int32_t level, std::string_view message) override {
-    ledger_.logged(number, level, message);
-  }
-  int32_t log_level() override {
-    return ledger_.with([](Ledger& book) { return book.log_level; });
-  }
-  void metric(std::string_view name, int64_t value, bool set) override {
-    ledger_.metric(name, value, set);
-  }
-
- private:
-  Ledger& ledger_;
-};
-
 class InProcess : public Engine {
  public:
   InProcess(std::unique_ptr<host::Instance> instance, Ledger& ledger,
@@ -203,7 +181,6 @@ class InProcess : public Engine {
     }
     const auto text = [](const char* word) { return std::string(word == nullptr ? "" : word); };
     loaded_.config_schema = text(descriptor.config_schema);
-    loaded_.flags = descriptor.flags;
     if (SKEP_HAS(&descriptor, skep_plugin, options_schema)) {
       loaded_.options_schema = text(descriptor.options_schema);
     }
@@ -215,14 +192,14 @@ class InProcess : public Engine {
 
   void call(const host::Operation& operation, uint64_t number, std::string_view key, int64_t,
             std::string_view request) override {
-    const bool ordered = (loaded_.flags & SKEP_PLUGIN_CONCURRENT) == 0;
+    const bool ordered = (instance_->descriptor().flags & SKEP_PLUGIN_CONCURRENT) == 0;
     pool_->run(ordered && !key.empty() ? std::string(key) : std::string(),
                [instance = instance_.get(), &operation, number, text = std::string(request)] {
                  instance->call(operation, number, text);
                });
   }
   void cancel(uint64_t number) override { instance_->cancel(number); }
-  void set_log_level(int32_t) override {}  // Ear reads it from the ledger
+  void set_log_level(int32_t) override {}  // the instance asks the ledger
   bool wait_until(const std::function<bool()>& done, Clock::time_point until) override {
     return ledger_.wait_until(done, until);
   }
@@ -259,9 +236,8 @@ Result<std::unique_ptr<Engine>> start_here(const Plugin& plugin, const LoadOptio
   const bool debug = options.debug || plugin.mode == Mode::in_process;
   SKEP_TRY_ASSIGN(host::CheckedFile file,
                   host::CheckedFile::open(plugin.path, std::nullopt, load_by(debug)));
-  auto* const ear = new Ear(ledger);  // the listener must live as long as the process
   SKEP_TRY_ASSIGN(std::unique_ptr<host::Instance> instance,
-                  host::Instance::load(std::move(file), plugin.identity, *ear, options.shape));
+                  host::Instance::load(std::move(file), plugin.identity, ledger, options.shape));
   const auto patience =
       plugin.patience_ms > 0 ? std::chrono::milliseconds(plugin.patience_ms) : kExitTimeout;
   return std::make_unique<InProcess>(std::move(instance), ledger, patience);

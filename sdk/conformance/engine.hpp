@@ -40,14 +40,17 @@ struct Entry {
 };
 
 // Records one instance's output. [any thread]
-class Ledger {
+class Ledger final : public host::Listener {
  public:
   uint64_t open(Entry entry);
   void completed(uint64_t number, skep_status status, std::string_view reply,
-                 std::string_view error);
-  void emitted(uint64_t number, std::string_view item);
-  void logged(uint64_t number, int32_t level, std::string_view message);
-  void metric(std::string_view name, int64_t value, bool set);
+                 std::string_view error) override;
+  bool emitted(uint64_t number, std::string_view item) override;
+  bool cancelled(uint64_t number) override;
+  int64_t deadline_ms(uint64_t number) override;
+  int32_t log_level() override;
+  void logged(uint64_t number, int32_t level, std::string_view message) override;
+  void metric(std::string_view name, int64_t value, bool set) override;
   // The helper has died: completes all open operations with PLUGIN_LOST.
   void lost(std::string_view how);
   // The instance was destroyed: any further output is a finding.
@@ -68,7 +71,7 @@ class Ledger {
   std::map<std::string, int64_t> metrics;
   std::vector<Observation> seen;
   std::optional<std::string> how_lost;
-  int32_t log_level = SKEP_LOG_DEBUG;
+  int32_t wanted_level = SKEP_LOG_DEBUG;
 
  private:
   void note(int rule, std::string text) { seen.push_back({rule, std::move(text)}); }
@@ -83,7 +86,6 @@ struct Loaded {
   std::vector<const host::Operation*> present;
   std::string config_schema;
   std::string options_schema;
-  uint32_t flags = 0;
   pid_t pid = 0;
 };
 

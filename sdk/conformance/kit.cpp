@@ -1,7 +1,4 @@
-// Selects and orders the cases, and summarizes their outcomes.
-//
-// Watches come last. A watch fails if any earlier case observed a violation of its rule. It then
-// appears in the report even if the filter didn't select it.
+// Selects the cases, runs them, and reports: a line as each case ends, and a JUnit file for CI.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/conformance/kit.hpp"
 
@@ -12,6 +9,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <fstream>
 #include <map>
 #include <ostream>
 #include <set>
@@ -20,14 +18,14 @@
 
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/engine.hpp"
-#include "sdk/conformance/kinds.hpp"
-#include "sdk/conformance/report.hpp"
-#include "sdk/conformance/schema.hpp"
+#include "sdk/conformance/lb/lb_kind.hpp"
+#include "sdk/conformance/network/network_kind.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 
 namespace skep::conformance {
 namespace {
 
-constexpr size_t kObservationsShown = 3;  // per watch
+constexpr size_t kObservationsShown = 3;  // per rule
 
 struct Selection {
   Plugin plugin;
@@ -68,7 +66,11 @@ Result<std::vector<const Kind*>> kinds_of(const Plugin& plugin, const std::strin
       found.push_back(kind);
     }
   }
-  return found;
+  if (!found.empty()) return found;
+  return fail(
+      ErrorKind::invalid,
+      fmt::format("the kit checks only volume, network and balancer drivers, and {} is {}",
+                  plugin.path, named.contains("runtime") ? "a runtime driver" : "none of these"));
 }
 
 Result<Selection> select(const KitOptions& options) {
@@ -85,13 +87,9 @@ Result<Selection> select(const KitOptions& options) {
     }
   }
   for (Case& one : all) {
-    // Watches are kept regardless of the filter. They stay silent unless they see a violation.
-    if (!one.run || chosen(options.filter, one.name)) selection.cases.push_back(std::move(one));
+    if (chosen(options.filter, one.name)) selection.cases.push_back(std::move(one));
   }
-  std::ranges::stable_partition(selection.cases,
-                                [](const Case& one) { return one.run != nullptr; });
-  if (std::ranges::none_of(selection.cases,
-                           [&](const Case& one) { return chosen(options.filter, one.name); })) {
+  if (selection.cases.empty()) {
     return fail(ErrorKind::not_found, fmt::format("no case matches \"{}\"", options.filter));
   }
   const auto skips = selection.plugin.facts.find("skip");
@@ -128,58 +126,113 @@ std::optional<std::string> skip_reason(const Selection& selection, const Case& o
   return std::nullopt;
 }
 
-// Copies the case's name and rules into the result. A numeric id is a platform rule; any other id
-// is a section of the contract.
-void name_rules(CaseResult& result, const Case& one) {
-  result.name = one.name;
-  for (const Rule& rule : one.rules) {
-    result.rules.emplace_back(rule.id);
-    const bool numbered = rule.id.find_first_not_of("0123456789") == std::string_view::npos;
-    result.sentence += fmt::format("{}{}{}: {}", result.sentence.empty() ? "" : "; ",
-                                   numbered ? "rule " : "", rule.id, rule.sentence);
-  }
+std::string sentence_of(const Rule& rule) {
+  const bool numbered = rule.id.find_first_not_of("0123456789") == std::string_view::npos;
+  return fmt::format("{}{}: {}", numbered ? "rule " : "", rule.id, rule.sentence);
 }
 
-// The violations of a watch's rule that earlier cases observed, without duplicates.
-CaseResult watched(const Case& one, const std::vector<std::pair<std::string, Observation>>& seen) {
-  CaseResult result;
-  std::set<std::string> told;
-  size_t count = 0;
-  for (const auto& [name, observation] : seen) {
-    const std::string id = std::to_string(observation.rule);
-    if (one.rules.front().id != id) continue;
-    ++count;
-    if (told.size() < kObservationsShown && told.insert(observation.text).second) {
-      result.text += fmt::format("{}came:      {} (during {})", result.text.empty() ? "" : "\n",
-                                 observation.text, name);
+// The violations of one rule that were seen in passing, each with the first case that saw it.
+using Violations = std::map<std::string, std::string>;
+
+CaseResult failure_of(int number, const Violations& seen) {
+  std::vector<std::string> lines;
+  for (const auto& [text, name] : seen)
+    lines.push_back(fmt::format("came:      {} (during {})", text, name));
+  if (lines.size() > kObservationsShown) {
+    lines.resize(kObservationsShown);
+    lines.push_back(fmt::format("and {} more", seen.size() - kObservationsShown));
+  }
+  return {fmt::format("generic.seen.rule-{}", number), sentence_of(rule(number)), Verdict::failed,
+          fmt::format("{}", fmt::join(lines, "\n"))};
+}
+
+int64_t ms_since(Clock::time_point begun) {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun).count();
+}
+
+std::string escaped(std::string_view text) {
+  const std::map<char, const char*> entities{
+      {'&', "&amp;"}, {'<', "&lt;"}, {'>', "&gt;"}, {'"', "&quot;"}};
+  std::string safe;
+  for (const char c : text) {
+    // XML has no other control characters, not even escaped.
+    const bool is_control = static_cast<unsigned char>(c) < 0x20 && c != '\n' && c != '\t';
+    safe += entities.contains(c) ? entities.at(c) : std::string(1, is_control ? '?' : c);
+  }
+  return safe;
+}
+
+std::string_view first_line(std::string_view text) {
+  return text.substr(0, text.find('\n'));
+}
+
+// The line of a finding that shows the actual result.
+std::string_view essence(std::string_view text) {
+  const size_t came = text.find("came: ");
+  return first_line(came == std::string_view::npos ? text : text.substr(came));
+}
+
+void write_line(std::ostream& out, const CaseResult& result) {
+  switch (result.verdict) {
+    case Verdict::passed:
+      out << fmt::format("ok    {:<44} {} ms\n", result.name, result.took_ms);
+      break;
+    case Verdict::skipped:
+      out << fmt::format("skip  {:<44} {}\n", result.name, result.text);
+      break;
+    case Verdict::failed:
+      out << fmt::format("FAIL  {:<44} {} ms\n", result.name, result.took_ms);
+      out << fmt::format("      {}\n", result.sentence);
+      std::istringstream lines(result.text);
+      for (std::string line; std::getline(lines, line);) out << "        " << line << "\n";
+      break;
+  }
+  out.flush();
+}
+
+void write_summary(std::ostream& out, const KitReport& report) {
+  const auto all = static_cast<int>(report.cases.size());
+  out << fmt::format("{} passed, {} failed, {} skipped in {:.1f} s\n",
+                     all - report.failed() - report.skipped(), report.failed(), report.skipped(),
+                     static_cast<double>(report.took_ms) / 1000);
+  out.flush();
+}
+
+Status write_junit(const std::string& path, const std::string& plugin, const KitReport& report) {
+  std::ofstream file(path);
+  const auto seconds = [](int64_t ms) {
+    return fmt::format("{:.3f}", static_cast<double>(ms) / 1000);
+  };
+  file << "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n";
+  file << fmt::format(
+      "<testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"0\" skipped=\"{}\" "
+      "time=\"{}\">\n",
+      escaped(plugin), report.cases.size(), report.failed(), report.skipped(),
+      seconds(report.took_ms));
+  for (const CaseResult& result : report.cases) {
+    file << fmt::format("<testcase classname=\"{}\" name=\"{}\" time=\"{}\">",
+                        escaped(result.name.substr(0, result.name.find('.'))), escaped(result.name),
+                        seconds(result.took_ms));
+    if (result.verdict == Verdict::failed) {
+      file << fmt::format("<failure message=\"{}\">{}\n{}</failure>", escaped(essence(result.text)),
+                          escaped(result.sentence), escaped(result.text));
+    } else if (result.verdict == Verdict::skipped) {
+      file << fmt::format("<skipped message=\"{}\"/>", escaped(result.text));
     }
+    file << "</testcase>\n";
   }
-  if (count == 0) return result;
-  result.verdict = Verdict::failed;
-  if (count > told.size()) result.text += fmt::format("\nand {} more", count - told.size());
-  return result;
-}
-
-// Violated rules that no selected watch covers.
-std::vector<CaseResult> unwatched(const std::vector<Case>& cases,
-                                  const std::vector<std::pair<std::string, Observation>>& seen) {
-  std::set<std::string> watched_rules;
-  for (const Case& one : cases) {
-    if (!one.run) watched_rules.emplace(one.rules.front().id);
-  }
-  std::vector<CaseResult> results;
-  for (const auto& [name, observation] : seen) {
-    const Rule& broken = rule(observation.rule);
-    if (!watched_rules.insert(std::string(broken.id)).second) continue;
-    const Case about{fmt::format("generic.seen.rule-{}", broken.id), "", {broken}, {}};
-    CaseResult result = watched(about, seen);
-    name_rules(result, about);
-    results.push_back(std::move(result));
-  }
-  return results;
+  file << "</testsuite>\n</testsuites>\n";
+  file.close();
+  if (!file)
+    return fail(ErrorKind::denied, fmt::format("the JUnit file {} can't be written", path));
+  return {};
 }
 
 }  // namespace
+
+std::vector<const Kind*> kinds() {
+  return {&lb_kind(), &network_kind(), &volume_kind()};
+}
 
 int KitReport::failed() const {
   return static_cast<int>(std::ranges::count(cases, Verdict::failed, &CaseResult::verdict));
@@ -190,48 +243,40 @@ int KitReport::skipped() const {
 }
 
 Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress) {
-  compile_schemas();
+  documents();  // compiled before the forks, which spares every case the work
   SKEP_TRY_ASSIGN(const Selection selection, select(options));
   SKEP_TRY_ASSIGN(const std::string root, scratch_root(options));
   const auto begun = Clock::now();
-  const auto active =
-      std::ranges::count_if(selection.cases, [](const Case& one) { return one.run != nullptr; });
-  const bool apart = selection.plugin.mode == Mode::process || active != 1;
+  const bool apart = selection.plugin.mode == Mode::process || selection.cases.size() > 1;
 
   KitReport report;
-  std::vector<std::pair<std::string, Observation>> seen;
+  std::map<int, Violations> seen;  // by rule
   const auto keep = [&](CaseResult result) {
     write_line(progress, result);
     report.cases.push_back(std::move(result));
   };
   for (const Case& one : selection.cases) {
-    CaseResult result;
+    CaseResult result{one.name, sentence_of(one.rule)};
     if (const std::optional<std::string> reason = skip_reason(selection, one)) {
       result.verdict = Verdict::skipped;
       result.text = *reason;
-    } else if (one.run) {
+    } else {
+      const auto started = Clock::now();
       const std::string scratch = root + "/" + one.name;
       progress.flush();
       Ended ended = apart ? run_in_child(selection.plugin, one, scratch)
                           : run_here(selection.plugin, one, scratch);
       result.verdict = ended.verdict;
       result.text = std::move(ended.text);
-      result.took_ms = ended.took_ms;
-      for (Observation& observation : ended.observations) {
-        seen.emplace_back(one.name, std::move(observation));
-      }
-    } else {
-      result = watched(one, seen);
-      if (result.verdict == Verdict::passed && !options.filter.empty()) continue;
+      result.took_ms = ms_since(started);
+      for (const auto& [number, text] : ended.observations) seen[number].emplace(text, one.name);
     }
-    name_rules(result, one);
     keep(std::move(result));
   }
-  for (CaseResult& more : unwatched(selection.cases, seen)) keep(std::move(more));
+  for (const auto& [number, violations] : seen) keep(failure_of(number, violations));
   std::error_code ignored;  // a directory that is still mounted stays in the scratch area
   std::filesystem::remove(root, ignored);
-  report.took_ms =
-      std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begun).count();
+  report.took_ms = ms_since(begun);
   write_summary(progress, report);
   if (!options.junit.empty()) SKEP_TRY(write_junit(options.junit, selection.plugin.path, report));
   return report;
@@ -241,12 +286,7 @@ Result<std::vector<std::string>> list_cases(const KitOptions& options) {
   SKEP_TRY_ASSIGN(const Selection selection, select(options));
   std::vector<std::string> lines;
   for (const Case& one : selection.cases) {
-    if (!one.run && !options.filter.empty()) continue;
-    std::string ids;
-    for (const Rule& rule : one.rules) {
-      ids += (ids.empty() ? "" : ", ") + std::string(rule.id);
-    }
-    lines.push_back(fmt::format("{:<44} [{}] {}", one.name, ids, one.about));
+    lines.push_back(fmt::format("{:<44} [{}] {}", one.name, one.rule.id, one.about));
   }
   return lines;
 }

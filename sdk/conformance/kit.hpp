@@ -10,8 +10,8 @@
 // started. A case that runs without a fork leaves this process in that namespace.
 //
 // A case passes, fails (with the rule, the operation, its request, and the expected and actual
-// result) or is skipped (with the reason). Some cases are watches: they pass unless another case
-// observed a violation of their rule.
+// result) or is skipped (with the reason). Some rules are checked in every call. Each of
+// those that was broken adds a failure at the end, generic.seen.rule-N.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,7 +30,7 @@ struct KitOptions {
   std::string file;  // the driver's .so; made absolute
   std::string kind;  // "volume"; empty: every kind the driver's note names
   Mode mode = Mode::process;
-  std::string filter;        // globs over case names, "volume.life.*,*.fuzz.deep"; empty: all
+  std::string filter;        // globs over case names, "volume.life.*,*.fuzz.*"; empty: all
   std::string config;        // JSON object, the driver's configuration; empty: made from its schema
   std::string profile;       // path of a JSON file with facts about the driver
                              // (docs/drivers/conformance.md); empty: none
@@ -45,8 +45,7 @@ enum class Verdict : uint8_t { passed, failed, skipped };
 
 struct CaseResult {
   std::string name;
-  std::vector<std::string> rules;  // ids of the rules tested; see rule.hpp
-  std::string sentence;            // "rule 11: an operation completes exactly once; rule .."
+  std::string sentence;  // "rule 11: an operation completes exactly once"
   Verdict verdict = Verdict::passed;
   // failed: the whole finding in several lines; skipped: the reason.
   std::string text;
@@ -71,13 +70,11 @@ inline constexpr int kExitCannotRun = 2;
 // kExitCannotRun.
 Result<KitReport> run_kit(const KitOptions& options, std::ostream& progress);
 
-// The cases that run_kit would run, one per line: name, rules, description.
+// The cases that run_kit would run, one per line: name, rule, description.
 Result<std::vector<std::string>> list_cases(const KitOptions& options);
 
 // The main function of `skep plugin test` and `skep-plugin-test`: parses the arguments, runs or
 // lists the cases, prints to the two streams, and returns the exit code.
 int kit_main(const std::vector<std::string>& words, std::ostream& out, std::ostream& err);
-// The text of --help.
-std::string kit_usage(const std::string& program);
 
 }  // namespace skep::conformance

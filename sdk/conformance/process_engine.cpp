@@ -92,11 +92,10 @@ class HelperProcess : public Engine, private host::HelperEvents {
   }
 
   void ready(const std::vector<const host::Operation*>& present, std::string_view config_schema,
-             std::string_view options_schema, uint32_t flags) override {
+             std::string_view options_schema, uint32_t) override {
     loaded_.present = present;
     loaded_.config_schema = config_schema;
     loaded_.options_schema = options_schema;
-    loaded_.flags = flags;
     ready_ = true;
   }
   void refused(Error reason) override { refusal_ = std::move(reason); }

@@ -9,6 +9,8 @@ expect_match '^1 passed, 0 failed' "$SKEP" plugin test "$driver" --in-process --
 both=(with_code "$SKEP" plugin test /no/such.so "$driver" --list --filter generic.file.loads)
 expect_match '^generic.file.loads ' "${both[@]}"
 expect_match '^exit 2$' "${both[@]}"
+expect_match '^the kit checks only volume, network and balancer drivers, and .* is a runtime driver$' \
+  with_code "$SKEP" plugin test "${driver%/*}/runtime-containerd.so"
 
 alone=$(mktemp -d)
 trap 'rm -r "$alone"' EXIT

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sdk/conformance/lb/balancer.hpp"
+#include "sdk/conformance/lb/lb_kind.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -38,7 +38,7 @@ json services(int from, int to, int backends = 2) {
 Status told(Run& run, const Outcome& outcome, int64_t generation) {
   SKEP_TRY(run.ok(outcome));
   return run.that(outcome.member("generation") == generation,
-                  fmt::format("generation {}", generation), described(outcome), outcome);
+                  fmt::format("generation {}", generation), outcome);
 }
 
 Status full_then_changes(Run& run) {
@@ -221,29 +221,19 @@ Status draining_and_weights(Run& run) {
 
 std::vector<Case> lb_apply_cases() {
   return {
-      {"lb.apply.changes",
-       "a full state and changes to it are in force",
-       {kApplyRule},
+      {"lb.apply.changes", "a full state and changes to it are in force", kApplyRule,
        full_then_changes},
-      {"lb.apply.full", "a full state replaces what was there", {kApplyRule}, full_replaces},
-      {"lb.apply.pages", "a full state may come in pages", {kPagesRule}, full_in_pages},
-      {"lb.apply.not-newer",
-       "a generation that is not newer changes nothing",
-       {kApplyRule, rule(34)},
+      {"lb.apply.full", "a full state replaces what was there", kApplyRule, full_replaces},
+      {"lb.apply.pages", "a full state may come in pages", kPagesRule, full_in_pages},
+      {"lb.apply.not-newer", "a generation that is not newer changes nothing", kApplyRule,
        not_newer_is_ignored},
-      {"lb.apply.other-base",
-       "a change to another generation is refused",
-       {kApplyRule},
+      {"lb.apply.other-base", "a change to another generation is refused", kApplyRule,
        other_base_is_refused},
-      {"lb.apply.partial",
-       "what failed is named and the rest is in force",
-       {kPartialRule},
+      {"lb.apply.partial", "what failed is named and the rest is in force", kPartialRule,
        partial_failure},
-      {"lb.apply.no-hole", "add comes before remove", {kOrderRule}, no_hole},
-      {"lb.apply.thousand", "a thousand services are applied in time", {kTimeRule}, a_thousand},
-      {"lb.apply.members",
-       "what the capabilities promise is in force",
-       {kApplyRule},
+      {"lb.apply.no-hole", "add comes before remove", kOrderRule, no_hole},
+      {"lb.apply.thousand", "a thousand services are applied in time", kTimeRule, a_thousand},
+      {"lb.apply.members", "what the capabilities promise is in force", kApplyRule,
        draining_and_weights},
   };
 }

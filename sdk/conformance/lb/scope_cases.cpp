@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 
-#include "sdk/conformance/lb/balancer.hpp"
+#include "sdk/conformance/lb/lb_kind.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -54,7 +54,7 @@ Status unknown_things(Run& run) {
   SKEP_TRY(run.ok(driver.call(lb("endpoint_detach"), {{"scope", scope}, {"endpoint", "e1"}})));
   const Outcome cut = driver.call(lb("cut"), {{"scope", scope}, {"task", "t1"}});
   SKEP_TRY(run.ok(cut));
-  SKEP_TRY(run.that(cut.member("cut") == 0, "no flow cut", described(cut), cut));
+  SKEP_TRY(run.that(cut.member("cut") == 0, "no flow cut", cut));
   SKEP_TRY(run.ok(driver.call(lb("release"), {{"scope", scope}})));
   return run.fails(balancer.dump(), {SKEP_E_NOTFOUND});
 }
@@ -64,20 +64,7 @@ Status no_drift(Run& run) {
   SKEP_TRY(run.ok(balancer.apply(0, 1, two())));
   const Outcome checked = balancer.driver().call(lb("check"), {{"scope", balancer.scope()}});
   SKEP_TRY(run.ok(checked));
-  SKEP_TRY(run.that(checked.member("drift") == json::array(), "no drift after an apply",
-                    described(checked), checked));
-  const Outcome counted = balancer.driver().call(
-      lb("connections"), {{"scope", balancer.scope()}, {"service", "service-0"}});
-  const Outcome told = balancer.driver().call(base("capabilities"), json::object());
-  SKEP_TRY(run.ok(told));
-  if (!told.reply.value("connection_count", false)) {
-    return run.that(counted.ok() || counted.status == SKEP_E_UNIMPLEMENTED,
-                    "UNIMPLEMENTED without the capability connection_count", described(counted),
-                    counted);
-  }
-  SKEP_TRY(run.ok(counted));
-  return run.that(counted.member("connections") == 0, "no connection without traffic",
-                  described(counted), counted);
+  return run.that(checked.member("drift") == json::array(), "no drift after an apply", checked);
 }
 
 // Whether or not the kernel kept the state, the driver accepts the full state and then a delta on
@@ -86,19 +73,14 @@ Status adopted(Run& run, bool kill) {
   SKEP_TRY_ASSIGN(Balancer balancer, Balancer::start(run));
   SKEP_TRY(run.ok(balancer.apply(0, 5, two())));
   Driver& driver = balancer.driver();
-  if (kill) {
-    driver.kill();
-  } else {
-    driver.drop();
-  }
+  if (kill) driver.kill();
   SKEP_TRY(driver.load());
   SKEP_TRY(run.ok(driver.configure()));
   SKEP_TRY(run.ok(driver.restore_done({balancer.scope()})));
   SKEP_TRY(driver.until_ready());
   const Outcome kept = balancer.dump();
   SKEP_TRY(run.that(kept.ok() || kept.status == SKEP_E_NOTFOUND,
-                    "the existing state, or NOTFOUND when nothing outlived the driver",
-                    described(kept), kept));
+                    "the existing state, or NOTFOUND when nothing outlived the driver", kept));
   if (kept.ok()) SKEP_TRY(balancer.check_in_force(5, two()));
   SKEP_TRY(run.ok(balancer.apply(0, 6, two())));
   SKEP_TRY(balancer.check_in_force(6, two()));
@@ -110,30 +92,18 @@ Status adopted(Run& run, bool kill) {
 }  // namespace
 
 std::vector<Case> lb_scope_cases() {
-  constexpr bool kKills = true;
   return {
-      {"lb.scope.independent",
-       "scopes do not touch each other",
-       {kScopeRule},
+      {"lb.scope.independent", "scopes do not touch each other", kScopeRule,
        scopes_are_independent},
-      {"lb.scope.release",
-       "release leaves nothing, and the scope can begin again",
-       {kReleaseRule},
+      {"lb.scope.release", "release leaves nothing, and the scope can begin again", kReleaseRule,
        release_leaves_nothing},
-      {"lb.scope.unknown",
-       "cut, detach and release succeed for unknown objects",
-       {kUnknownRule},
+      {"lb.scope.unknown", "cut, detach and release succeed for unknown objects", kUnknownRule,
        unknown_things},
-      {"lb.scope.check", "check finds no drift and no connection", {kScopeRule}, no_drift},
-      {"lb.scope.adopted",
-       "the full state is adopted after a restart",
-       {kRestartRule, rule(35)},
+      {"lb.scope.check", "check finds no drift", kScopeRule, no_drift},
+      {"lb.scope.adopted", "the full state is adopted after a restart", kRestartRule,
        [](Run& run) { return adopted(run, !kKills); }},
-      {"lb.scope.adopted-killed",
-       "the full state is adopted after a kill",
-       {kRestartRule, rule(35)},
-       [](Run& run) { return adopted(run, kKills); },
-       kKills},
+      {"lb.scope.adopted-killed", "the full state is adopted after a kill", kRestartRule,
+       [](Run& run) { return adopted(run, kKills); }, kKills},
   };
 }
 

@@ -112,14 +112,13 @@ class TrafficRun {
     SKEP_TRY(check_held_flows());
     const Outcome checked = driver_.call(lb("check"), {{"scope", bed_.scope}});
     return run_.that(checked.member("drift") == json::array(), "no drift while traffic flows",
-                     described(checked), checked);
+                     checked);
   }
 
   Status restarted() {
     SKEP_TRY(hold_flows());
     run_.when("no driver is running");
-    if (driver_.mode() == Mode::process) driver_.kill();
-    driver_.drop();
+    driver_.stop();
     SKEP_TRY(check_held_flows());
     run_.when("the next driver has not had the full state yet");
     SKEP_TRY(driver_.load());
@@ -379,10 +378,8 @@ Status run_traffic(Run& run, const TrafficPath& path, const TrafficCase& one) {
 std::vector<Case> lb_traffic_cases() {
   std::vector<Case> all;
   const auto add = [&all](const TrafficPath& path, const TrafficCase& one) {
-    all.push_back({fmt::format("lb.{}.{}", path.name, one.name),
-                   std::string(one.upheld.sentence),
-                   {one.upheld},
-                   [path, one](Run& run) { return run_traffic(run, path, one); }});
+    all.push_back({fmt::format("lb.{}.{}", path.name, one.name), std::string(one.upheld.sentence),
+                   one.upheld, [path, one](Run& run) { return run_traffic(run, path, one); }});
     all.back().limit_s = kTrafficLimitS;
   };
   for (const TrafficCase& one : kTrafficTable) add(kVipPath, one);

@@ -118,11 +118,10 @@ Status virtual_ips_refuse(Run& run, GlobalNode& near, GlobalNode&) {
 Status check_fabric(Run& run, GlobalNode& node, const std::string& id) {
   const Outcome fabric = node.driver.call(network("fabric"), {{"network", id}});
   SKEP_TRY(run.ok(fabric));
-  SKEP_TRY(run.that(fabric.text("address") == node.address, "the address " + node.address,
-                    described(fabric), fabric));
+  SKEP_TRY(run.that(fabric.text("address") == node.address, "the address " + node.address, fabric));
   return inside_netns(fabric.reply.value("netns", kNodeNetns), [&] {
     return run.that(std::ranges::count(interfaces_here(), fabric.text("device")) == 1,
-                    "a device that exists in that namespace", described(fabric), fabric);
+                    "a device that exists in that namespace", fabric);
   });
 }
 
@@ -163,8 +162,7 @@ Status beacons_answer(Run& run, GlobalNode& near, GlobalNode& far) {
   const auto gets = [&](const char* answers) -> Status {
     const Outcome outcome = probe(near, far);
     SKEP_TRY(run.ok(outcome));
-    return run.that(outcome.member("answers") == json::parse(answers), answers, described(outcome),
-                    outcome);
+    return run.that(outcome.member("answers") == json::parse(answers), answers, outcome);
   };
   run.when("the other node has no beacon");
   SKEP_TRY(gets("[]"));
@@ -220,9 +218,8 @@ Status on_two_nodes(Run& run, GlobalCase check) {
 }
 
 Case global_case(const std::string& name, Rule upheld, GlobalCase check) {
-  return {"network.global." + name, std::string(upheld.sentence), {upheld}, [check](Run& run) {
-            return on_two_nodes(run, check);
-          }};
+  return {"network.global." + name, std::string(upheld.sentence), upheld,
+          [check](Run& run) { return on_two_nodes(run, check); }};
 }
 
 }  // namespace

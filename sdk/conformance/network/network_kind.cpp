@@ -76,10 +76,6 @@ class NetworkKind : public Kind {
     return made;
   }
 
-  void clean_up(Run&, const Object& object) const override {
-    remove_netns(object.memory.at("netns"));
-  }
-
   std::vector<Step> life(Driver& driver) const override {
     const bool global = is_global(driver);
     const auto create = [global](const Object& object) {
@@ -179,12 +175,11 @@ class NetworkKind : public Kind {
 
   // A restored network is recreated if the kernel no longer has it, for example after a reboot.
   bool replayed_after_restart() const override { return true; }
-  bool separate(Run&, Driver&) const override { return false; }
 
   std::vector<Case> cases() const override {
     std::vector<Case> all;
-    for (std::vector<Case> part : {network_endpoint_cases(), network_traffic_cases(),
-                                   network_restart_cases(), network_global_cases()}) {
+    for (std::vector<Case> part :
+         {network_endpoint_cases(), network_restart_cases(), network_global_cases()}) {
       std::ranges::move(part, std::back_inserter(all));
     }
     return all;
@@ -194,9 +189,7 @@ class NetworkKind : public Kind {
 }  // namespace
 
 const host::Operation& network(std::string_view name) {
-  const host::Operation* const found = host::find_operation(SKEP_NETWORK_1, name);
-  SKEP_ASSERT(found != nullptr, "an operation of skep.network/1");
-  return *found;
+  return operation_of(SKEP_NETWORK_1, name);
 }
 
 Status network_possible(Run& run) {
@@ -235,6 +228,14 @@ Result<Net> make_network(Run& run, Driver& driver, int number, int prefix) {
   SKEP_TRY(run.ok(made));
   net.handle = made.member("handle");
   return net;
+}
+
+std::function<Status(Run&)> on_network(Status (*check)(Run&, Driver&, const Net&)) {
+  return [check](Run& run) -> Status {
+    SKEP_TRY_ASSIGN(Driver* const driver, run.started());
+    SKEP_TRY_ASSIGN(const Net net, make_network(run, *driver, 0));
+    return check(run, *driver, net);
+  };
 }
 
 json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host) {
@@ -285,25 +286,16 @@ Status take_away(Run& run, Driver& driver, const Net& net, const std::vector<End
     SKEP_TRY(run.ok(driver.call(network("endpoint_remove"), named(net, endpoint))));
   }
   SKEP_TRY(run.ok(driver.call(network("remove"), {{"network", net.id}})));
-  const std::vector<std::string> left = made_here();
-  return run.that(left.empty(), "nothing is left in the node's network",
-                  fmt::format("there is {}", fmt::join(left, ", ")));
+  return run.none(made_here(), "nothing is left in the node's network");
 }
 
 Status restart(Run& run, Driver& driver, const std::vector<Net>& nets,
                const std::vector<Endpoint>& endpoints) {
   driver.kill();
-  SKEP_TRY(driver.load());
-  SKEP_TRY(run.ok(driver.configure()));
-  std::vector<std::string> ids;
-  const auto restore = [&](const std::string& id, const json& handle) {
-    ids.push_back(id);
-    return run.ok(driver.restore({{"id", id}, {"handle", handle}}));
-  };
-  for (const Net& net : nets) SKEP_TRY(restore(net.id, net.handle));
-  for (const Endpoint& endpoint : endpoints) SKEP_TRY(restore(endpoint.id, endpoint.handle));
-  SKEP_TRY(run.ok(driver.restore_done(ids)));
-  return driver.until_ready();
+  std::vector<json> objects;
+  for (const Net& net : nets) objects.push_back({{"id", net.id}, {"handle", net.handle}});
+  for (const Endpoint& one : endpoints) objects.push_back({{"id", one.id}, {"handle", one.handle}});
+  return run.restart(driver, objects);
 }
 
 std::vector<std::string> interface_faults(const Endpoint& endpoint) {

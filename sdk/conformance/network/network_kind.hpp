@@ -23,7 +23,6 @@ const Kind& network_kind();
 
 // The cases of network.h, by part of the contract.
 std::vector<Case> network_endpoint_cases();
-std::vector<Case> network_traffic_cases();
 std::vector<Case> network_restart_cases();
 std::vector<Case> network_global_cases();
 
@@ -61,6 +60,8 @@ json with_tunnel(json create, int number);
 // Address number `host` in the subnet of a create request.
 std::string host_address(const json& create, size_t host);
 Result<Net> make_network(Run& run, Driver& driver, int number, int prefix = 24);
+// A case that begins with a started driver and its network number 0.
+std::function<Status(Run&)> on_network(Status (*check)(Run&, Driver&, const Net&));
 // The request for an endpoint; for a global driver, with the subnet's address number `host`.
 json endpoint_request(const Driver& driver, const Net& net, const std::string& name, size_t host);
 // endpoint_create; `name` is unique within the case. A global driver's endpoints get the

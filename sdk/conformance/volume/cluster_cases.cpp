@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <fmt/format.h>
 
-#include "sdk/conformance/volume/volume_use.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::conformance {
@@ -50,8 +50,7 @@ Status ends_intact(Run& run, VolumeUse& use) {
 }
 
 Status check_forgotten(Run& run, Driver& driver) {
-  const std::vector<std::string> left = run.kind().left_over(run, driver);
-  return run.that(left.empty(), "nothing of the volume on this node", left.empty() ? "" : left[0]);
+  return run.none(run.kind().left_over(run, driver), "nothing of the volume on this node");
 }
 
 Status has_what_it_announces(Run& run) {
@@ -81,8 +80,8 @@ Status controller_changes(Run& run) {
   json request = volume_create(run, use.name());
   request["cluster"] = true;
   const Outcome again = next->call(volume("create"), request);
-  SKEP_TRY(run.that(again.ok() && again.member("handle") == use.handle(), "the same handle",
-                    described(again), again));
+  SKEP_TRY(
+      run.that(again.ok() && again.member("handle") == use.handle(), "the same handle", again));
   return ends_intact(run, use);
 }
 
@@ -186,7 +185,7 @@ Status grows(Run& run) {
   const int64_t wanted = before.reply.value("capacity_bytes", int64_t{0}) + kMoreBytes;
   const Outcome grown = use.call("expand", {{"capacity_bytes", wanted}});
   SKEP_TRY(run.that(grown.ok() && grown.member("capacity_bytes") >= wanted,
-                    fmt::format("at least {} bytes", wanted), described(grown), grown));
+                    fmt::format("at least {} bytes", wanted), grown));
   for (const int64_t bytes : {wanted, wanted - kMoreBytes})
     SKEP_TRY(run.same(grown, use.call("expand", {{"capacity_bytes", bytes}})));
   run.when("it was staged again");
@@ -196,7 +195,7 @@ Status grows(Run& run) {
   const Outcome usage = use.call("usage");
   SKEP_TRY(run.that(
       !room.is_number() || usage.member("available_bytes") > room.get<int64_t>() + kMoreBytes / 2,
-      "much more room than " + room.dump(), described(usage), usage));
+      "much more room than " + room.dump(), usage));
   return ends_intact(run, use);
 }
 
@@ -214,28 +213,20 @@ Status snapshots(Run& run) {
 
 std::vector<Case> volume_cluster_cases() {
   return {
-      {"volume.cluster.capabilities",
-       "the driver has what it announces",
-       {kClusterRule},
+      {"volume.cluster.capabilities", "the driver has what it announces", kClusterRule,
        has_what_it_announces},
-      {"volume.cluster.controller",
-       "any node can take over as controller",
-       {kClusterRule},
+      {"volume.cluster.controller", "any node can take over as controller", kClusterRule,
        controller_changes},
-      {"volume.cluster.stage-unknown",
-       "a lost volume isn't recreated",
-       {kStageRule},
+      {"volume.cluster.stage-unknown", "a lost volume isn't recreated", kStageRule,
        stage_creates_nothing},
-      {"volume.cluster.unstage",
-       "a volume stays until it is unstaged",
-       {kStageRule},
+      {"volume.cluster.unstage", "a volume stays until it is unstaged", kStageRule,
        staged_until_unstage},
-      {"volume.cluster.epochs", "a late attach or detach is refused", {kAttachRule}, late_epochs},
-      {"volume.cluster.second-node", "a second node is refused", {kAttachRule}, second_node},
-      {"volume.cluster.fence", "a fenced node can't write", {kFenceRule}, fence_holds},
-      {"volume.cluster.unfence", "a fence outlasts the mappings", {kFenceRule}, unfence_waits},
-      {"volume.cluster.expand", "a volume and its file system grow", {kExpandRule}, grows},
-      {"volume.cluster.snapshot", "snapshots come and go", {kSnapshotRule}, snapshots},
+      {"volume.cluster.epochs", "a late attach or detach is refused", kAttachRule, late_epochs},
+      {"volume.cluster.second-node", "a second node is refused", kAttachRule, second_node},
+      {"volume.cluster.fence", "a fenced node can't write", kFenceRule, fence_holds},
+      {"volume.cluster.unfence", "a fence outlasts the mappings", kFenceRule, unfence_waits},
+      {"volume.cluster.expand", "a volume and its file system grow", kExpandRule, grows},
+      {"volume.cluster.snapshot", "snapshots come and go", kSnapshotRule, snapshots},
   };
 }
 

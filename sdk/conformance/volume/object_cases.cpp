@@ -1,4 +1,4 @@
-// Volumes as objects: removal, listing, validation, rejected requests, and creation on a full disk.
+// Volumes as objects: removal, listing, rejected requests, and creation on a full disk.
 // SPDX-License-Identifier: Apache-2.0
 #include <fmt/format.h>
 #include <sched.h>
@@ -13,7 +13,7 @@
 #include <iterator>
 #include <map>
 
-#include "sdk/conformance/volume/volume_use.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -55,20 +55,19 @@ Status get_and_list_agree(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
   const Outcome got = use.driver().call(volume("get"), {{"volume", use.name()}});
   SKEP_TRY(run.ok(got));
-  SKEP_TRY(
-      run.that(got.text("volume") == use.name(), "the volume's own name", described(got), got));
+  SKEP_TRY(run.that(got.text("volume") == use.name(), "the volume's own name", got));
   SKEP_TRY(run.that(got.member("handle") == use.handle(),
-                    "the handle that create gave: " + use.handle().dump(), described(got), got));
+                    "the handle that create gave: " + use.handle().dump(), got));
   const json wanted = volume_create(run, use.name()).value("options", json::object());
   SKEP_TRY(run.that(got.reply.value("options", wanted) == wanted,
-                    "the options it was made with: " + wanted.dump(), described(got), got));
+                    "the options it was made with: " + wanted.dump(), got));
   if (is_single_node(use.driver())) return {};
   const Outcome listed = use.driver().call(volume("list"), json::object());
   SKEP_TRY(run.ok(listed));
   const json volumes = listed.member("volumes");
   const auto found = std::ranges::find_if(
       volumes, [&](const json& one) { return one.value("volume", "") == use.name(); });
-  SKEP_TRY(run.that(found != volumes.end(), "the volume in the list", described(listed), listed));
+  SKEP_TRY(run.that(found != volumes.end(), "the volume in the list", listed));
   return run.that(found->at("handle") == got.member("handle"), "the same handle as get's",
                   found->dump(), listed);
 }
@@ -116,7 +115,7 @@ Status pages(Run& run) {
   }
   const Outcome whole = driver->call(volume("list"), json::object());
   SKEP_TRY(run.ok(whole));
-  return run.that(whole.text("next").empty(), "all volumes without max", described(whole), whole);
+  return run.that(whole.text("next").empty(), "all volumes without max", whole);
 }
 
 Status unknown_option_is_named(Run& run) {
@@ -127,13 +126,7 @@ Status unknown_option_is_named(Run& run) {
   SKEP_TRY(
       run.fails_naming(driver->call(volume("create"), request), {SKEP_E_INVALID}, kUnknownOption));
   SKEP_TRY(run.fails(driver->call(volume("get"), {{"volume", name}}), {SKEP_E_NOTFOUND}));
-  json asked = request;
-  asked.erase("volume");
-  SKEP_TRY(
-      run.fails_naming(driver->call(volume("validate"), asked), {SKEP_E_INVALID}, kUnknownOption));
-  const std::vector<std::string> left = run.kind().left_over(run, *driver);
-  return run.that(left.empty(), "nothing is left of a refused volume",
-                  left.empty() ? "" : left.front());
+  return run.none(run.kind().left_over(run, *driver), "nothing is left of a refused volume");
 }
 
 // The profile's "volume": {"bad_option": {"name": .., "value": ..}}.
@@ -147,16 +140,6 @@ Status bad_value_is_named(Run& run) {
   SKEP_TRY(run.fails_naming(driver->call(volume("create"), request), {SKEP_E_INVALID},
                             bad.at("name").get<std::string>()));
   return run.fails(driver->call(volume("get"), {{"volume", name}}), {SKEP_E_NOTFOUND});
-}
-
-Status validate_changes_nothing(Run& run) {
-  SKEP_TRY_ASSIGN(Driver* const driver, run.started());
-  if (is_single_node(*driver)) return run.skip(kNeverListed);
-  json request = volume_create(run, "x");
-  request.erase("volume");
-  const Outcome before = driver->call(volume("list"), json::object());
-  for (int i = 0; i < 2; ++i) SKEP_TRY(run.ok(driver->call(volume("validate"), request)));
-  return run.same(before, driver->call(volume("list"), json::object()));
 }
 
 bool holds(const std::filesystem::path& file, const std::string& word) {
@@ -185,7 +168,6 @@ Status secrets_are_kept(Run& run) {
   for (const std::string_view read : {"get", "list", "mounts", "usage"}) {
     outcomes.push_back(driver->call(volume(read), {{"volume", name}}));
   }
-  outcomes.push_back(driver->call(base("dump"), json::object()));
   for (const Outcome& outcome : outcomes) {
     const bool told = outcome.error.find(secret) != std::string::npos ||
                       outcome.reply_text.find(secret) != std::string::npos;
@@ -212,8 +194,7 @@ Status names_stay_inside(Run& run) {
   for (const std::string& name : {"../" + word, "../../" + word, "a/" + word, "/" + word,
                                   std::string(".."), std::string("."), std::string("")}) {
     const Outcome made = driver->call(volume("create"), volume_create(run, name));
-    SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_INVALID, "success or INVALID",
-                      described(made), made));
+    SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_INVALID, "success or INVALID", made));
     if (made.ok()) {
       VolumeUse use(run, *driver, volume_create(run, name), made.member("handle"));
       SKEP_TRY(run.ok(use.publish("c1", {})));
@@ -241,8 +222,7 @@ Status used_bytes_count(Run& run) {
     return outcome.reply.value("used_bytes", int64_t{0});
   };
   return run.that(used(after) - used(before) >= static_cast<int64_t>(kBytes),
-                  fmt::format("{} bytes more than before ({})", kBytes, used(before)),
-                  described(after), after);
+                  fmt::format("{} bytes more than before ({})", kBytes, used(before)), after);
 }
 
 Status detach_wants_fencing(Run& run) {
@@ -291,8 +271,7 @@ Status full_disk(Run& run) {
   run.when("the driver's disk is full");
   const std::string name = "kit-" + run.unique() + "-full";
   const Outcome made = driver.call(volume("create"), volume_create(run, name));
-  SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_EXHAUSTED, "EXHAUSTED, or success",
-                    described(made), made));
+  SKEP_TRY(run.that(made.ok() || made.status == SKEP_E_EXHAUSTED, "EXHAUSTED, or success", made));
   SKEP_TRY_ASSIGN(const int64_t count, run.kind().count(run, driver, name));
   const bool listed = count > 0;
   SKEP_TRY(run.that(
@@ -318,41 +297,23 @@ Status full_disk(Run& run) {
 
 std::vector<Case> volume_object_cases() {
   return {
-      {"volume.remove.held", "a held volume is not removed", {kRemoveRule, rule(36)}, held_is_busy},
-      {"volume.remove.unknown",
-       "removing an unknown volume succeeds, and getting it is NOTFOUND",
-       {kRemoveRule},
-       unknown_is_success},
-      {"volume.get.agrees", "get, list and create agree", {kListRule}, get_and_list_agree},
-      {"volume.list.pages",
-       "a paged listing has each volume once, even while volumes change",
-       {kListRule},
-       pages},
-      {"volume.create.unknown-option",
-       "an unknown option is refused by name, and nothing is left",
-       {kCreateRule},
-       unknown_option_is_named},
-      {"volume.create.bad-option",
-       "a bad value of an option is refused by name",
-       {kCreateRule},
+      {"volume.remove.held", "a held volume is not removed", kRemoveRule, held_is_busy},
+      {"volume.remove.unknown", "removing an unknown volume succeeds, and getting it is NOTFOUND",
+       kRemoveRule, unknown_is_success},
+      {"volume.get.agrees", "get, list and create agree", kListRule, get_and_list_agree},
+      {"volume.list.pages", "a paged listing has each volume once, even while volumes change",
+       kListRule, pages},
+      {"volume.create.unknown-option", "an unknown option is refused by name, and nothing is left",
+       kCreateRule, unknown_option_is_named},
+      {"volume.create.bad-option", "a bad value of an option is refused by name", kCreateRule,
        bad_value_is_named},
-      {"volume.create.names",
-       "no name leads out of the driver's folders",
-       {kCreateRule},
+      {"volume.create.names", "no name leads out of the driver's folders", kCreateRule,
        names_stay_inside},
-      {"volume.create.full-disk",
-       "a full disk is reported, and leaves nothing half-made",
-       {kCreateRule},
-       full_disk},
-      {"volume.validate.nothing",
-       "validate changes nothing",
-       {kCreateRule},
-       validate_changes_nothing},
-      {"volume.secrets", "secrets are not returned, logged or kept", {rule(20)}, secrets_are_kept},
-      {"volume.usage", "what is written is counted", {kUsageRule}, used_bytes_count},
-      {"volume.detach.fencing",
-       "a forced detach requires fencing",
-       {kDetachRule},
+      {"volume.create.full-disk", "a full disk is reported, and leaves nothing half-made",
+       kCreateRule, full_disk},
+      {"volume.secrets", "secrets are not returned, logged or kept", rule(20), secrets_are_kept},
+      {"volume.usage", "what is written is counted", kUsageRule, used_bytes_count},
+      {"volume.detach.fencing", "a forced detach requires fencing", kDetachRule,
        detach_wants_fencing},
   };
 }

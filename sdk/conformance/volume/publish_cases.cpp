@@ -8,7 +8,7 @@
 #include <fstream>
 
 #include "sdk/conformance/child.hpp"
-#include "sdk/conformance/volume/volume_use.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -18,10 +18,9 @@ constexpr Rule kPublishRule{
     "publish answers a folder in the host's mount namespace; a repeated call gives the same path, "
     "an unknown volume is NOTFOUND, and a holder that the sharing forbids is PRECONDITION"};
 constexpr Rule kUnpublishRule{"volume.h unpublish",
-                              "when no holder is left, what publish mounted is unmounted; an "
+                              "when no holder is left, what publish mounted is unmounted and "
+                              "leaves mounts; an "
                               "unknown holder or volume is success"};
-constexpr Rule kMountsRule{"volume.h mounts",
-                           "mounts reports what the driver has mounted at this moment"};
 
 Status same_again(Run& run) {
   SKEP_TRY_ASSIGN(VolumeUse use, VolumeUse::create(run));
@@ -167,54 +166,34 @@ Status sharing(Run& run, const std::string& word) {
 
 std::vector<Case> volume_publish_cases() {
   std::vector<Case> all{
-      {"volume.publish.same-again",
-       "a repeated publish gives the same path",
-       {kPublishRule, rule(34)},
+      {"volume.publish.same-again", "a repeated publish gives the same path", kPublishRule,
        same_again},
-      {"volume.publish.folder",
-       "the path is a folder of the host that can be written",
-       {kPublishRule},
-       a_folder_of_the_host},
-      {"volume.publish.no-handle",
-       "publish and unpublish work without the handle",
-       {kPublishRule},
+      {"volume.publish.folder", "the path is a folder of the host that can be written",
+       kPublishRule, a_folder_of_the_host},
+      {"volume.publish.no-handle", "publish and unpublish work without the handle", kPublishRule,
        handle_may_be_absent},
-      {"volume.publish.second-holder",
-       "a second holder sees the same data",
-       {kPublishRule},
+      {"volume.publish.second-holder", "a second holder sees the same data", kPublishRule,
        second_holder},
-      {"volume.publish.short-holder",
-       "a holder that comes and goes does not disturb the others",
-       {rule(36), kUnpublishRule},
-       short_second_holder},
-      {"volume.publish.hosts-count",
-       "the driver follows the host's list of holders",
-       {rule(36)},
+      {"volume.publish.short-holder", "a holder that comes and goes does not disturb the others",
+       rule(36), short_second_holder},
+      {"volume.publish.hosts-count", "the driver follows the host's list of holders", rule(36),
        holders_are_the_hosts},
       {"volume.publish.unknown",
-       "publishing an unknown volume is NOTFOUND, and unpublishing it succeeds",
-       {kPublishRule, kUnpublishRule},
+       "publishing an unknown volume is NOTFOUND, and unpublishing it succeeds", kPublishRule,
        unknown_volume},
-      {"volume.publish.read-only",
-       "readers and writers share a volume",
-       {kPublishRule},
+      {"volume.publish.read-only", "readers and writers share a volume", kPublishRule,
        read_only_and_writer},
-      {"volume.unpublish.unknown-holder",
-       "an unknown holder's unpublish takes nothing away",
-       {kUnpublishRule},
-       unknown_holder},
-      {"volume.unpublish.last",
-       "the last unpublish unmounts, and mounts reports that",
-       {kUnpublishRule, kMountsRule},
-       last_one_unmounts},
+      {"volume.unpublish.unknown-holder", "an unknown holder's unpublish takes nothing away",
+       kUnpublishRule, unknown_holder},
+      {"volume.unpublish.last", "the last unpublish unmounts, and mounts reports that",
+       kUnpublishRule, last_one_unmounts},
   };
   for (const std::string_view word : {"none", "onewriter", "readonly"}) {
     all.push_back(
         {fmt::format("volume.sharing.{}", word),
          fmt::format("sharing {} is enforced, or refused by a driver that does not support it",
                      word),
-         {kPublishRule},
-         [word](Run& run) { return sharing(run, std::string(word)); }});
+         kPublishRule, [word](Run& run) { return sharing(run, std::string(word)); }});
   }
   return all;
 }

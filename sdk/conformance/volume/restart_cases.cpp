@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "sdk/conformance/child.hpp"
-#include "sdk/conformance/volume/volume_use.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 
 namespace skep::conformance {
 namespace {
@@ -85,28 +85,16 @@ Status restored_without_holders(Run& run) {
 }  // namespace
 
 std::vector<Case> volume_restart_cases() {
-  constexpr bool kKills = true;
   return {
-      {"volume.restart.data",
-       "data and mounts survive an orderly restart",
-       {kOutlives, rule(35)},
+      {"volume.restart.data", "data and mounts survive an orderly restart", kOutlives,
        [](Run& run) { return data_outlives(run, !kKills); }},
-      {"volume.restart.data-killed",
-       "data and mounts outlive a kill",
-       {kOutlives, rule(35)},
-       [](Run& run) { return data_outlives(run, kKills); },
-       kKills},
-      {"volume.restart.data-kept",
-       "data stays until the volume is removed, and not longer",
-       {kOutlives},
-       data_stays_until_removed},
-      {"volume.restart.holders",
-       "holders named by restore still hold the volume",
-       {rule(36)},
+      {"volume.restart.data-killed", "data and mounts outlive a kill", kOutlives,
+       [](Run& run) { return data_outlives(run, kKills); }, kKills},
+      {"volume.restart.data-kept", "data stays until the volume is removed, and not longer",
+       kOutlives, data_stays_until_removed},
+      {"volume.restart.holders", "holders named by restore still hold the volume", rule(36),
        restored_holders},
-      {"volume.restart.no-holders",
-       "a volume restored without holders is free",
-       {rule(36)},
+      {"volume.restart.no-holders", "a volume restored without holders is free", rule(36),
        restored_without_holders},
   };
 }

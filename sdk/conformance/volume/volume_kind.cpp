@@ -47,7 +47,6 @@ std::vector<std::string> on_disk(const std::string& folder, const std::string& o
 class VolumeKind : public Kind {
  public:
   std::string_view name() const override { return "volume"; }
-  Status prepare(Run&) const override { return {}; }
 
   Result<Object> object(Run& run, int number) const override {
     Object made;
@@ -98,7 +97,6 @@ class VolumeKind : public Kind {
         {Place::up, &volume("publish"), held, {}},
         {Place::read, &volume("get"), only, {}},
         {Place::read, &volume("list"), nothing, {}},
-        {Place::read, &volume("validate"), nothing, {}},
         {Place::read, &volume("usage"), only, {"available_bytes", "used_bytes"}},
         {Place::read, &volume("mounts"), nothing, {}},
         {Place::down, &volume("unpublish"), held, {}},
@@ -114,11 +112,12 @@ class VolumeKind : public Kind {
     return steps;
   }
 
-  json restore_request(const Object& object, const std::vector<std::string>& done) const override {
+  std::vector<json> restore_requests(const Object& object,
+                                     const std::vector<std::string>& done) const override {
     const bool held = std::ranges::find(done, "publish") != done.end();
-    return {{"id", object.id},
-            {"handle", object.handle},
-            {"holders", held ? json::array({object.id + "-holder"}) : json::array()}};
+    return {json{{"id", object.id},
+                 {"handle", object.handle},
+                 {"holders", held ? json::array({object.id + "-holder"}) : json::array()}}};
   }
 
   json altered(const Object& object) const override {
@@ -150,8 +149,6 @@ class VolumeKind : public Kind {
     SKEP_TRY(run.ok(got));
     return 1;
   }
-
-  bool separate(Run&, Driver& driver) const override { return !is_single_node(driver); }
 
   std::vector<std::string> left_over(Run& run, Driver& driver) const override {
     std::vector<std::string> found;
@@ -214,9 +211,7 @@ class VolumeKind : public Kind {
 }  // namespace
 
 const host::Operation& volume(std::string_view name) {
-  const host::Operation* const found = host::find_operation(SKEP_VOLUME_1, name);
-  SKEP_ASSERT(found != nullptr, "an operation of skep.volume/1");
-  return *found;
+  return operation_of(SKEP_VOLUME_1, name);
 }
 
 json volume_create(const Run& run, const std::string& name) {

@@ -1,4 +1,4 @@
-// Volumes as the generic cases see them.
+// Volumes as the generic cases see them, and what the volume.h cases share.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -24,5 +24,67 @@ json cluster_capabilities(Driver& driver);
 bool is_single_node(Driver& driver);
 // The name of the driver's node in attach and fence.
 std::string node_name(Driver& driver);
+
+// Drives one volume for a case, with shorthands for what holders do.
+//
+// As a host does, it attaches and stages a cluster volume before a publish, and undoes that before
+// it removes the volume or looks for mounts that are left.
+class VolumeUse {
+ public:
+  // Starts a driver and creates a volume.
+  static Result<VolumeUse> create(Run& run, const std::string& suffix = "0");
+  // The same for a cluster volume. Skips the case unless the driver has those, and `operation`.
+  static Result<VolumeUse> create_in_cluster(Run& run, std::string_view operation);
+  // For a volume that `request` has created.
+  VolumeUse(Run& run, Driver& driver, const json& request, json handle)
+      : run_(&run),
+        driver_(&driver),
+        name_(request.at("volume")),
+        handle_(std::move(handle)),
+        cluster_(request.contains("cluster") || is_single_node(driver)) {}
+
+  Driver& driver() { return *driver_; }
+  const std::string& name() const { return name_; }
+  const json& handle() const { return handle_; }
+
+  // Calls an operation with the volume's name and handle, and the members of `more`.
+  Outcome call(std::string_view operation, const json& more = json::object());
+  // The members that name this node, with a new epoch.
+  json next_epoch();
+  // Attaches a cluster volume if needed, and stages it. Returns the call that failed, if any.
+  std::optional<Outcome> bring();
+  // Unstages and detaches it, likewise.
+  std::optional<Outcome> release();
+
+  Outcome publish(const std::string& holder, const std::vector<std::string>& others,
+                  const json& more = json::object());
+  Outcome unpublish(const std::string& holder, const std::vector<std::string>& remaining);
+  Outcome remove();
+
+  // Stops the driver (kills it if `kill`), restarts it on the same directories, and restores the
+  // volume with these holders.
+  Status restart(bool kill, const std::vector<std::string>& holders);
+
+  // Checks that publish succeeded and that its path is an existing directory.
+  Status check_folder(const Outcome& published);
+  Status write(const std::string& path, const std::string& text);
+  Status check_data(const std::string& path, const std::string& text);
+  // Nothing is mounted below the driver's folders.
+  Status check_unmounted();
+  // Checks whether the mounts operation lists the volume at this path.
+  Status check_reported_mounted(const std::string& path, bool mounted);
+
+ private:
+  static Result<VolumeUse> create_with(Run& run, const std::string& suffix, bool cluster);
+
+  Run* run_;
+  Driver* driver_;
+  std::string name_;
+  json handle_;
+  bool cluster_;
+  bool held_ = false;
+  int64_t epoch_ = 0;
+  json attachment_;  // the reply of attach; null while it is detached
+};
 
 }  // namespace skep::conformance

@@ -1,6 +1,6 @@
 // Implements a holder's actions with driver calls and files.
 // SPDX-License-Identifier: Apache-2.0
-#include "sdk/conformance/volume/volume_use.hpp"
+#include "sdk/conformance/volume/volume_kind.hpp"
 
 #include <fmt/format.h>
 
@@ -97,16 +97,8 @@ Status VolumeUse::restart(bool kill, const std::vector<std::string>& holders) {
   // A node restores only the cluster volumes that it has staged.
   if (const std::optional<Outcome> failed = bring()) return run_->ok(*failed);
   held_ = !holders.empty();
-  if (kill) {
-    driver_->kill();
-  } else {
-    driver_->drop();
-  }
-  SKEP_TRY(driver_->load());
-  SKEP_TRY(run_->ok(driver_->configure()));
-  SKEP_TRY(run_->ok(driver_->restore({{"id", name_}, {"handle", handle_}, {"holders", holders}})));
-  SKEP_TRY(run_->ok(driver_->restore_done({name_})));
-  return driver_->until_ready();
+  if (kill) driver_->kill();
+  return run_->restart(*driver_, {json{{"id", name_}, {"handle", handle_}, {"holders", holders}}});
 }
 
 Status VolumeUse::check_folder(const Outcome& published) {
@@ -114,7 +106,7 @@ Status VolumeUse::check_folder(const Outcome& published) {
   const std::string path = published.text("path");
   std::error_code error;
   return run_->that(path.starts_with('/') && std::filesystem::is_directory(path, error),
-                    "an absolute path of a folder that is there", described(published), published);
+                    "an absolute path of a folder that is there", published);
 }
 
 Status VolumeUse::write(const std::string& path, const std::string& text) {
@@ -136,8 +128,7 @@ Status VolumeUse::check_data(const std::string& path, const std::string& text) {
 Status VolumeUse::check_unmounted() {
   if (const std::optional<Outcome> failed = release()) return run_->ok(*failed);
   SKEP_TRY_ASSIGN(const std::vector<std::string> mounts, mounts_below(driver_->folder()));
-  return run_->that(mounts.empty(), "nothing mounted once no holder is left",
-                    mounts.empty() ? "" : mounts.front() + " is");
+  return run_->none(mounts, "nothing mounted once no holder is left");
 }
 
 Status VolumeUse::check_reported_mounted(const std::string& path, bool mounted) {

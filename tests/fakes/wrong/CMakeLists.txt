@@ -11,12 +11,11 @@ add_library(wrong_volumes OBJECT volumes.cpp volumes_kept.cpp)
 add_library(wrong_disks OBJECT disks.cpp)
 add_library(wrong_balancer OBJECT balancer.cpp)
 add_library(wrong_networks OBJECT networks.cpp)
-add_library(wrong_containers OBJECT containers.cpp container_watch.cpp execs.cpp images.cpp keeper.cpp)
 add_library(wrong_ebpf OBJECT ebpf.cpp)
 add_library(wrong_vxlan OBJECT vxlan.cpp)
 target_compile_definitions(wrong_ebpf PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:lb-ebpf>")
 target_compile_definitions(wrong_vxlan PRIVATE SKEP_WRONG_SHIPPED="$<TARGET_FILE:net-vxlan>")
-foreach(body entry volumes disks balancer networks containers ebpf vxlan)
+foreach(body entry volumes disks balancer networks ebpf vxlan)
   target_include_directories(wrong_${body} PRIVATE ${CMAKE_SOURCE_DIR})
   target_link_libraries(wrong_${body} PRIVATE skep::sdk nlohmann_json::nlohmann_json)
   target_compile_options(wrong_${body} PRIVATE -Oz -Wall -Wextra -Wpedantic -Werror -fvisibility=hidden)
@@ -43,10 +42,6 @@ function(wrong_driver body mistake)
   set(interfaces_networks skep.network/1)
   set(interfaces_ebpf skep.lb/1)
   set(interfaces_vxlan skep.network/1)
-  set(interfaces_containers "skep.runtime/1 skep.runtime.exec/1 skep.runtime.images/1")
-  if(mistake STREQUAL "attach-and-files-do-nothing")
-    string(APPEND interfaces_containers " skep.runtime.attach/1 skep.runtime.files/1")
-  endif()
   set(interfaces "skep.base/1 ${interfaces_${body}}")
   target_compile_definitions(${name} PRIVATE SKEP_WRONG="${mistake}" SKEP_WRONG_ID="wrong-${body}"
     SKEP_WRONG_INTERFACES="${interfaces}" ${ARG_DEFINE})
@@ -55,37 +50,33 @@ function(wrong_driver body mistake)
 endfunction()
 
 wrong_driver(volumes second-symbol OPEN DEFINE SKEP_WRONG_SECOND_SYMBOL)
-wrong_driver(volumes unique-symbol OPEN DEFINE SKEP_WRONG_UNIQUE_SYMBOL)
 wrong_driver(volumes text-relocation DEFINE SKEP_WRONG_TEXT_RELOCATION LINK -Wl,-z,notext)
 foreach(mistake
     nothing
-    # the file, loading, instances
-    another-id-in-the-note thread-at-load signal-at-load environment-at-load file-at-load umask-at-load
-    folder-at-load locale-at-load file-per-instance memory-per-instance file-per-configure
+    # the file
+    another-id-in-the-note
     # tables and configuration
-    lacks-a-function needs-its-own-host needs-a-newer-host-than-it-says schema-is-no-schema
-    takes-any-configuration refuses-a-good-configuration takes-an-incomplete-configuration
-    too-much-is-not-named reconfigure-takes-anything
+    lacks-a-function needs-its-own-host schema-is-no-schema
+    takes-any-configuration takes-an-incomplete-configuration
     # base operations
-    slow-probe probe-changes-its-mind probe-crashes-unconfigured exceptions-cross throws-in-one-operation
-    works-while-drained bad-metric-name dependency-is-not-named capabilities-change unknown-scope
+    slow-probe probe-changes-its-mind throws-in-one-operation
+    bad-metric-name dependency-is-not-named capabilities-change unknown-scope
     does-not-start-after-shutdown logs-for-an-operation-that-never-was
     # requests and errors
     crashes-on-bad-utf8 crashes-on-deep-requests crashes-on-large-requests hangs-on-empty-requests
     error-without-the-member error-without-a-sentence refuses-unknown-members takes-long-ids
     # completion and replies
-    forgets-to-complete completes-twice completes-late completes-in-its-end reply-of-another-shape another-reply-each-time
-    differs-in-process
+    forgets-to-complete completes-twice completes-in-its-end reply-of-another-shape another-reply-each-time
     # object lifecycle
     create-is-not-idempotent takes-other-arguments remove-of-unknown-fails loses-objects-when-many-come
-    objects-in-a-static host-in-a-static reads-fail-during-changes cancel-is-a-failure
+    cancel-is-a-failure
     # restarts
     remembers-nothing half-made-after-a-crash deletes-before-restore-done deletes-what-was-named
     restore-makes forgets-restored-holders remembers-holders-itself mounts-again
     refuses-what-was-forgotten saves-only-in-good-order writes-at-the-next-call
     # volumes
     removes-what-is-held busy-without-a-name data-outlives-remove lists-twice
-    pages-by-position ignores-max validate-makes publish-makes publish-wants-a-handle one-holder-alone
+    pages-by-position ignores-max publish-makes publish-wants-a-handle one-holder-alone
     path-is-not-there counts-holders-itself unmounts-under-the-others never-unmounts mounts-tells-nothing
     usage-is-made-up takes-unknown-options leaves-half-made names-lead-out full-disk-is-internal
     logs-secrets keeps-secrets publish-stacks-mounts reader-makes-it-read-only unknown-holder-fails
@@ -123,33 +114,4 @@ foreach(mistake
 endforeach()
 foreach(mistake never-removes invents-a-fabric reaches-nobody has-one-key adopts-nothing)
   wrong_driver(vxlan ${mistake})
-endforeach()
-foreach(mistake
-    nothing
-    # streams and waits
-    fingerprint-tells-nothing-at-first streams-ignore-cancel emits-after-the-end events-begin-without-a-gap
-    start-event-after-the-exit no-event-of-a-delete seq-stands-still exit-event-without-the-code
-    wait-holds-its-thread waits-ignore-cancel an-end-before-the-wait-is-lost
-    # any call
-    null-is-a-value one-call-at-a-time a-cancelled-call-is-an-internal-error what-is-unknown-is-invalid
-    # containers
-    takes-any-image takes-other-arguments create-is-not-idempotent create-runs-it starts-again-after-the-end
-    stop-ignores-the-grace stop-sends-its-own-signal removes-what-runs remove-leaves-its-processes
-    stats-of-absent-ones-fail stop-of-an-ended-one-fails a-stop-keeps-signals-out
-    a-signal-to-an-ended-one-is-done out-of-memory-is-a-plain-end release-and-pause-do-nothing
-    # exec processes
-    attach-and-files-do-nothing exec-killed-by-a-signal-tells-its-number exec-errors-go-with-the-output
-    exec-of-a-missing-program-is-invalid executes-in-what-has-ended exec-create-is-not-idempotent
-    exec-starts-a-second-after-a-crash exec-create-is-finished-by-the-next-call
-    # images
-    pull-tells-another-image pull-of-a-missing-image-is-internal removes-an-image-in-use
-    lists-images-without-their-size pull-stumbles-over-what-a-crash-left
-    image-remove-is-finished-by-the-next-call resolve-pulls-the-image
-    # restarts
-    restore-of-an-unknown-one-is-done what-the-host-forgot-cannot-be-made-again nobody-reads-the-output
-    create-is-finished-by-the-next-call remove-is-finished-by-the-next-call
-    knows-the-ends-of-its-own-children-alone
-    restore-restarts starts-a-second-after-a-crash list-forgets-what-the-host-forgot
-    restore-done-deletes-what-was-named)
-  wrong_driver(containers ${mistake})
 endforeach()

@@ -1,4 +1,4 @@
-// The only file that is compiled for each fake. It is C, because there are some two hundred of them.
+// The only file that is compiled for each fake. It is C, because there are over a hundred of them.
 //
 // SKEP_WRONG names the mistake. SKEP_WRONG_ID and SKEP_WRONG_INTERFACES fill the ELF note.
 // SPDX-License-Identifier: Apache-2.0
@@ -13,14 +13,6 @@ SKEP_DECLARE_NOTE(SKEP_WRONG_ID, "1.0", SKEP_WRONG_INTERFACES);
 __attribute__((visibility("default"))) int wrong_driver_second_symbol(void) {
   return 2;
 }
-#endif
-
-#ifdef SKEP_WRONG_UNIQUE_SYMBOL
-// g++ emits this for an inline variable with default visibility. clang never does, hence the
-// assembly.
-__asm__(
-    ".data\n.globl wrong_driver_unique\n.type wrong_driver_unique, @gnu_unique_object\n"
-    ".size wrong_driver_unique, 4\nwrong_driver_unique:\n.long 0\n.text\n");
 #endif
 
 #ifdef SKEP_WRONG_TEXT_RELOCATION

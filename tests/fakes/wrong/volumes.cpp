@@ -2,8 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/fakes/wrong/volumes.hpp"
 
-#include <fcntl.h>
-#include <pthread.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -27,15 +25,6 @@ void pause_ms(int milliseconds) {
        std::chrono::steady_clock::now() < until;) {
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
-}
-
-void wait_for(const std::atomic<bool>& seen) {
-  for (int i = 0; i < 4'000 && !seen; ++i) pause_ms(1);
-}
-
-Shared& shared() {
-  static Shared one;
-  return one;
 }
 
 skep_status Volumes::end(skep_op* op, const json& reply) {
@@ -136,18 +125,12 @@ void Volumes::take_config(const json& request, bool checked) {
   if (!config.contains("color") && !wrong("takes-an-incomplete-configuration")) {
     throw Failure{SKEP_E_INVALID, "config: color is missing"};
   }
-  if (wrong("refuses-a-good-configuration")) {
-    throw Failure{SKEP_E_INVALID, "config: color can't be " + config["color"].dump()};
-  }
-  if (wrong("too-much-is-not-named") && config.contains("kit_unknown_member")) {
-    throw Failure{SKEP_E_INVALID, "config has a member too much"};
-  }
   const json store = config.value("store", json(""));
   store_ = store.is_string() ? store.get<std::string>() : "";
 }
 
 json Volumes::reconfigure(const json& request) {
-  take_config(request, !wrong("reconfigure-takes-anything"));
+  take_config(request, /*checked=*/true);
   return json::object();
 }
 
@@ -163,9 +146,6 @@ json Volumes::configure(const json& request) {
   if (wrong("needs-its-own-host") && host_->struct_size != sizeof *host_) {
     throw Failure{SKEP_E_PRECONDITION, "the host is not the one this was built with"};
   }
-  if (wrong("needs-a-newer-host-than-it-says") && host_->abi_minor == 0) {
-    throw Failure{SKEP_E_PRECONDITION, "the host is older than 1.1"};
-  }
   take_config(request, !wrong("takes-any-configuration"));
   if (wrong("does-not-start-after-shutdown") &&
       fs::exists(text_of(request, "run_dir") + "/stopped")) {
@@ -174,7 +154,6 @@ json Volumes::configure(const json& request) {
   run_dir_ = text_of(request, "run_dir");
   data_dir_ = text_of(request, "data_dir");
   mounts_ = geteuid() == 0;
-  if (wrong("file-per-configure")) static_cast<void>(open("/dev/null", O_RDONLY | O_CLOEXEC));
   if (wrong("bad-metric-name")) {
     const auto* const metric =
         static_cast<const skep_host_metric_1*>(host_->get_extension(host_, SKEP_HOST_METRIC_1));
@@ -220,7 +199,6 @@ json Volumes::shutdown(const json&) {
 }
 
 json Volumes::probe(const json&) {
-  if (wrong("probe-crashes-unconfigured") && run_dir_.empty()) abort();
   if (wrong("slow-probe") && ++probes_ > 5) pause_ms(2'200);
   if (wrong("probe-changes-its-mind") && ++probes_ > 9) {
     return {{"state", "broken"}, {"reason", "just so"}};
@@ -273,33 +251,11 @@ skep_status never(void*, skep_op*, skep_str) {
   return SKEP_PENDING;
 }
 
-struct Late {
-  const skep_host* host;
-  skep_op* op;
-};
-
 template <json (Volumes::*method)(const json&)>
 skep_status twice(void* self, skep_op* op, skep_str request) {
-  const skep_host* const host = shared().host;
+  const skep_host* const host = static_cast<Volumes*>(self)->host();
   const skep_status status = Volumes::call<method>(self, op, request);
   host->complete(host, op, SKEP_OK, view("{\"used_bytes\":1}"), view(""));
-  return status;
-}
-
-// Completes a second time, from a thread, when the instance may be gone.
-template <json (Volumes::*method)(const json&)>
-skep_status late(void* self, skep_op* op, skep_str request) {
-  auto* const work = new Late{shared().host, op};
-  const skep_status status = Volumes::call<method>(self, op, request);
-  pthread_t thread;
-  const auto body = [](void* argument) -> void* {
-    const Late work = *static_cast<Late*>(argument);
-    delete static_cast<Late*>(argument);
-    pause_ms(60);
-    work.host->complete(work.host, work.op, SKEP_OK, view("{\"used_bytes\":1}"), view(""));
-    return nullptr;
-  };
-  if (pthread_create(&thread, nullptr, body, work) == 0) pthread_detach(thread);
   return status;
 }
 
@@ -325,7 +281,6 @@ skep_call usage_function() {
   if (wrong("completes-in-its-end")) return remembered<&Me::usage>;
   if (wrong("forgets-to-complete")) return never;
   if (wrong("completes-twice")) return twice<&Me::usage>;
-  if (wrong("completes-late")) return late<&Me::usage>;
   if (wrong("throws-in-one-operation")) return throws;
   return Volumes::call<&Me::usage>;
 }

@@ -7,7 +7,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <exception>
 #include <filesystem>
@@ -38,18 +37,9 @@ inline skep_str view(std::string_view text) {
 
 // Widens the window in which a mistake is visible. Nothing waits for it.
 void pause_ms(int milliseconds);
-// Waits up to a few seconds for `seen`. For mistakes that need a concurrent call.
-void wait_for(const std::atomic<bool>& seen);
 
 // The number of mounts at `path`.
 int mounts_at(const std::string& path);
-
-// State that some mistakes share between instances.
-struct Shared {
-  std::map<std::string, json> volumes;
-  const skep_host* host = nullptr;
-};
-Shared& shared();
 
 class Volumes {
  public:
@@ -58,7 +48,6 @@ class Volumes {
     instance_.self = this;
     instance_.get_interface = &get_interface;
     instance_.destroy = [](void* self) { delete static_cast<Volumes*>(self); };
-    shared().host = host;
   }
   ~Volumes();
   Volumes(const Volumes&) = delete;
@@ -90,7 +79,7 @@ class Volumes {
   json attach(const json&) { return json::object(); }
   json detach(const json& request);
 
-  const skep_host* host() const { return wrong("host-in-a-static") ? shared().host : host_; }
+  const skep_host* host() const { return host_; }
   skep_status fail(skep_op* op, const Failure& failure);
   // For the mistake of completing an operation twice.
   void remember(skep_op* op) { last_ = op; }
@@ -99,10 +88,6 @@ class Volumes {
   static skep_status call(void* self, skep_op* op, skep_str text) {
     auto& driver = *static_cast<Volumes*>(self);
     if (driver.misbehaves_on_request(op, text)) return SKEP_PENDING;
-    if (wrong("exceptions-cross")) {
-      const json request = json::parse(text.ptr, text.ptr + text.len);
-      return driver.end(op, (driver.*method)(request));
-    }
     const json request = json::parse(text.ptr, text.ptr + text.len, nullptr, false);
     if (!request.is_object()) {
       return driver.fail(op, {SKEP_E_INVALID, "the request is no JSON object"});
@@ -181,8 +166,6 @@ class Volumes {
   // State used only by mistakes.
   std::set<std::string> published_here_;
   std::set<std::string> waiting_;
-  std::atomic<bool> changing_ = false;
-  std::atomic<bool> met_ = false;
   skep_op* last_ = nullptr;
 };
 

@@ -87,20 +87,9 @@ json Volumes::create(const json& request) {
   check_in_service();
   const std::string name = name_of(request);
   if (wrong("logs-secrets")) log("create " + request.dump());
-  if (wrong("objects-in-a-static")) volumes_.clear();
-  if (wrong("objects-in-a-static")) {
-    for (const auto& [other, args] : shared().volumes) volumes_[other] = {other, args, {}};
-  }
   const std::string sharing = request.value("sharing", "all");
   if (sharing != "all" && sharing != "readonly" && sharing != "onewriter" && sharing != "none") {
     throw Failure{SKEP_E_UNIMPLEMENTED, "there is no sharing " + sharing};
-  }
-  if (wrong("reads-fail-during-changes") && !volumes_.empty()) {
-    changing_ = true;
-    mutex_.unlock();
-    wait_for(met_);
-    mutex_.lock();
-    changing_ = false;
   }
   const json args = args_of(request);
   if (const auto there = volumes_.find(name); there != volumes_.end()) {
@@ -123,12 +112,7 @@ json Volumes::create(const json& request) {
   } else {
     make(name, args, request);
   }
-  if (wrong("objects-in-a-static")) shared().volumes[name] = args;
   json reply{{"handle", {{"v", 1}}}};
-  if (wrong("differs-in-process") &&
-      fs::read_symlink("/proc/self/exe").filename() == "skep-plugin-host") {
-    reply["capacity_bytes"] = 1;
-  }
   if (wrong("another-reply-each-time")) {
     reply["handle"]["v"] = std::chrono::steady_clock::now().time_since_epoch().count();
   }
@@ -138,7 +122,6 @@ json Volumes::create(const json& request) {
 void Volumes::take(const std::string& name) {
   unmount(name);
   volumes_.erase(name);
-  shared().volumes.erase(name);
   const std::string going = data_dir_ + "/.gone-" + name;
   std::error_code absent;  // it may be missing after a crash
   fs::rename(folder(name), going, absent);
@@ -163,10 +146,6 @@ json Volumes::remove(const json& request) {
 }
 
 json Volumes::get(const json& request) {
-  if (changing_) {
-    met_ = true;
-    throw Failure{SKEP_E_UNAVAILABLE, "volumes are being changed"};
-  }
   return told(find(name_of(request)));
 }
 

@@ -17,8 +17,7 @@ import tempfile
 SKIPPED = 77
 PROFILES = {
     "net-bridge": {"config": {"subnet": "172.31.7.0/24", "bridge": "skepkit0", "mtu": 1400}},
-    "net-vxlan": {"skip": {
-        "network.modes.two-instances": "an overlay is mounted in one instance's run_dir, so another can't adopt it"}},
+    "net-vxlan": {},
 }
 LOOKS = {
     "links": "ip -o link show",

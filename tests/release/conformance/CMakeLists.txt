@@ -10,7 +10,7 @@ foreach(name kit wrong_drivers)
   skep_warnings(conformance_${name}_test)
 endforeach()
 add_test(NAME release.conformance.kit COMMAND conformance_kit_test)
-foreach(part right right-net right-run loading base requests completion life restart volume create lb network
-    network-restart traffic streams runtime runtime-calls exec runtime-restart runtime-crash rows)
+foreach(part right right-net loading base requests completion life restart volume create lb network
+    network-restart traffic rows)
   add_test(NAME release.conformance.${part} COMMAND conformance_wrong_drivers_test "[${part}]")
 endforeach()

@@ -46,29 +46,6 @@ std::string fake(const std::string& name) {
 
 using Folder = skep::testing::TemporaryFolder;
 
-// Records its cases' leftovers in a file. Its cleanup fails for a marked folder.
-class LeavingKind : public Kind {
- public:
-  explicit LeavingKind(std::string notes) : notes_(std::move(notes)) {}
-  std::string_view name() const override { return "leaving"; }
-  skep::Status prepare(Run&) const override { return {}; }
-  skep::Result<Object> object(Run&, int) const override { return Object(); }
-  std::vector<Step> life(Driver&) const override { return {}; }
-  json altered(const Object&) const override { return nullptr; }
-  skep::Result<std::vector<std::string>> existing(Run&, Driver&) const override {
-    return std::vector<std::string>();
-  }
-  std::vector<Case> cases() const override { return {}; }
-  skep::Status remove_leftovers(Run& run) const override {
-    std::ofstream(notes_, std::ios::app) << run.scratch() << "\n";
-    const bool stuck = std::filesystem::exists(run.scratch() + "/stuck");
-    return run.that(!stuck, "it can be taken away", "it is stuck");
-  }
-
- private:
-  std::string notes_;
-};
-
 std::string text_of(const std::string& path) {
   std::ifstream file(path);
   return {std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
@@ -81,7 +58,6 @@ TEST_CASE("a failing case prints its rule, the call, and the expected and actual
   CHECK(ran.code == 1);
   CHECK(ran.out.find("FAIL  volume.remove.held") != std::string::npos);
   CHECK(ran.out.find("volume.h remove: a held volume is BUSY") != std::string::npos);
-  CHECK(ran.out.find("rule 36: the host counts holders") != std::string::npos);
   CHECK(ran.out.find("operation: remove of skep.volume/1") != std::string::npos);
   CHECK(ran.out.find("request:   {") != std::string::npos);
   CHECK(ran.out.find("expected:  the error BUSY") != std::string::npos);
@@ -89,10 +65,10 @@ TEST_CASE("a failing case prints its rule, the call, and the expected and actual
   CHECK(ran.out.find("0 passed, 1 failed, 0 skipped") != std::string::npos);
 }
 
-TEST_CASE("a watch excluded by the filter still reports what it saw") {
+TEST_CASE("a rule that is broken in passing is reported, whatever the filter") {
   const Ran ran = run({fake("volumes-completes-twice"), "--filter", "volume.usage"});
   CHECK(ran.code == 1);
-  CHECK(ran.out.find("FAIL  generic.watch.completion") != std::string::npos);
+  CHECK(ran.out.find("FAIL  generic.seen.rule-11") != std::string::npos);
   CHECK(ran.out.find("(during volume.usage)") != std::string::npos);
 }
 
@@ -100,7 +76,7 @@ TEST_CASE("a crash in-process costs one case, and names the operation") {
   const Ran ran =
       run({fake("volumes-crashes-on-large-requests"), "--in-process", "--filter", "volume.[fl]*"});
   CHECK(ran.code == 1);
-  CHECK(ran.out.find("FAIL  volume.fuzz.large") != std::string::npos);
+  CHECK(ran.out.find("FAIL  volume.fuzz.requests") != std::string::npos);
   CHECK(ran.out.find("killed by signal 6") != std::string::npos);
   CHECK(ran.out.find("ok    volume.list.pages") != std::string::npos);
 }
@@ -154,7 +130,7 @@ TEST_CASE("--list prints the cases with their rules and runs nothing") {
   const Ran ran = run({fake("volumes-nothing"), "--list"});
   CHECK(ran.code == 0);
   CHECK(ran.out.find("volume.crash.during") != std::string::npos);
-  CHECK(ran.out.find("[35, 34] killed during each step") != std::string::npos);
+  CHECK(ran.out.find("[35] killed during each step") != std::string::npos);
   CHECK(ran.out.find("lb.apply") == std::string::npos);
   const Ran one = run({fake("volumes-nothing"), "--list", "--filter", "volume.usage"});
   CHECK(std::ranges::count(one.out, '\n') == 1);
@@ -164,7 +140,7 @@ TEST_CASE("a profile's configuration, options and skips are used") {
   const Folder folder;
   const std::string path = folder.path() + "/profile.json";
   std::ofstream(path) << R"({"config": {"color": 5}, "skip": {"volume.u*": "not today"}})";
-  const Ran wrong = run({fake("volumes-nothing"), "--profile", path, "--filter", "*.good"});
+  const Ran wrong = run({fake("volumes-nothing"), "--profile", path, "--filter", "*.cheap"});
   CHECK(wrong.code == 1);
   CHECK(wrong.out.find("INVALID: config: color is no text") != std::string::npos);
   const Ran skipped = run({fake("volumes-nothing"), "--profile", path, "--config",
@@ -230,15 +206,12 @@ TEST_CASE("nothing is removed where the list of mounts can't be read") {
   CHECK(text_of(precious + "/data") == "mine");
 }
 
-TEST_CASE("only a failed case's leftovers are removed, before the next case") {
+TEST_CASE("a case that fails, dies or hangs is reported, and its folder is removed") {
   const Folder folder;
-  const std::string notes = folder.path() + "/notes";
-  const LeavingKind kind(notes);
   const Plugin plugin;
   const auto ended = [&](const std::string& name, std::function<skep::Status(Run&)> body) {
     Case one;
     one.name = name;
-    one.kind = &kind;
     one.limit_s = 1;
     one.run = std::move(body);
     const std::string scratch = folder.path() + "/" + name;
@@ -246,33 +219,18 @@ TEST_CASE("only a failed case's leftovers are removed, before the next case") {
     CHECK_FALSE(std::filesystem::exists(scratch));
     return outcome;
   };
-  const auto noted = [&](const std::string& name) {
-    return text_of(notes).find(folder.path() + "/" + name + "\n") != std::string::npos;
-  };
   CHECK(ended("passed", [](Run&) { return skep::Status(); }).verdict == Verdict::passed);
   CHECK(ended("skipped", [](Run& run) { return run.skip("no"); }).verdict == Verdict::skipped);
-  CHECK(text_of(notes).empty());
 
   const Ended failed = ended("failed", [](Run& run) { return run.that(false, "this", "that"); });
   CHECK(failed.verdict == Verdict::failed);
   CHECK(failed.text == "expected:  this\ncame:      that");
-  CHECK(noted("failed"));
   const auto dies = [](Run&) -> skep::Status { _exit(3); };
   CHECK(ended("died", dies).text.find("exited with code 3") != std::string::npos);
-  CHECK(noted("died"));
   const auto overstays = [](Run&) -> skep::Status {
     for (;;) pause();
   };
   CHECK(ended("overstayed", overstays).text.find("none within 1 s") != std::string::npos);
-  CHECK(noted("overstayed"));
-
-  const auto leaves_much = [](Run& run) {
-    std::ofstream(run.scratch() + "/stuck") << "much";
-    return run.that(false, "this", "that");
-  };
-  CHECK(ended("stuck", leaves_much).text ==
-        "expected:  this\ncame:      that\nand what it left could not be taken away:\n"
-        "expected:  it can be taken away\ncame:      it is stuck");
 }
 
 TEST_CASE("the user's timeout caps every wait, whatever the case requests") {

@@ -5,8 +5,6 @@
 // since that case might be unable to fail.
 // SPDX-License-Identifier: Apache-2.0
 #include <fnmatch.h>
-#include <signal.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <catch2/catch.hpp>
@@ -18,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "sdk/conformance/kinds.hpp"
+#include "sdk/conformance/case.hpp"
 #include "sdk/conformance/kit.hpp"
 #include "tests/release/conformance/rows.hpp"
 #include "tests/unit/skip.hpp"
@@ -26,7 +24,6 @@
 
 namespace {
 
-namespace fs = std::filesystem;
 using namespace skep::conformance;
 using namespace skep::conformance::test;
 
@@ -95,52 +92,6 @@ void check_network_group(const Group& group) {
   for (const Row& row : group.rows) check_row(row, row.look.empty() ? group.look : row.look);
 }
 
-// A private cgroup and folder for one fake's containers. The destructor removes everything.
-class Containers {
- public:
-  Containers() : folder_((fs::temp_directory_path() / "wrong-containers-XXXXXX").string()) {
-    REQUIRE(mkdtemp(folder_.data()) != nullptr);
-    fs::create_directory(folder_ + "/registry");
-    std::ofstream(folder_ + "/registry/elsewhere+pulled:1") << "an image";
-    std::ofstream(profile()) << R"({"config": {"state": ")" << folder_
-                             << R"(/state", "registry": ")" << folder_ << R"(/registry"},
-      "runtime": {"image": "plain", "pull_image": "elsewhere/pulled:1", "cgroup_parent": "/)"
-                             << name() << R"(", "crash_trials": 3, "parallel": 12}})";
-  }
-  ~Containers() {
-    for (const char* const hierarchy : {"", "pids", "memory"}) {
-      const fs::path parent = fs::path("/sys/fs/cgroup") / hierarchy / name();
-      if (!fs::exists(parent)) continue;
-      for (const auto& entry : fs::directory_iterator(parent)) {
-        if (entry.is_directory()) end_group(entry.path());
-      }
-      rmdir(parent.c_str());
-    }
-    fs::remove_all(folder_);
-  }
-  std::string profile() const { return folder_ + "/profile.json"; }
-
- private:
-  std::string name() const { return fs::path(folder_).filename().string(); }
-  static void end_group(const fs::path& group) {
-    for (int round = 0; round < 500 && rmdir(group.c_str()) != 0; ++round) {
-      std::ifstream list(group / "cgroup.procs");
-      for (pid_t pid = 0; list >> pid;) kill(pid, SIGKILL);
-      usleep(10'000);
-    }
-  }
-
-  std::string folder_;
-};
-
-void check_container_group(const Group& group) {
-  skep::testing::need_root();
-  for (const Row& row : group.rows) {
-    const Containers containers;
-    check_row(row, row.look.empty() ? group.look : row.look, containers.profile());
-  }
-}
-
 }  // namespace
 
 TEST_CASE("a correct driver passes everything in both modes", "[right]") {
@@ -152,18 +103,16 @@ TEST_CASE("a correct driver passes everything in both modes", "[right]") {
       const KitReport report = report_of(fake, mode, "", 0, out, volumes ? profile.path() : "");
       INFO(out.str());
       CHECK(report.failed() == 0);
-      CHECK(report.cases.size() > 50);
+      CHECK(report.cases.size() > 40);
     }
   }
 }
 
-TEST_CASE("mistakes in the file, in loading and in instances are caught", "[loading]") {
+TEST_CASE("mistakes in the file and in loading are caught", "[loading]") {
   check_group(loading_group());
 }
 TEST_CASE("mistakes in tables, configuration and base operations are caught", "[base]") {
   check_group(base_group());
-  check_group(configuration_group());
-  check_group(capabilities_group());
 }
 TEST_CASE("mistakes with requests and errors are caught", "[requests]") {
   check_group(request_group());
@@ -174,7 +123,6 @@ TEST_CASE("mistakes with completion and replies are caught", "[completion]") {
 }
 TEST_CASE("object lifecycle mistakes are caught", "[life]") {
   check_group(life_group());
-  check_group(overlap_group());
   check_group(cancelled_group());
 }
 TEST_CASE("mistakes around restarts are caught", "[restart]") {
@@ -202,7 +150,7 @@ TEST_CASE("a correct network driver passes everything in both modes", "[right-ne
     const KitReport report = report_of("networks-nothing", mode, "", 0, out);
     INFO(out.str());
     CHECK(report.failed() == 0);
-    CHECK(report.cases.size() > 50);
+    CHECK(report.cases.size() > 40);
   }
 }
 TEST_CASE("network mistakes are caught", "[network]") {
@@ -216,43 +164,8 @@ TEST_CASE("network mistakes around restarts are caught", "[network-restart]") {
   check_network_group(network_restart_group());
 }
 
-TEST_CASE("a correct runtime driver passes everything in both modes", "[right-run]") {
-  skep::testing::need_root();
-  for (const Mode mode : {Mode::process, Mode::in_process}) {
-    const Containers containers;
-    std::ostringstream out;
-    const KitReport report =
-        report_of("containers-nothing", mode, "", 0, out, containers.profile());
-    INFO(out.str());
-    CHECK(report.failed() == 0);
-    CHECK(report.cases.size() > 50);
-  }
-}
-TEST_CASE("mistakes with streams and waits are caught", "[streams]") {
-  check_container_group(stream_group());
-}
-TEST_CASE("runtime mistakes are caught", "[runtime]") {
-  check_container_group(made_group());
-  check_container_group(container_group());
-}
-TEST_CASE("mistakes with any runtime call and with exits are caught", "[runtime-calls]") {
-  check_container_group(call_group());
-  check_container_group(end_group());
-}
-TEST_CASE("exec and image mistakes are caught", "[exec]") {
-  check_container_group(exec_group());
-  check_container_group(image_group());
-}
-TEST_CASE("runtime mistakes around restarts are caught", "[runtime-restart]") {
-  check_container_group(container_restart_group());
-}
-TEST_CASE("a runtime that loses state in a crash is caught", "[runtime-crash]") {
-  check_container_group(container_crash_group());
-}
-
 TEST_CASE("every fake has its row, and every row its fake", "[rows]") {
-  std::set<std::string> rows{"volumes-nothing", "balancer-nothing", "networks-nothing",
-                             "containers-nothing"};
+  std::set<std::string> rows{"volumes-nothing", "balancer-nothing", "networks-nothing"};
   for (const Group& some : all_groups()) {
     for (const Row& row : some.rows) CHECK(rows.insert(row.fake).second);
   }

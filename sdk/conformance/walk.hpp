@@ -21,42 +21,45 @@ class Walk {
   const std::vector<Step>& steps() const { return steps_; }
   // Indices of the mutating steps, in order.
   std::vector<size_t> changes() const;
+  size_t first_down() const;
   Object& object() { return object_; }
 
   json request(size_t step) const { return steps_[step].request(object_); }
   // Runs the step and records it if it succeeds.
-  Outcome take(Driver& driver, size_t step);
-  uint64_t begin_step(Driver& driver, size_t step);
+  Outcome take(size_t step);
+  uint64_t begin_step(size_t step);
   void remember(size_t step, const Outcome& outcome);
   // Runs the mutating steps in [`from`, `to`) that aren't done yet.
-  Status take_changes(Driver& driver, size_t from, size_t to);
+  Status take_changes(size_t from, size_t to);
+  // Runs the up steps, and checks the object.
+  Status bring_up();
   // Runs all remaining steps.
-  Status finish(Driver& driver, size_t from);
+  Status finish(size_t from);
 
-  // Whether the driver must list it now.
-  bool exists() const { return run_->kind().exists_after(done_); }
   // Makes the host forget the object, as if its store predated the first step.
   void forget() {
     known_ = false;
     done_.clear();
+    object_.handle = nullptr;
   }
 
-  // The request with which the host restores the object after a restart.
-  json restore_request() const;
+  // The requests with which the host restores the object after a restart.
+  std::vector<json> restore_requests() const;
 
   // Restarts the driver on the same directories: load, configure, restore (if the host knows this
   // object), restore_done, ready.
-  Status restart(Driver& driver);
-  // Check that existing() and the external state match the mutating steps so far: the object exists
-  // once and is intact, or doesn't exist.
-  Status check_there(Driver& driver);
-  Status check_gone(Driver& driver);
+  Status restart();
+  // Checks that the object exists once and is intact, if the steps so far have made it.
+  Status check_there();
+  // Checks that it is in no list, and that nothing of it is left on the node.
+  Status check_gone();
 
  private:
-  Walk(Run& run, std::vector<Step> steps, Object object)
-      : run_(&run), steps_(std::move(steps)), object_(std::move(object)) {}
+  Walk(Run& run, Driver& driver, Object object)
+      : run_(run), driver_(driver), steps_(run.kind().life(driver)), object_(std::move(object)) {}
 
-  Run* run_;
+  Run& run_;
+  Driver& driver_;
   std::vector<Step> steps_;
   Object object_;
   std::vector<std::string> done_;
