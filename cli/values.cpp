@@ -7,13 +7,13 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <cmath>
 #include <cstdio>
 #include <ctime>
 
 #include "core/model/duration.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -77,11 +77,8 @@ std::optional<bool> parse_boolean(std::string_view text) {
 
 Result<int64_t> parse_nano_cpus(std::string_view text) {
   constexpr double kCpusMax = 1e9;
-  double value = 0;
-  const auto [end, error] =
-      std::from_chars(text.data(), text.data() + text.size(), value, std::chars_format::fixed);
-  const bool is_number = error == std::errc() && end == text.data() + text.size();
-  if (!is_number || !(value >= 0 && value <= kCpusMax)) {  // "nan" is neither
+  const double value = model::parse_number<double>(text, std::chars_format::fixed).value_or(-1);
+  if (!(value >= 0 && value <= kCpusMax)) {  // "nan" is neither
     return fail(ErrorKind::invalid, "not a number of CPUs (it looks like \"0.5\")");
   }
   const double nano = value * 1e9;

@@ -10,7 +10,6 @@
 #include "compose/schema.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <utility>
 
@@ -132,10 +131,9 @@ Status decode_number(Node& node, std::string_view type) {
   // A quoted mode is octal, too.
   const bool octal = type == "mode" && node.kind == Node::Kind::text && !node.text.starts_with('0');
   const std::string text = literal_value((octal ? "0" : "") + node.text).value_or("");
-  double real = 0;
-  if (std::from_chars(text.data(), text.data() + text.size(), real).ec != std::errc())
-    return expected(node, "a number");
-  const double amount = type == "cpus" ? std::round(real * 1e9) : real;
+  const std::optional<double> real = model::parse_number<double>(text);
+  if (!real) return expected(node, "a number");
+  const double amount = type == "cpus" ? std::round(*real * 1e9) : *real;
   if (std::abs(amount) > 9e18 || (type != "real" && amount != std::floor(amount)))
     return expected(node, "a whole number");
   if (type != "real") node.amount = static_cast<int64_t>(amount);

@@ -9,6 +9,8 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
+
 namespace skep::compose {
 namespace {
 
@@ -197,24 +199,19 @@ std::optional<std::string> literal_value(std::string_view text) {
   if (text.find_first_of("+-") == 0) text.remove_prefix(1);
   if (text.find_first_of("0123456789.") != 0) return std::nullopt;
   const std::string digits = replace_all(text, "_", "");
-  const char* const end = digits.data() + digits.size();
-  const auto is_all = [&](std::from_chars_result read) {
-    return read.ec == std::errc() && read.ptr == end;
-  };
   constexpr std::pair<std::string_view, int> kBases[] = {
       {"0x", 16}, {"0o", 8}, {"0b", 2}, {"0", 8}, {"", 10}};
   for (const auto& [prefix, base] : kBases) {
-    uint64_t whole = 0;
-    if (digits.starts_with(prefix) &&
-        is_all(std::from_chars(digits.data() + prefix.size(), end, whole, base)))
-      return (sign < 0 && whole != 0 ? "-" : "") + std::to_string(whole);
+    if (!digits.starts_with(prefix)) continue;
+    if (const auto whole = model::parse_number<uint64_t>(digits.substr(prefix.size()), base))
+      return (sign < 0 && *whole != 0 ? "-" : "") + std::to_string(*whole);
   }
-  double real = 0;
-  if (!is_all(std::from_chars(digits.data(), end, real))) return std::nullopt;
+  const std::optional<double> real = model::parse_number<double>(digits);
+  if (!real) return std::nullopt;
   char shortest[32];
   return std::string(
       shortest,
-      std::to_chars(shortest, std::end(shortest), sign * real, std::chars_format::general).ptr);
+      std::to_chars(shortest, std::end(shortest), sign * *real, std::chars_format::general).ptr);
 }
 
 Result<std::string> to_yaml(const Json& json) {

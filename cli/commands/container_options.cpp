@@ -7,9 +7,10 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <set>
+
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -20,12 +21,8 @@ constexpr std::array<std::string_view, 15> kUlimits = {
 constexpr int64_t kNoLimit = -1;
 
 Result<int64_t> parse_limit(const std::string& text) {
-  int64_t limit = 0;
-  const auto [stop, code] = std::from_chars(text.data(), text.data() + text.size(), limit);
-  if (code != std::errc() || stop != text.data() + text.size()) {
-    return fail(ErrorKind::invalid, "\"" + text + "\" is not a number");
-  }
-  return limit;
+  if (const auto limit = model::parse_number<int64_t>(text)) return *limit;
+  return fail(ErrorKind::invalid, "\"" + text + "\" is not a number");
 }
 
 std::string limit_text(int64_t limit) {

@@ -3,12 +3,12 @@
 #include "cli/commands/endpoint_options.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <set>
 #include <tuple>
 
 #include "cli/commands/option_fields.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -26,12 +26,8 @@ struct PortRange {
 };
 
 Result<uint16_t> parse_port(std::string_view text) {
-  uint16_t port = 0;
-  const auto [stop, code] = std::from_chars(text.data(), text.data() + text.size(), port);
-  if (code != std::errc() || stop != text.data() + text.size()) {
-    return fail(ErrorKind::invalid, "\"" + std::string(text) + "\" is not a port number");
-  }
-  return port;
+  if (const auto port = model::parse_number<uint16_t>(text)) return *port;
+  return fail(ErrorKind::invalid, "\"" + std::string(text) + "\" is not a port number");
 }
 
 Result<PortRange> parse_port_range(std::string_view text) {

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <memory>
@@ -17,6 +16,7 @@
 #include "cli/values.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -114,11 +114,8 @@ void add_file_remove(const Command& group, const model::FileKind& kind, const Se
 
 // "0444" is octal and "292" decimal, as for docker.
 Result<uint32_t> parse_file_mode(const std::string& text) {
-  uint32_t mode = 0;
-  const char* end = text.data() + text.size();
-  const auto [stop, error] =
-      std::from_chars(text.data(), end, mode, text.starts_with('0') ? 8 : 10);
-  if (error == std::errc() && stop == end) return mode;
+  if (const auto mode = model::parse_number<uint32_t>(text, text.starts_with('0') ? 8 : 10))
+    return *mode;
   return fail(ErrorKind::invalid, "invalid mode '" + text + "' (it looks like \"0440\")");
 }
 

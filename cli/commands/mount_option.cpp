@@ -3,7 +3,6 @@
 #include "cli/commands/mount_option.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -12,6 +11,7 @@
 #include "cli/commands/option_fields.hpp"
 #include "cli/values.hpp"
 #include "core/model/size.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -131,13 +131,9 @@ Status MountFields::take_other(const std::string& key, const std::string& value,
   } else if (key == "tmpfs-opt") {
     tmpfs_["Options"].push_back(Json::array({value}));
   } else if (key == "tmpfs-mode") {
-    uint32_t mode = 0;
-    const auto [end, error] =
-        std::from_chars(value.data(), value.data() + value.size(), mode, /*base=*/8);
-    if (error != std::errc() || end != value.data() + value.size()) {
-      return invalid_value(key, value);
-    }
-    tmpfs_["Mode"] = mode;
+    const auto mode = model::parse_number<uint32_t>(value, /*base=*/8);
+    if (!mode) return invalid_value(key, value);
+    tmpfs_["Mode"] = *mode;
   } else {
     taken = false;
   }

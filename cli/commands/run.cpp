@@ -5,7 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
-#include <charconv>
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -14,6 +13,7 @@
 #include "cli/commands/mount_option.hpp"
 #include "cli/commands/process_options.hpp"
 #include "cli/output/terminal.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -52,15 +52,11 @@ void add_run_port(std::string text, Json& body) {
 // "NAME[:COUNT]". The daemon checks the name.
 Result<Json> restart_policy(const std::string& text) {
   const size_t colon = text.find(':');
-  int64_t count = 0;
-  if (colon != std::string::npos) {
-    const char* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data() + colon + 1, end, count);
-    if (read.ec != std::errc() || read.ptr != end) {
-      return fail(ErrorKind::invalid, "--restart: the count in '" + text + "' is not a number");
-    }
-  }
-  return Json{{"Name", text.substr(0, colon)}, {"MaximumRetryCount", count}};
+  const auto count =
+      model::parse_number<int64_t>(colon == text.npos ? "0" : text.substr(colon + 1));
+  if (!count)
+    return fail(ErrorKind::invalid, "--restart: the count in '" + text + "' is not a number");
+  return Json{{"Name", text.substr(0, colon)}, {"MaximumRetryCount", *count}};
 }
 
 Result<Json> run_body(const RunOptions& options, const Words& words) {

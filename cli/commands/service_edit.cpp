@@ -3,7 +3,6 @@
 #include "cli/commands/service_edit.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -11,6 +10,7 @@
 #include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/mount_option.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -168,13 +168,10 @@ Status edit_placement(const EditOptions& options, Json& task) {
 // "gpu=2".
 Result<Json> parse_generic_resource(const std::string& text) {
   const size_t equals = text.find('=');
-  const char* const end = text.data() + text.size();
-  int64_t count = 0;
-  const auto [stop, error] =
-      std::from_chars(equals == text.npos ? end : text.data() + equals + 1, end, count);
-  if (error != std::errc() || stop != end)
+  const auto count = model::parse_number<int64_t>(text.substr(equals + 1));
+  if (equals == text.npos || !count)
     return fail(ErrorKind::invalid, "'" + text + "' is not KIND=NUMBER");
-  return Json{{"DiscreteResourceSpec", {{"Kind", text.substr(0, equals)}, {"Value", count}}}};
+  return Json{{"DiscreteResourceSpec", {{"Kind", text.substr(0, equals)}, {"Value", *count}}}};
 }
 
 Status edit_generic_resources(const ListChange& change, Json& task) {

@@ -1,7 +1,6 @@
 // `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and rm.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
@@ -18,6 +17,7 @@
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -247,15 +247,11 @@ Result<Scale> parse_scale(const std::string& word) {
     return fail(ErrorKind::invalid,
                 "invalid scale specifier '" + word + "'.\nSee 'skep service scale --help'.");
   }
-  Scale scale{.service = word.substr(0, equals)};
-  const char* begin = word.data() + equals + 1;
-  const char* end = word.data() + word.size();
-  const auto [stop, code] = std::from_chars(begin, end, scale.replicas);
-  if (code != std::errc() || stop != end || begin == end) {
-    return fail(ErrorKind::invalid,
-                scale.service + ": invalid replicas value " + word.substr(equals + 1));
-  }
-  return scale;
+  const std::string service = word.substr(0, equals);
+  const std::string count = word.substr(equals + 1);
+  if (const auto replicas = model::parse_number<uint64_t>(count))
+    return Scale{.service = service, .replicas = *replicas};
+  return fail(ErrorKind::invalid, service + ": invalid replicas value " + count);
 }
 
 Status scale_one(const Daemon& daemon, const Scale& scale) {

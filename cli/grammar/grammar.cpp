@@ -10,12 +10,12 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <charconv>
 #include <cstdio>
 
 #include "cli/grammar/command_record.hpp"
 #include "cli/values.hpp"
 #include "core/model/size.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -68,13 +68,8 @@ void add_parsed(CommandRecord& command, OptionRecord record, std::string_view na
 
 template <class T>
 Result<T> parse_number(std::string_view text) {
-  T value{};
-  const char* end = text.data() + text.size();
-  const auto [stop, code] = std::from_chars(text.data(), end, value);
-  if (code != std::errc() || stop != end || text.empty()) {
-    return fail(ErrorKind::invalid, "not a number that fits here");
-  }
-  return value;
+  if (const std::optional<T> value = model::parse_number<T>(text)) return *value;
+  return fail(ErrorKind::invalid, "not a number that fits here");
 }
 
 std::unique_ptr<CommandRecord> child_record(CommandRecord& parent, std::string_view name,

@@ -16,7 +16,6 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <deque>
 #include <fstream>
@@ -25,6 +24,7 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include <system_error>
 #include <thread>
 
+#include "core/model/words.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::cli::playground {
@@ -126,11 +126,9 @@ std::vector<Process> list_processes() {
   std::vector<Process> all;
   std::error_code error;
   for (fs::directory_iterator it("/proc", error), end; !error && it != end; it.increment(error)) {
-    const std::string name = it->path().filename().string();
-    pid_t pid = 0;
-    const auto [rest, bad] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (bad != std::errc() || rest != name.data() + name.size()) continue;
-    if (std::optional<Process> process = read_process(pid)) all.push_back(std::move(*process));
+    const auto pid = model::parse_number<pid_t>(it->path().filename().native());
+    if (!pid) continue;
+    if (std::optional<Process> process = read_process(*pid)) all.push_back(std::move(*process));
   }
   return all;
 }

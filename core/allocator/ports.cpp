@@ -2,12 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/ports.hpp"
 
-#include <charconv>
 #include <tuple>
 
 #include "core/allocator/networks.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::allocator {
 namespace {
@@ -33,9 +33,7 @@ class PortOwners {
     reserve(view.cluster()->data_path_port + 1, PortProtocol::udp);
     for (const store::Row<model::Node>& node : view.tagged<model::Node>(store::kManagerTag)) {
       const std::string text = node->manager->address.substr(node->manager->address.rfind(':') + 1);
-      uint16_t number = 0;
-      std::from_chars(text.data(), text.data() + text.size(), number);
-      reserve(number, PortProtocol::tcp);
+      reserve(model::parse_number<uint16_t>(text).value_or(0), PortProtocol::tcp);
     }
   }
 

@@ -2,18 +2,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/address.hpp"
 
-#include <charconv>
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
 
 std::optional<uint8_t> parse_byte(std::string_view text) {
   if (text.size() > 1 && text.front() == '0') return std::nullopt;
-  uint8_t value = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc() || stop != end) return std::nullopt;
-  return value;
+  return parse_number<uint8_t>(text);
 }
 
 }  // namespace

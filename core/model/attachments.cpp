@@ -3,7 +3,6 @@
 #include "core/model/attachments.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "core/model/networks.hpp"
@@ -219,8 +218,8 @@ TaskInterface plain_interface(const TaskSpec& plain, const std::string& target) 
 
 Result<Port> parse_port_text(std::string_view text) {
   Port port;
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), port.number);
-  const std::string_view rest = text.substr(static_cast<size_t>(read.ptr - text.data()));
+  std::string_view rest = text;
+  port.number = take_number<uint16_t>(rest).value_or(0);
   if (rest == "/sctp") return fail(ErrorKind::unimplemented, "not implemented yet: SCTP ports");
   if (rest == "/udp") port.protocol = PortProtocol::udp;
   if (port.number != 0 && (rest.empty() || rest == "/tcp" || rest == "/udp")) return port;

@@ -8,8 +8,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <optional>
+
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -35,20 +36,12 @@ std::string_view trimmed(std::string_view text) {
 // An address as bits, most significant byte first; 4 or 16 bytes.
 using AddressBytes = std::vector<uint8_t>;
 
-template <class Number>
-std::optional<Number> parse_number(std::string_view text, int base, Number max) {
-  Number value{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
-  if (error != std::errc() || end != text.data() + text.size() || value > max) return std::nullopt;
-  return value;
-}
-
 std::optional<AddressBytes> parse_ipv4(std::string_view text) {
   AddressBytes bytes;
   for (int part = 0; part < 4; ++part) {
     const size_t dot = part < 3 ? text.find('.') : text.size();
     if (dot == std::string_view::npos) return std::nullopt;
-    const auto value = parse_number<unsigned>(text.substr(0, dot), 10, 255);
+    const auto value = parse_number<uint8_t>(text.substr(0, dot));
     if (!value) return std::nullopt;
     bytes.push_back(static_cast<uint8_t>(*value));
     text.remove_prefix(part < 3 ? dot + 1 : dot);
@@ -62,7 +55,7 @@ std::optional<AddressBytes> parse_groups(std::string_view text) {
   while (!text.empty()) {
     const size_t colon = std::min(text.find(':'), text.size());
     const auto group = text.substr(0, colon);
-    const auto value = parse_number<unsigned>(group, 16, 0xffff);
+    const auto value = parse_number<uint16_t>(group, 16);
     if (!value || group.size() > 4 || bytes.size() == 16) return std::nullopt;
     bytes.push_back(static_cast<uint8_t>(*value >> 8));
     bytes.push_back(static_cast<uint8_t>(*value & 0xff));
@@ -105,9 +98,8 @@ std::optional<AddressBlock> parse_block(std::string_view text) {
   AddressBlock block{std::move(*bytes), 0};
   block.prefix = block.bytes.size() * 8;
   if (slash == std::string_view::npos) return block;
-  const auto prefix =
-      parse_number<unsigned>(text.substr(slash + 1), 10, static_cast<unsigned>(block.prefix));
-  if (!prefix) return std::nullopt;
+  const auto prefix = parse_number<unsigned>(text.substr(slash + 1));
+  if (!prefix || *prefix > static_cast<unsigned>(block.prefix)) return std::nullopt;
   block.prefix = *prefix;
   return block;
 }

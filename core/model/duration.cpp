@@ -4,9 +4,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <cstdio>
+
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -57,12 +58,10 @@ Result<Nanoseconds> parse_duration(std::string_view text) {
   if (text.empty()) return refuse("empty duration");
   double total = 0;
   while (!text.empty()) {
-    double value = 0;
     const auto digits =
         static_cast<size_t>(std::ranges::find_if_not(text, belongs_to_number) - text.begin());
-    const auto [end, error] =
-        std::from_chars(text.data(), text.data() + digits, value, std::chars_format::fixed);
-    if (error != std::errc() || end != text.data() + digits) return refuse("not a duration");
+    const auto value = parse_number<double>(text.substr(0, digits), std::chars_format::fixed);
+    if (!value) return refuse("not a duration");
     text.remove_prefix(digits);
     const auto letters =
         static_cast<size_t>(std::ranges::find_if(text, belongs_to_number) - text.begin());
@@ -71,7 +70,7 @@ Result<Nanoseconds> parse_duration(std::string_view text) {
     const auto* unit = std::ranges::find(kUnits, name, &Unit::name);
     if (name.empty()) return refuse("missing unit in duration");
     if (unit == kUnits.end()) return refuse("unknown unit \"" + std::string(name) + "\"");
-    total += value * static_cast<double>(unit->nanoseconds);
+    total += *value * static_cast<double>(unit->nanoseconds);
   }
   constexpr double kLongest = 9.2e18;
   if (total > kLongest) return refuse("too long a duration");

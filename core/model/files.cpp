@@ -3,10 +3,10 @@
 #include "core/model/files.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -44,13 +44,9 @@ std::string target_path(const FileKind& kind, const FileReference& reference) {
 
 std::optional<uint32_t> owner_number(std::string_view text) {
   if (text.empty()) return 0;
-  uint32_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  const std::optional<uint32_t> number = parse_number<uint32_t>(text);
   // To chown, the highest number means "leave it unchanged".
-  if (error != std::errc() || end != text.data() + text.size() || number == UINT32_MAX) {
-    return std::nullopt;
-  }
-  return number;
+  return number == UINT32_MAX ? std::nullopt : number;
 }
 
 Status validate_file_references(const ContainerSpec& container) {

@@ -3,12 +3,12 @@
 #include "core/model/log_drivers.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 
 #include "core/model/duration.hpp"
 #include "core/model/size.hpp"
 #include "core/model/templates/template.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -40,9 +40,8 @@ Status read_amount(OptionText text, int64_t& into) {
 }
 
 Status read_number(std::string_view text, int64_t most, int64_t& into) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), into);
-  const bool good =
-      error == std::errc() && end == text.data() + text.size() && into >= 0 && into <= most;
+  into = parse_number<int64_t>(text).value_or(-1);
+  const bool good = into >= 0 && into <= most;
   return good ? Status() : is_not("a number from 0 to " + std::to_string(most));
 }
 

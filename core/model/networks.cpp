@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <set>
 
 #include "core/model/attachments.hpp"
@@ -39,10 +38,8 @@ Status validate_range(const std::string& field, Cidr range) {
 }
 
 Status validate_mtu(const std::string& text) {
-  uint32_t mtu = 0;
-  const char* const end = text.data() + text.size();
-  if (std::from_chars(text.data(), end, mtu).ptr == end && mtu >= kMtuMin && mtu <= kMtuMax)
-    return {};
+  const uint32_t mtu = parse_number<uint32_t>(text).value_or(0);
+  if (mtu >= kMtuMin && mtu <= kMtuMax) return {};
   return fail(ErrorKind::invalid, "Options: " + std::string(kMtuOption) + " is '" + text +
                                       "'; expected a number from 576 to 65485");
 }
@@ -150,10 +147,8 @@ Result<uint32_t> asked_vxlan_id(const NetworkSpec& spec) {
   const auto option = spec.options.find(std::string(kVxlanIdOption));
   if (option == spec.options.end()) return uint32_t{0};
   const std::string& text = option->second;
-  uint32_t id = 0;
-  const char* const end = text.data() + text.size();
-  if (std::from_chars(text.data(), end, id).ptr == end && id != 0 && id >> kVxlanIdBits == 0)
-    return id;
+  const uint32_t id = parse_number<uint32_t>(text).value_or(0);
+  if (id != 0 && id >> kVxlanIdBits == 0) return id;
   return fail(ErrorKind::invalid, "Options: " + option->first + " is '" + text.substr(0, 200) +
                                       "'; expected one number from 1 to 16777215");
 }

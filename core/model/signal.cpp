@@ -4,9 +4,10 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <optional>
 #include <string>
+
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -19,13 +20,6 @@ constexpr std::array<std::string_view, 34> kNames = {
     "CONT", "STOP", "TSTP", "TTIN",   "TTOU", "URG",   "XCPU",  "XFSZ", "PROF",
     "IO",   "POLL", "PWR",  "STKFLT", "SYS",  "WINCH", "VTALRM"};
 
-std::optional<int> whole_number(std::string_view text) {
-  int number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 // "RTMIN", "RTMIN+3", "RTMAX-1".
 bool is_realtime(std::string_view name) {
   const bool from_min = name.starts_with("RTMIN");
@@ -33,14 +27,15 @@ bool is_realtime(std::string_view name) {
   name.remove_prefix(5);
   if (name.empty()) return true;
   if (name.front() != (from_min ? '+' : '-')) return false;
-  const std::optional<int> offset = whole_number(name.substr(1));
+  const std::optional<int> offset = parse_number<int>(name.substr(1));
   return offset && *offset >= 0 && *offset <= kRealtimeOffsetMax;
 }
 
 }  // namespace
 
 bool is_signal(std::string_view text) {
-  if (const std::optional<int> number = whole_number(text)) return *number >= 1 && *number <= kLast;
+  if (const std::optional<int> number = parse_number<int>(text))
+    return *number >= 1 && *number <= kLast;
   std::string name(text);
   std::ranges::transform(name, name.begin(), [](char c) {
     return c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c;

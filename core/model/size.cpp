@@ -3,17 +3,17 @@
 #include "core/model/size.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <string>
+
+#include "core/model/words.hpp"
 
 namespace skep::model {
 
 Result<int64_t> parse_size(std::string_view text) {
   const size_t digits = std::min(text.find_first_not_of("0123456789."), text.size());
-  double value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + digits, value);
-  if (digits == 0 || error != std::errc() || end != text.data() + digits) {
+  const double value = parse_number<double>(text.substr(0, digits)).value_or(-1);
+  if (value < 0) {
     return fail(ErrorKind::invalid, "not a size (a size looks like \"512m\" or \"1g\")");
   }
   std::string_view rest = text.substr(digits);

@@ -1,4 +1,4 @@
-// A typo is a Levenshtein distance of at most two.
+// Functions on text. A typo is a Levenshtein distance of at most two.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/words.hpp"
 
@@ -6,6 +6,10 @@
 #include <numeric>
 
 namespace skep::model {
+
+void append_item(std::string& list, std::string_view separator, std::string_view item) {
+  list.append(list.empty() ? "" : separator).append(item);
+}
 
 std::vector<std::string> split(std::string_view text, char separator) {
   std::vector<std::string> parts(1);

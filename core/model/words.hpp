@@ -1,7 +1,8 @@
-// Splits, joins and compares the words that users type. Pure; any thread.
+// Splits, joins and compares text, and parses the numbers in it. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <charconv>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -10,6 +11,28 @@
 #include "core/model/result.hpp"
 
 namespace skep::model {
+
+// Removes a number from the start of `text`, and returns it. Nullopt, with `text` unchanged, if there is
+// none or it doesn't fit. No space or plus sign may precede it. `format` is an integer's base (10 if
+// absent), or a std::chars_format.
+template <class Number>
+std::optional<Number> take_number(std::string_view& text, auto... format) {
+  Number number{};
+  const auto read = std::from_chars(text.data(), text.data() + text.size(), number, format...);
+  if (read.ec != std::errc()) return std::nullopt;
+  text.remove_prefix(static_cast<size_t>(read.ptr - text.data()));
+  return number;
+}
+
+// The same for a number that is all of `text`.
+template <class Number>
+std::optional<Number> parse_number(std::string_view text, auto... format) {
+  const std::optional<Number> number = take_number<Number>(text, format...);
+  return text.empty() ? number : std::nullopt;
+}
+
+// Appends `item` to `list`, after `separator` unless the list is empty.
+void append_item(std::string& list, std::string_view separator, std::string_view item);
 
 // The parts between the separators; at least one.
 std::vector<std::string> split(std::string_view text, char separator);

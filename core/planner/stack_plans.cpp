@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <set>
 
 #include "core/model/files.hpp"
@@ -149,7 +148,7 @@ uint64_t revision_before(const Stack& stack) {
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
     const std::string last_word = model::split((*next)->reason, ' ').back();  // of "rollback to 3"
     if ((*next)->number == number)
-      std::from_chars(last_word.data(), last_word.data() + last_word.size(), number);
+      number = model::parse_number<uint64_t>(last_word).value_or(number);
   }
   return number - 1;
 }

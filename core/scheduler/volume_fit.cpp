@@ -2,11 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_fit.hpp"
 
-#include <charconv>
 #include <tuple>
 
 #include "core/model/constraint.hpp"
 #include "core/model/volume_steps.hpp"
+#include "core/model/words.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/store/volumes.hpp"
 
@@ -137,7 +137,7 @@ bool has_live_owner(const store::View& view, const ClusterVolume& volume) {
     if (!service) continue;
     const std::string text = name.substr(name.rfind('.') + 1);
     model::Slot slot = model::NodeId::parse(text).value_or(model::NodeId());
-    if (!slot.node) std::from_chars(text.data(), text.data() + text.size(), slot.number);
+    if (!slot.node) slot.number = model::parse_number<decltype(slot.number)>(text).value_or(0);
     view.each_task_of_slot(service->id, slot, [&](const store::Row<Task>& task) {
       const std::vector<model::Mount>& mounts = view.spec_of(*task)->task.container.mounts;
       for (uint32_t mount = 0; task->wanted() && mount < mounts.size(); ++mount) {

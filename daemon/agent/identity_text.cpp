@@ -6,9 +6,10 @@
 #include <openssl/rand.h>
 
 #include <array>
-#include <charconv>
 #include <cinttypes>
 #include <cstdio>
+
+#include "core/model/words.hpp"
 
 namespace skep::agent {
 namespace {
@@ -59,8 +60,8 @@ Result<std::string> new_exec_id(model::NodeId node) {
 model::IdBits bits_of_hex(std::string_view digits) {
   model::IdBits bits;
   if (digits.size() < 32) return bits;
-  std::from_chars(digits.data(), digits.data() + 16, bits.high, 16);
-  std::from_chars(digits.data() + 16, digits.data() + 32, bits.low, 16);
+  bits.high = model::parse_number<uint64_t>(digits.substr(0, 16), 16).value_or(0);
+  bits.low = model::parse_number<uint64_t>(digits.substr(16, 16), 16).value_or(0);
   return bits;
 }
 

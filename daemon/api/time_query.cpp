@@ -2,11 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/time_query.hpp"
 
-#include <charconv>
 #include <optional>
 
 #include "core/model/duration.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::api {
 namespace {
@@ -15,18 +15,17 @@ constexpr int64_t kSecond = 1'000'000'000;
 
 // "1700000000.123456789": more than nine decimals are cut off.
 std::optional<int64_t> parse_seconds(std::string_view text) {
-  int64_t seconds = 0;
-  const char* const end = text.data() + text.size();
-  const auto [at, error] = std::from_chars(text.data(), end, seconds);
+  const int64_t seconds = model::take_number<int64_t>(text).value_or(INT64_MAX);
   constexpr int64_t kSecondsMax = 9'000'000'000;  // the range of 64-bit nanoseconds
-  if (error != std::errc() || seconds < -kSecondsMax || seconds > kSecondsMax) return std::nullopt;
-  if (at == end) return seconds * kSecond;
-  if (*at != '.') return std::nullopt;
+  if (seconds < -kSecondsMax || seconds > kSecondsMax) return std::nullopt;
+  if (text.empty()) return seconds * kSecond;
+  if (text.front() != '.') return std::nullopt;
   int64_t fraction = 0;
   int64_t scale = kSecond / 10;
-  for (const char* digit = at + 1; digit != end; ++digit, scale /= 10) {
-    if (*digit < '0' || *digit > '9') return std::nullopt;
-    fraction += (*digit - '0') * scale;
+  for (const char digit : text.substr(1)) {
+    if (digit < '0' || digit > '9') return std::nullopt;
+    fraction += (digit - '0') * scale;
+    scale /= 10;
   }
   return seconds * kSecond + fraction;
 }

@@ -5,7 +5,6 @@
 #include <toml++/toml.h>
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <filesystem>
 #include <fstream>
 #include <initializer_list>
@@ -16,6 +15,7 @@
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "sdk/host/limits.hpp"
 
 namespace skep::base {
@@ -37,14 +37,13 @@ tl::unexpected<Error> complain(std::string_view origin, const toml::node& node,
 // Bytes; 0 for "none".
 std::optional<int64_t> parse_size(std::string_view word) {
   if (word == "none") return 0;
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), number);
-  const std::string_view unit(end, static_cast<size_t>(word.data() + word.size() - end));
+  std::string_view unit = word;
+  const int64_t number = model::take_number<int64_t>(unit).value_or(0);
   int shift = -1;
   if (unit == "k") shift = 10;
   if (unit == "m") shift = 20;
   if (unit == "g") shift = 30;
-  if (error != std::errc() || shift < 0 || number < 1 || number >= (int64_t{1} << 30)) {
+  if (shift < 0 || number < 1 || number >= (int64_t{1} << 30)) {
     return std::nullopt;
   }
   return number << shift;

@@ -2,10 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/group_handlers.hpp"
 
-#include <charconv>
-
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
+#include "core/model/words.hpp"
 #include "core/raft/codec/message_codec.hpp"
 #include "daemon/manager/consensus/raft_senders.hpp"
 #include "daemon/transport/node_rpc.pb.h"
@@ -14,11 +13,8 @@ namespace skep::manager {
 namespace {
 
 Result<raft::RaftId> parse_member(const std::string& text) {
-  raft::RaftId member;
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), member.value);
-  if (read.ec != std::errc() || !member) {
-    return fail(ErrorKind::internal, "the leader's answer is not a raft id");
-  }
+  const raft::RaftId member{model::parse_number<uint64_t>(text).value_or(0)};
+  if (!member) return fail(ErrorKind::internal, "the leader's answer is not a raft id");
   return member;
 }
 

@@ -7,8 +7,9 @@
 #include <zlib.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
+
+#include "core/model/words.hpp"
 
 namespace skep::storage {
 namespace {
@@ -79,14 +80,9 @@ Lines lines_of(std::string_view text) {
 
 Result<uint64_t> number_in(const Lines& lines, std::string_view name) {
   const auto line = lines.find(name);
-  uint64_t number = 0;
   if (line == lines.end()) return damaged("its header lacks " + std::string(name));
-  const std::string& text = line->second;
-  const auto read = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (read.ec != std::errc() || read.ptr != text.data() + text.size()) {
-    return damaged("its " + std::string(name) + " is not a number");
-  }
-  return number;
+  if (const auto number = model::parse_number<uint64_t>(line->second)) return *number;
+  return damaged("its " + std::string(name) + " is not a number");
 }
 
 // --- the key -------------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 // follows a bracket.
 #include "daemon/transport/address.hpp"
 
-#include <charconv>
+#include "core/model/words.hpp"
 
 namespace skep::transport {
 namespace {
@@ -42,8 +42,9 @@ Result<HostPort> parse_host_port(std::string_view text, uint16_t default_port) {
   }
   if (host.empty()) return bad(text);
   if (has_port) {
-    const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), result.port);
-    if (error != std::errc() || end != port.data() + port.size()) return bad(text);
+    const std::optional<uint16_t> number = model::parse_number<uint16_t>(port);
+    if (!number) return bad(text);
+    result.port = *number;
   }
   result.host = std::string(host);
   return result;

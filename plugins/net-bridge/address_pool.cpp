@@ -5,8 +5,9 @@
 #include <arpa/inet.h>
 
 #include <array>
-#include <charconv>
 #include <cstdio>
+
+#include "sdk/os/text.hpp"
 
 namespace skep::net_bridge {
 
@@ -26,13 +27,8 @@ std::optional<Subnet> parse_subnet(std::string_view text) {
   const size_t slash = text.find('/');
   if (slash == std::string_view::npos) return std::nullopt;
   const std::optional<uint32_t> address = parse_address(text.substr(0, slash));
-  const std::string_view digits = text.substr(slash + 1);
-  uint32_t prefix = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), prefix);
-  if (!address || error != std::errc() || end != digits.data() + digits.size()) {
-    return std::nullopt;
-  }
-  if (prefix < 8 || prefix > 30) return std::nullopt;
+  const uint32_t prefix = os::parse_number<uint32_t>(text.substr(slash + 1)).value_or(0);
+  if (!address || prefix < 8 || prefix > 30) return std::nullopt;
   return Subnet{*address & ~(UINT32_MAX >> prefix), prefix};
 }
 

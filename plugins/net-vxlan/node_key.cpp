@@ -6,12 +6,12 @@
 #include <sys/random.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <fstream>
 #include <memory>
 
 #include "saved_file.hpp"
+#include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net_vxlan {
@@ -41,7 +41,7 @@ std::optional<KeyBytes> key_bytes(const std::string& text) {
   KeyBytes key = {};
   if (text.size() != 2 * key.size()) return std::nullopt;
   for (size_t at = 0; at < key.size(); ++at)
-    std::from_chars(text.data() + 2 * at, text.data() + 2 * at + 2, key[at], 16);
+    key[at] = os::parse_number<uint8_t>(text.substr(2 * at, 2), 16).value_or(0);
   if (key_text(key) != text) return std::nullopt;
   return key;
 }

@@ -4,7 +4,7 @@
 
 #include <netinet/ether.h>
 
-#include <charconv>
+#include "sdk/os/text.hpp"
 
 namespace skep::net_vxlan {
 namespace {
@@ -27,8 +27,7 @@ uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::s
 uint32_t asked_mtu(const sdk::CreateNetwork& request) {
   std::optional<int64_t> mtu = request.mtu;
   if (const auto option = request.options.find(kMtuOption); option != request.options.end()) {
-    const char* end = option->second.data() + option->second.size();
-    if (std::from_chars(option->second.data(), end, mtu.emplace()).ptr != end) mtu = 0;
+    mtu = os::parse_number<int64_t>(option->second).value_or(0);
   }
   if (mtu && (*mtu < kMtuMin || *mtu > kMtuMax)) {
     throw Failure(SKEP_E_INVALID, "\"mtu\" must be from 576 to 65485");

@@ -11,7 +11,6 @@
 #include <sys/utsname.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <fstream>
 #include <functional>
@@ -20,6 +19,7 @@
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/text.hpp"
 #include "skep/cpp/network.hpp"
 
 namespace skep::net_vxlan {
@@ -200,8 +200,7 @@ class ProcessWireGuard final : public WireGuard {
       const KeyBytes key = key_bytes(value).value_or(KeyBytes());
       const uint32_t address =
           Ipv4Subnet::number_of(value.substr(0, value.find_first_of(":/"))).value_or(0);
-      int64_t number = 0;
-      std::from_chars(value.data(), value.data() + value.size(), number);
+      const int64_t number = os::parse_number<int64_t>(value).value_or(0);
       if (name == "private_key") settings.secret = key;
       if (name == "listen_port") settings.port = static_cast<uint16_t>(number);
       if (name == "public_key") peer = &settings.peers[key];

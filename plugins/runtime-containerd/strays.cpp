@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <filesystem>
 #include <fstream>
@@ -21,6 +20,7 @@
 #include <vector>
 
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -67,12 +67,9 @@ std::vector<Shim> shims_of(const std::set<std::string>& ids, const Config& confi
   std::vector<Shim> found;
   std::error_code error;
   for (fs::directory_iterator it("/proc", error), end; !error && it != end; it.increment(error)) {
-    const std::string name = it->path().filename();
-    pid_t pid = 0;
-    const auto [rest, bad] = std::from_chars(name.data(), name.data() + name.size(), pid);
-    if (bad != std::errc() || rest != name.data() + name.size()) continue;
-    const std::optional<std::string> id = container_of(pid, config);
-    if (id && ids.contains(*id)) found.push_back({pid, *id});
+    const auto pid = os::parse_number<pid_t>(it->path().filename().native());
+    const std::optional<std::string> id = pid ? container_of(*pid, config) : std::nullopt;
+    if (id && ids.contains(*id)) found.push_back({*pid, *id});
   }
   return found;
 }

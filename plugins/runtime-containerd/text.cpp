@@ -9,12 +9,12 @@
 
 #include <array>
 #include <cctype>
-#include <charconv>
 #include <csignal>
 #include <ctime>
 #include <random>
 #include <utility>
 
+#include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -36,18 +36,14 @@ constexpr uint32_t kSignalMax = 64;
 // The first realtime signal as containers know it; the C library's SIGRTMIN leaves out two.
 constexpr uint32_t kFirstRealtimeSignal = 34;
 
-bool parse_number(std::string_view text, uint32_t& number) {
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size();
-}
-
 // "RTMIN", "RTMIN+3", "RTMAX-1".
 bool parse_realtime(std::string_view name, uint32_t& number) {
   const bool from_min = name.starts_with("RTMIN");
   if (!from_min && !name.starts_with("RTMAX")) return false;
   uint32_t offset = 0;
   if (name.size() > 5) {
-    if (name[5] != (from_min ? '+' : '-') || !parse_number(name.substr(6), offset)) return false;
+    if (name[5] != (from_min ? '+' : '-')) return false;
+    offset = os::parse_number<uint32_t>(name.substr(6)).value_or(UINT32_MAX);
   }
   if (offset > kSignalMax - kFirstRealtimeSignal) return false;
   number = from_min ? kFirstRealtimeSignal + offset : kSignalMax - offset;
@@ -86,8 +82,8 @@ bool is_set(const google::protobuf::Timestamp& time) {
 }
 
 uint32_t parse_signal(std::string_view text) {
-  uint32_t number = 0;
-  if (parse_number(text, number) && number >= 1 && number <= kSignalMax) return number;
+  uint32_t number = os::parse_number<uint32_t>(text).value_or(0);
+  if (number >= 1 && number <= kSignalMax) return number;
   std::string upper;
   for (const char c : text) upper += static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
   std::string_view name = upper;

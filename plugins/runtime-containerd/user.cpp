@@ -18,12 +18,12 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <optional>
 #include <string_view>
 
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -87,13 +87,6 @@ std::string read_etc(const RootLayers& layers, const char* name) {
   return {};
 }
 
-std::optional<uint32_t> number(std::string_view text) {
-  uint32_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (text.empty() || error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
 // Calls `use` with the fields of each line that has at least `fields_min`, until it returns true.
 template <class Use>
 void for_each_entry(std::string_view text, size_t fields_min, Use use) {
@@ -120,10 +113,10 @@ struct PasswdEntry {
 
 std::optional<PasswdEntry> find_user(std::string_view passwd, std::string_view wanted) {
   std::optional<PasswdEntry> found;
-  const std::optional<uint32_t> wanted_id = number(wanted);
+  const std::optional<uint32_t> wanted_id = os::parse_number<uint32_t>(wanted);
   for_each_entry(passwd, 4, [&](const std::vector<std::string_view>& fields) {
-    const auto uid = number(fields[2]);
-    const auto gid = number(fields[3]);
+    const auto uid = os::parse_number<uint32_t>(fields[2]);
+    const auto gid = os::parse_number<uint32_t>(fields[3]);
     if (!uid || !gid || (fields[0] != wanted && uid != wanted_id)) return false;
     found = PasswdEntry{std::string(fields[0]), *uid, *gid};
     return true;
@@ -136,14 +129,14 @@ using GroupIds = std::map<std::string_view, uint32_t>;
 GroupIds group_ids(std::string_view group_file) {
   GroupIds ids;
   for_each_entry(group_file, 3, [&](const std::vector<std::string_view>& fields) {
-    if (const auto gid = number(fields[2])) ids.emplace(fields[0], *gid);
+    if (const auto gid = os::parse_number<uint32_t>(fields[2])) ids.emplace(fields[0], *gid);
     return false;
   });
   return ids;
 }
 
 uint32_t find_group(const GroupIds& ids, const std::string& wanted) {
-  if (const auto gid = number(wanted)) return *gid;
+  if (const auto gid = os::parse_number<uint32_t>(wanted)) return *gid;
   if (const auto found = ids.find(wanted); found != ids.end()) return found->second;
   throw sdk::Failure(SKEP_E_INVALID,
                      "unable to find group " + wanted + ": no matching entries in group file");
@@ -156,7 +149,7 @@ std::vector<uint32_t> groups_of(std::string_view group_file, const std::string& 
     while (!members.empty()) {
       const size_t comma = std::min(members.find(','), members.size());
       if (members.substr(0, comma) == name) {
-        if (const auto gid = number(fields[2])) found.push_back(*gid);
+        if (const auto gid = os::parse_number<uint32_t>(fields[2])) found.push_back(*gid);
         break;
       }
       members.remove_prefix(std::min(comma + 1, members.size()));
@@ -180,7 +173,7 @@ User resolve_user(const std::string& text, const std::vector<std::string>& group
   if (entry) {
     user.uid = entry->uid;
     user.gid = entry->gid;
-  } else if (const auto uid = number(name)) {
+  } else if (const auto uid = os::parse_number<uint32_t>(name)) {
     user.uid = *uid;
   } else {
     throw sdk::Failure(SKEP_E_INVALID,

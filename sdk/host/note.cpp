@@ -17,13 +17,13 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <filesystem>
 #include <map>
 #include <memory>
 #include <utility>
 
+#include "sdk/os/text.hpp"
 #include "skep/abi.h"
 
 namespace skep::host {
@@ -208,13 +208,6 @@ std::optional<std::string> find_note(std::string_view segment) {
   return std::nullopt;
 }
 
-std::optional<uint32_t> number(std::string_view text) {
-  uint32_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
 // Whether the ABI allows this driver id. It becomes part of names and messages.
 bool is_id(std::string_view text) {
   return !text.empty() && text.size() <= SKEP_ID_MAX &&
@@ -356,10 +349,11 @@ Result<PluginIdentity> parse_note(std::string_view text, std::string_view path) 
   PluginIdentity identity;
   const std::string& abi = fields["abi"];
   const size_t dot = std::min(abi.find('.'), abi.size());
-  const std::optional<uint32_t> major = number(std::string_view(abi).substr(0, dot));
+  const std::optional<uint32_t> major =
+      os::parse_number<uint32_t>(std::string_view(abi).substr(0, dot));
   const std::optional<uint32_t> minor =
-      number(std::string_view(abi).substr(std::min(dot + 1, abi.size())));
-  const std::optional<uint32_t> host = number(fields["host"]);
+      os::parse_number<uint32_t>(std::string_view(abi).substr(std::min(dot + 1, abi.size())));
+  const std::optional<uint32_t> host = os::parse_number<uint32_t>(fields["host"]);
   if (!is_printable(text) || !major || !minor || !host || fields["id"].empty() ||
       fields["ifs"].empty()) {
     return fail(ErrorKind::invalid, fmt::format("no_note: the skep note of {} can't be understood "

@@ -9,7 +9,8 @@
 #include "core/model/templates/syntax.hpp"
 
 #include <algorithm>
-#include <charconv>
+
+#include "core/model/words.hpp"
 
 namespace skep::templates {
 namespace {
@@ -290,18 +291,12 @@ class Parser {
   Result<Value> number() {
     const std::string_view digits =
         take_while([](char c) { return is_name_character(c) || c == '.' || c == '-' || c == '+'; });
-    const char* end = digits.data() + digits.size();
-    const auto reads = [&](std::from_chars_result r) {
-      return r.ec == std::errc() && r.ptr == end;
-    };
     const int base = digits.starts_with("0x") ? 16 : digits.starts_with('0') ? 8 : 10;
-    int64_t integer = 0;
-    if (reads(std::from_chars(digits.data() + (base == 16 ? 2 : 0), end, integer, base))) {
-      return Value(integer);
-    }
-    double real = 0;
+    if (const auto integer = model::parse_number<int64_t>(digits.substr(base == 16 ? 2 : 0), base))
+      return Value(*integer);
     const bool has_point = digits.find('.') != digits.npos;
-    if (has_point && reads(std::from_chars(digits.data(), end, real))) return Value(real);
+    if (const auto real = model::parse_number<double>(digits); real && has_point)
+      return Value(*real);
     return bad_syntax("bad number");
   }
 
@@ -334,10 +329,9 @@ class Parser {
     const bool is_byte = kind == 'x' || is_digit(kind);
     const size_t length = is_digit(kind) ? 3 : kind == 'x' ? 2 : kind == 'u' ? 4 : 8;
     const std::string_view digits = rest_.substr(0, length);
-    uint32_t code = 0;
-    const char* end = digits.data() + digits.size();
-    const bool read = std::from_chars(digits.data(), end, code, is_digit(kind) ? 8 : 16).ptr == end;
-    if (!read || digits.size() != length || code > (is_byte ? 0xffU : 0x10ffffU) ||
+    const uint32_t code =
+        model::parse_number<uint32_t>(digits, is_digit(kind) ? 8 : 16).value_or(UINT32_MAX);
+    if (digits.size() != length || code > (is_byte ? 0xffU : 0x10ffffU) ||
         !(is_byte || kind == 'u' || kind == 'U')) {
       return bad_syntax("bad escape in a string");
     }

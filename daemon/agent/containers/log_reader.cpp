@@ -13,7 +13,6 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
-#include <charconv>
 #include <csignal>
 #include <cstring>
 #include <deque>
@@ -26,6 +25,7 @@
 #include <vector>
 
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
@@ -89,14 +89,11 @@ std::vector<LogFile> list_files(const std::string& folder) {
     constexpr std::string_view kEnding = "json.log";
     const size_t ending = name.rfind(kEnding);
     if (ending == name.npos) continue;
-    int number = 0;
-    if (const size_t dot = ending + kEnding.size(); dot < name.size()) {
-      const char* last = name.data() + name.size();
-      const auto [stop, bad] = std::from_chars(name.data() + dot + 1, last, number);
-      if (bad != std::errc() || stop != last) continue;
-    }
+    const size_t dot = ending + kEnding.size();
+    const auto number = model::parse_number<int>(dot < name.size() ? name.substr(dot + 1) : "0");
+    if (!number) continue;
     if (const std::optional<LogFile> file = find_log_file(folder + "/" + name)) {
-      by_number[number] = *file;
+      by_number[*number] = *file;
     }
   }
   std::vector<LogFile> files;

@@ -3,9 +3,9 @@
 #include "daemon/agent/networks/reserved_ports.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
+#include "core/model/attachments.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -47,9 +47,7 @@ model::Labels ReservedPorts::to_store() const {
 boost::asio::awaitable<void> ReservedPorts::restore(model::Labels stored) {
   ports::WantedPorts wanted;
   for (const auto& [text, address] : stored) {
-    model::Port port;
-    std::from_chars(text.data(), text.data() + text.size(), port.number);
-    if (text.ends_with("udp")) port.protocol = model::PortProtocol::udp;
+    const model::Port port = model::parse_port_text(text).value_or(model::Port());
     wanted[port].address = model::Ipv4::parse(address).value_or(model::Ipv4());
     wanted[port].ipv6_clients.clear();
   }

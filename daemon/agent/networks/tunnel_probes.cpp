@@ -3,12 +3,12 @@
 #include "daemon/agent/networks/tunnel_probes.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <limits>
 #include <utility>
 
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -25,11 +25,9 @@ constexpr size_t kFaultsListedMax = 20;
 
 // Without the option, a network needs all that the probes try.
 uint32_t mtu_needed_by(const model::NetworkSpec& network) {
-  uint32_t mtu = std::numeric_limits<uint32_t>::max();
   const auto option = network.options.find(std::string(model::kMtuOption));
-  if (option != network.options.end())
-    std::from_chars(option->second.data(), option->second.data() + option->second.size(), mtu);
-  return mtu;
+  if (option == network.options.end()) return UINT32_MAX;
+  return model::parse_number<uint32_t>(option->second).value_or(UINT32_MAX);
 }
 
 // Both tunnels may fail for one reason, which is said once.

@@ -3,12 +3,12 @@
 #include "daemon/agent/networks/user_bridges.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "core/allocator/networks.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
@@ -47,7 +47,7 @@ drivers::NetworkRequest bridge_request(const StoredNetwork& network) {
   request.internal = true;
   const auto mtu = network.options.find(std::string(model::kMtuOption));
   if (mtu != network.options.end())
-    std::from_chars(mtu->second.data(), mtu->second.data() + mtu->second.size(), request.mtu);
+    request.mtu = model::parse_number<uint32_t>(mtu->second).value_or(0);
   return request;
 }
 

@@ -3,13 +3,13 @@
 #include "daemon/api/docker_json/plain_container.hpp"
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/size.hpp"
+#include "core/model/words.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -353,9 +353,9 @@ Result<model::Mount> tmpfs_text_mount(const std::string& target, const std::stri
       if (!bytes) return wrong;
       tmpfs.size_bytes = *bytes;
     } else if (option.starts_with("mode=")) {
-      const char* const end = option.data() + option.size();
-      const auto read = std::from_chars(option.data() + 5, end, tmpfs.mode, 8);
-      if (read.ec != std::errc() || read.ptr != end) return wrong;
+      const auto mode = model::parse_number<uint32_t>(option.substr(5), 8);
+      if (!mode) return wrong;
+      tmpfs.mode = *mode;
     } else if (option != "nosuid" && option != "nodev") {
       return not_honoured("HostConfig.Tmpfs: the option " + option);
     }

@@ -4,21 +4,11 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
+#include "core/model/words.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 
 namespace skep::api {
-namespace {
-
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
-}  // namespace
 
 std::string_view Request::query_value(std::string_view name) const {
   for (const auto& [key, value] : query) {
@@ -40,13 +30,9 @@ bool Request::query_flag(std::string_view name) const {
 Result<std::optional<int64_t>> Request::query_number(std::string_view name) const {
   const std::string_view text = query_value(name);
   if (text.empty()) return std::optional<int64_t>{};
-  int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) {
-    return fail(ErrorKind::invalid,
-                "query " + std::string(name) + ": '" + std::string(text) + "' is not a number");
-  }
-  return std::optional<int64_t>{number};
+  if (const auto number = model::parse_number<int64_t>(text)) return number;
+  return fail(ErrorKind::invalid,
+              "query " + std::string(name) + ": '" + std::string(text) + "' is not a number");
 }
 
 Response Response::json(std::string body, int status) {
@@ -105,10 +91,9 @@ std::optional<std::string> unescape(std::string_view text, bool plus_is_space) {
     } else if (text[i] != '%') {
       out += text[i];
     } else {
-      const int high = i + 2 < text.size() ? hex_value(text[i + 1]) : -1;
-      const int low = i + 2 < text.size() ? hex_value(text[i + 2]) : -1;
-      if (high < 0 || low < 0) return std::nullopt;
-      out += static_cast<char>(high * 16 + low);
+      const auto byte = model::parse_number<uint8_t>(text.substr(i + 1, 2), 16);
+      if (!byte || i + 2 >= text.size()) return std::nullopt;
+      out += static_cast<char>(*byte);
       i += 2;
     }
   }

@@ -4,10 +4,10 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <exception>
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/remote/forwarding.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -42,13 +42,11 @@ struct Version {
 
 // Parses exactly the form "1.47". Returns nullopt for anything else.
 std::optional<Version> parse_version(std::string_view text) {
-  Version version;
-  const char* const end = text.data() + text.size();
-  const auto major = std::from_chars(text.data(), end, version.major);
-  if (major.ec != std::errc() || major.ptr == end || *major.ptr != '.') return std::nullopt;
-  const auto minor = std::from_chars(major.ptr + 1, end, version.minor);
-  if (minor.ec != std::errc() || minor.ptr != end) return std::nullopt;
-  return version;
+  const std::optional<unsigned> major = model::take_number<unsigned>(text);
+  if (!major || !text.starts_with('.')) return std::nullopt;
+  const std::optional<unsigned> minor = model::parse_number<unsigned>(text.substr(1));
+  if (!minor) return std::nullopt;
+  return Version{*major, *minor};
 }
 
 // Strips "/v1.47" from the front of `path` and records the version.

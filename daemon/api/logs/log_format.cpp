@@ -5,9 +5,9 @@
 #include <fmt/format.h>
 
 #include <cctype>
-#include <charconv>
 
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 #include "daemon/api/http/framing.hpp"
 #include "daemon/api/time_query.hpp"
 
@@ -35,11 +35,8 @@ Result<agent::LogQuery> parse_log_query(const Request& request, model::WallTime 
                 "Bad parameters: you must choose at least one stream (stdout, stderr)");
   }
   query.follow = request.query_flag("follow");
-  const std::string_view tail = request.query_value("tail");
   // As in Docker, a non-numeric tail means all lines.
-  uint64_t lines = 0;
-  const auto [end, error] = std::from_chars(tail.data(), tail.data() + tail.size(), lines);
-  if (error == std::errc() && end == tail.data() + tail.size()) query.tail = lines;
+  query.tail = model::parse_number<uint64_t>(request.query_value("tail"));
   SKEP_TRY_ASSIGN(query.since, time_query(request, "since", now));
   SKEP_TRY_ASSIGN(query.until, time_query(request, "until", now));
   return query;

@@ -2,12 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/remote/forwarding.hpp"
 
-#include <charconv>
 #include <functional>
 #include <nlohmann/json.hpp>
 #include <tuple>
 
 #include "core/model/image_reference.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
 #include "daemon/api/lookup.hpp"
@@ -91,8 +91,9 @@ Result<store::Row<model::Task>> task_in_slot(const store::View& store, std::stri
   const auto [service, word] = split_slot_name(store, reference);
   if (!service) return best;
   model::Slot slot;
-  const auto number = std::from_chars(word.data(), word.data() + word.size(), slot.number);
-  if (number.ec != std::errc() || number.ptr != word.data() + word.size()) {
+  if (const auto number = model::parse_number<decltype(slot.number)>(word)) {
+    slot.number = *number;
+  } else {
     const Result<store::Row<model::Node>> node = find_node(store, word);
     if (!node && node.error().kind == ErrorKind::not_found) return best;
     if (!node) return fail(node.error());

@@ -5,12 +5,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/networks/translate.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/slot_name.hpp"
@@ -36,8 +36,8 @@ Result<Destination> parse_destination(std::string_view text) {
   if (colon == text.npos && !bare_port) return Destination{std::string(text)};
   const std::string_view rest = bare_port ? text : text.substr(colon + 1);
   model::Port port;
-  const auto read = std::from_chars(rest.data(), rest.data() + rest.size(), port.number);
-  const std::string_view protocol = rest.substr(read.ptr - rest.data());
+  std::string_view protocol = rest;
+  port.number = model::take_number<uint16_t>(protocol).value_or(0);
   if (port.number == 0 || !(protocol.empty() || protocol == "/tcp" || protocol == "/udp")) {
     return fail(ErrorKind::invalid,
                 fmt::format("invalid destination \"{}\": expected a name or an IPv4 address, a "

@@ -7,12 +7,12 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <filesystem>
 #include <fstream>
 #include <string_view>
 #include <system_error>
 
+#include "core/model/words.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::api {
@@ -39,8 +39,7 @@ std::string_view take_field(std::string_view& text, char separator = ' ') {
 }
 
 uint64_t leading_number(std::string_view text, uint64_t otherwise = 0) {
-  std::from_chars(text.data(), text.data() + text.size(), otherwise);
-  return otherwise;
+  return model::take_number<uint64_t>(text).value_or(otherwise);
 }
 
 // The number after `key`, where that begins a word; or 0. The key includes its separator: "anon ".

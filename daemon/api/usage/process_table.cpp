@@ -17,6 +17,7 @@
 #include <sstream>
 #include <utility>
 
+#include "core/model/words.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/host/pidfd.hpp"
 #include "sdk/host/spawner.hpp"
@@ -112,7 +113,7 @@ Result<ProcessTable> select_processes(const std::string& ps_output, const std::s
   while (std::getline(lines, line)) {
     std::vector<std::string> row = ps_fields(line, table.titles.size());
     row.resize(table.titles.size());
-    const int64_t pid = std::strtoll(row[column].c_str(), nullptr, 10);
+    const int64_t pid = model::parse_number<int64_t>(row[column]).value_or(0);
     if (pid > 0 && pids.contains(pid)) table.rows.push_back(std::move(row));
   }
   return table;
