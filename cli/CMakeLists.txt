@@ -9,7 +9,7 @@ find_package(fmt REQUIRED)
 set(SKEP_HEADERS json)
 
 skep_library(skep_engine_client SOURCES client/engine_client.cpp
-  LINK skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
+  LINK skep_os skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
 

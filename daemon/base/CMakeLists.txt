@@ -1,6 +1,6 @@
 find_package(spdlog REQUIRED)
 skep_library(skep_base SOURCES clock.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp sandbox.cpp
-  LINK skep_model PRIVATE_LINK spdlog::spdlog)
+  LINK skep_os skep_model PRIVATE_LINK spdlog::spdlog)
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(skep_base PRIVATE SKEP_SANITIZED)
 endif()

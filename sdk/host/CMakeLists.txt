@@ -7,7 +7,7 @@ find_package(fmt REQUIRED)
 skep_library(skep_plugin_host_lib
   SOURCES catalog.cpp checked_file.cpp helper.cpp instance.cpp note.cpp printed_lines.cpp spawner.cpp
     utf8.cpp wire.cpp worker_pool.cpp
-  LINK skep_sdk skep_model Boost::headers Threads::Threads
+  LINK skep_os skep_sdk skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
 # The helper needs none of these. In one unit with the rest, they would make it load OpenSSL.
 set_source_files_properties(helper.cpp note.cpp printed_lines.cpp spawner.cpp worker_pool.cpp

@@ -24,12 +24,12 @@
 #include <unordered_map>
 #include <utility>
 
-#include "sdk/host/pidfd.hpp"
 #include "sdk/host/printed_lines.hpp"
 #include "sdk/host/spawner.hpp"
 #include "sdk/host/utf8.hpp"
 #include "sdk/host/wire.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/pidfd.hpp"
 
 namespace skep::host {
 namespace {

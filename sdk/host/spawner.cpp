@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-#include "sdk/host/pidfd.hpp"
+#include "sdk/os/pidfd.hpp"
 
 namespace skep::host {
 namespace {

@@ -23,8 +23,8 @@
 
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
-#include "sdk/host/pidfd.hpp"
 #include "sdk/host/spawner.hpp"
+#include "sdk/os/pidfd.hpp"
 
 namespace skep::agent {
 

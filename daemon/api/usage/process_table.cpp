@@ -19,9 +19,9 @@
 
 #include "core/model/words.hpp"
 #include "daemon/base/clock.hpp"
-#include "sdk/host/pidfd.hpp"
 #include "sdk/host/spawner.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/pidfd.hpp"
 
 namespace skep::api {
 namespace {

@@ -19,7 +19,7 @@ add_executable(containerd_test rpc_test.cpp populate_test.cpp registry_hosts_tes
 target_compile_definitions(containerd_test PRIVATE SKEP_TEST_ARCHIVE="$<TARGET_FILE:skep-archive>")
 add_dependencies(containerd_test skep-archive)
 target_include_directories(containerd_test PRIVATE ${CMAKE_SOURCE_DIR}/plugins)
-target_link_libraries(containerd_test PRIVATE skep_test_main skep_model skep::sdk skep_containerd_messages
+target_link_libraries(containerd_test PRIVATE skep_os skep_test_main skep_model skep::sdk skep_containerd_messages
   PkgConfig::SKEP_GRPC Threads::Threads)
 skep_warnings(containerd_test)
 if(CMAKE_CXX_FLAGS MATCHES "fsanitize=thread")

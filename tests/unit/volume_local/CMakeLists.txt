@@ -7,7 +7,7 @@ add_executable(volume_local_test options_test.cpp folders_test.cpp sweeper_test.
   ${CMAKE_SOURCE_DIR}/plugins/volume-local/mounts.cpp
   ${CMAKE_SOURCE_DIR}/plugins/volume-local/sweeper.cpp)
 target_include_directories(volume_local_test PRIVATE ${CMAKE_SOURCE_DIR} ${driver})
-target_link_libraries(volume_local_test PRIVATE skep::sdk nlohmann_json::nlohmann_json
+target_link_libraries(volume_local_test PRIVATE skep_os skep::sdk nlohmann_json::nlohmann_json
   skep_model skep_test_main)
 skep_warnings(volume_local_test)
 add_test(NAME unit.volume_local COMMAND volume_local_test)

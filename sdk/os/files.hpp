@@ -1,0 +1,58 @@
+// Reads and writes whole files.
+//
+// All functions block, continue after a signal or a partial transfer, and may run on any thread.
+// Every read has a bound. A `name` is what an error calls the descriptor, which stays the caller's.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <fcntl.h>
+
+#include <optional>
+
+#include "sdk/os/descriptor.hpp"
+#include "sdk/os/error.hpp"
+
+namespace skep::os {
+
+// Returns fewer than `size` bytes only at the file's end. With an `offset`, the file's position is
+// neither used nor changed.
+Result<std::string> read_up_to(int file, size_t size, std::string_view name,
+                               std::optional<off_t> offset = {});
+// Writes all bytes or fails. `offset` is as for read_up_to().
+Result<> write_all(int file, std::string_view bytes, std::string_view name,
+                   std::optional<off_t> offset = {});
+
+struct ReadOptions {
+  size_t bytes_max = 64 << 20;  // a larger file is the error EFBIG
+  int flags = 0;                // more flags for open(), such as O_NOFOLLOW
+};
+Result<std::string> read_file(const std::string& path, const ReadOptions& options = {});
+// For a file that may be missing or vanish, as in /proc: any failure gives an empty text.
+std::string read_or_empty(const std::string& path);
+
+// Overwrites the file in place, and doesn't sync it. `flags` are for open(). A new file gets the
+// mode 0666, less the umask.
+Result<> write_file(const std::string& path, std::string_view bytes, int flags = O_CREAT);
+
+struct ReplaceOptions {
+  mode_t mode = 0600;      // less the umask
+  bool sync = true;        // of the file and its folder, so that success survives a power cut
+  std::string draft = {};  // the temporary file; draft_of() the path if empty
+};
+// Writes a temporary file and renames it, so readers see the old content or the new. It follows no
+// link at either name, so a container may have access to the folder. One writer at a time.
+Result<> replace_file(const std::string& path, std::string_view bytes,
+                      const ReplaceOptions& options = {});
+// The temporary file that remains if the process is killed inside replace_file().
+std::string draft_of(const std::string& path);
+
+// Waits until a file's content, or a folder's entries, are on the disk.
+Result<> sync_path(const std::string& path);
+
+// A file in memory with this content, positioned at its start. Unlike a pipe, it never fills.
+Result<Descriptor> memory_file(std::string_view content = {});
+
+// Device and inode: it changes when a file that is in use is replaced. Empty if there is no file.
+std::string file_identity(const std::string& path);
+
+}  // namespace skep::os

@@ -1,0 +1,89 @@
+// Starts child processes, and waits for them.
+//
+// A program gets only the descriptors that its Command names, and no blocked signal. It stays in the
+// cgroup and the namespaces of the calling thread. Any thread may call these functions.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <sys/resource.h>
+
+#include <chrono>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "sdk/os/descriptor.hpp"
+#include "sdk/os/error.hpp"
+
+namespace skep::os {
+
+// A Command takes these in place of a descriptor.
+inline constexpr int kNullDevice = -2;
+inline constexpr int kCaptured = -3;  // only for run(), which returns what is written there
+
+struct Command {
+  std::vector<std::string> arguments;  // the first is the program: a path, or a name in our PATH
+  // The program gets copies of these descriptors.
+  int input = STDIN_FILENO;
+  int output = STDOUT_FILENO;
+  int errors = STDERR_FILENO;
+  std::vector<int> more_files = {};  // become 3, 4 and so on
+  bool inherits_files = false;       // also all without close-on-exec, as a user's command expects
+  std::optional<std::vector<std::string>> environment = {};  // NAME=VALUE; ours if absent
+  // Out of reach of the terminal's Ctrl-C, and with the default action for signals that we ignore.
+  bool own_session = false;
+};
+
+// Owns a child process. Its status is as in a shell: the exit code, or 128 plus the signal that ended
+// it. The status is 255 if other code has reaped the process. One thread at a time.
+class Child {
+ public:
+  Child(pid_t pid, Descriptor pidfd) : pid_(pid), pidfd_(std::move(pidfd)) {}
+  Child(Child&&) = default;
+  // Kills the process. If it is stuck in the kernel for another 200 ms, it is abandoned.
+  ~Child();
+
+  pid_t pid() const { return pid_; }
+  // Blocks until the process has ended, and returns its status.
+  int wait();
+  // The same, or nullopt if it still runs after `timeout`.
+  std::optional<int> wait_for(std::chrono::milliseconds timeout);
+  // Sends SIGKILL, and doesn't wait.
+  void kill();
+  // Lets the process run on, and returns its pidfd. The caller must reap it.
+  Descriptor release() { return std::move(pidfd_); }
+
+ private:
+  pid_t pid_;
+  Descriptor pidfd_;
+  std::optional<int> status_;
+};
+
+// Returns after the exec, or with the reason why that failed.
+Result<Child> spawn(const Command& command);
+
+// Runs `body` in a copy of this process, which exits with what `body` returns. If this process has
+// other threads, `body` may make only system calls.
+Result<Child> fork_child(const std::function<int()>& body);
+
+struct RunOptions {
+  std::string_view input = {};  // replaces the command's standard input
+  std::optional<std::chrono::milliseconds> timeout = {};
+  size_t output_bytes_max = 256 << 20;
+  // If set, it takes over the pidfd of a program that was killed, so that none is abandoned.
+  void (*reap_later)(int pidfd) = nullptr;
+};
+struct Exit {
+  int status = 0;      // see Child
+  std::string output;  // of the streams that are kCaptured
+};
+// Runs a program to its end. If it exceeds a bound it is killed, and the error is ETIMEDOUT or EFBIG.
+Result<Exit> run(Command command, const RunOptions& options = {});
+
+// A list for exec, which points into `texts`. Make it before a fork, because it allocates.
+std::vector<char*> pointers_to(const std::vector<std::string>& texts);
+
+// Raises a soft limit of this process, such as RLIMIT_NOFILE, to the hard limit.
+void raise_limit(int resource);
+
+}  // namespace skep::os

@@ -1,0 +1,50 @@
+// Unix sockets: the addresses, and the order of the system calls.
+// SPDX-License-Identifier: Apache-2.0
+#include "sdk/os/sockets.hpp"
+
+#include <sys/stat.h>
+#include <sys/un.h>
+
+namespace skep::os {
+namespace {
+
+// `call` is bind() or connect(). Returns false, with errno, if it fails.
+bool call_with_path(int (*call)(int, const sockaddr*, socklen_t), int socket,
+                    const std::string& path) {
+  sockaddr_un address{.sun_family = AF_UNIX};
+  errno = ENAMETOOLONG;
+  return path.copy(address.sun_path, sizeof address.sun_path - 1) == path.size() &&
+         call(socket, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
+}
+
+}  // namespace
+
+Result<Descriptor> listen_unix(const std::string& path, int type) {
+  Descriptor made(socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
+  // The file inherits the descriptor's mode, so it is never accessible to others.
+  const bool bound =
+      made && fchmod(made.get(), 0600) == 0 && call_with_path(bind, made.get(), path);
+  if (!bound || listen(made.get(), SOMAXCONN) != 0) return cant("listen on", path);
+  return made;
+}
+
+Result<Descriptor> connect_unix(const std::string& path, int type, std::chrono::seconds timeout) {
+  Descriptor made(socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
+  if (!made || !set_timeout(made.get(), timeout) || !call_with_path(connect, made.get(), path))
+    return cant("connect to", path);
+  return made;
+}
+
+bool set_timeout(int socket, std::chrono::seconds timeout) {
+  const timeval limit{.tv_sec = timeout.count()};
+  return setsockopt(socket, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) == 0 &&
+         setsockopt(socket, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) == 0;
+}
+
+Result<SocketPair> socket_pair(int type) {
+  int ends[2];
+  if (socketpair(AF_UNIX, type | SOCK_CLOEXEC, 0, ends) != 0) return cant("make", "a socket pair");
+  return SocketPair{Descriptor(ends[0]), Descriptor(ends[1])};
+}
+
+}  // namespace skep::os

@@ -1,0 +1,32 @@
+// Makes Unix sockets, all with close-on-exec.
+//
+// A `type` is SOCK_STREAM or SOCK_SEQPACKET, perhaps with SOCK_NONBLOCK. A path of more than 107 bytes
+// is the error ENAMETOOLONG. Any thread may call these functions.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <sys/socket.h>
+
+#include <chrono>
+
+#include "sdk/os/descriptor.hpp"
+#include "sdk/os/error.hpp"
+
+namespace skep::os {
+
+// Creates the socket's file, which must not exist. Only its owner can connect.
+Result<Descriptor> listen_unix(const std::string& path, int type);
+// `timeout` bounds connecting, and each later send and receive. Zero means no bound.
+Result<Descriptor> connect_unix(const std::string& path, int type,
+                                std::chrono::seconds timeout = {});
+// Sets the same bound on any socket. Returns false, with errno, if that fails.
+bool set_timeout(int socket, std::chrono::seconds timeout);
+
+// Two sockets that are connected to each other, usually for us and a child process.
+struct SocketPair {
+  Descriptor ours;
+  Descriptor theirs;
+};
+Result<SocketPair> socket_pair(int type);
+
+}  // namespace skep::os
