@@ -35,8 +35,8 @@
 #include "daemon/base/memory.hpp"
 #include "daemon/membership/node.hpp"
 #include "daemon/membership/plugin_configs.hpp"
-#include "daemon/ports/protocol.hpp"
 #include "daemon/version.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep {
 namespace {
@@ -146,7 +146,7 @@ int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
   base::set_log_level(config->log_level);
-  ports::allow_many_sockets();  // a leader has one for each node
+  os::raise_limit(RLIMIT_NOFILE);  // a leader has one for each node
   std::signal(SIGPIPE, SIG_IGN);
   const std::string keeper = membership::sibling_program("skep-socket");
   api::ApiSocket socket({config->api_socket, config->api_group, keeper});

@@ -1,5 +1,5 @@
 find_package(spdlog REQUIRED)
-skep_library(skep_base SOURCES clock.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp sandbox.cpp
+skep_library(skep_base SOURCES clock.cpp companion.cpp config.cpp folders.cpp link.cpp log.cpp random_ids.cpp sandbox.cpp
   LINK skep_os skep_model PRIVATE_LINK spdlog::spdlog)
 if(CMAKE_CXX_FLAGS MATCHES "-fsanitize=")
   target_compile_definitions(skep_base PRIVATE SKEP_SANITIZED)

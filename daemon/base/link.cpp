@@ -1,4 +1,4 @@
-// Waits with poll(), so it doesn't matter whether the link is a blocking socket.
+// Sends and receives a link's messages. It waits with poll(), so the socket may be blocking or not.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/link.hpp"
 
@@ -11,16 +11,11 @@
 namespace skep::base {
 namespace {
 
-constexpr int kLinkWaitMs = 5000;
 constexpr size_t kLinkTextBytesMax = 16'384;
 
-bool link_is_ready(int link, short event) {
+bool link_is_ready(int link, short event, int timeout_ms) {
   pollfd wait{link, event, 0};
-  int count = 0;
-  do {
-    count = ::poll(&wait, 1, kLinkWaitMs);
-  } while (count < 0 && errno == EINTR);
-  return count > 0;
+  return TEMP_FAILURE_RETRY(::poll(&wait, 1, timeout_ms)) > 0;
 }
 
 // Points into itself and into `text`.
@@ -49,12 +44,12 @@ bool send_on_link(int link, std::string text, int socket) {
   std::memcpy(envelope.control, &rights, sizeof rights);
   std::memcpy(envelope.control + CMSG_LEN(0), &socket, sizeof socket);
   if (socket < 0) envelope.header.msg_controllen = 0;
-  return link_is_ready(link, POLLOUT) &&
+  return link_is_ready(link, POLLOUT, kLinkTimeoutMs) &&
          ::sendmsg(link, &envelope.header, MSG_NOSIGNAL | MSG_DONTWAIT) > 0;
 }
 
-std::optional<LinkMessage> receive_on_link(int link) {
-  if (!link_is_ready(link, POLLIN)) return std::nullopt;
+std::optional<LinkMessage> receive_on_link(int link, int timeout_ms) {
+  if (!link_is_ready(link, POLLIN, timeout_ms)) return std::nullopt;
   char text[kLinkTextBytesMax];
   Envelope envelope(text, sizeof text);
   const ssize_t size = ::recvmsg(link, &envelope.header, MSG_CMSG_CLOEXEC | MSG_DONTWAIT);

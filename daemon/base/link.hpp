@@ -1,4 +1,5 @@
-// Messages between two of skep's processes, on a Unix socket of type SOCK_SEQPACKET.
+// Messages between two of skep's processes, on a Unix socket. Unless its type is SOCK_SEQPACKET, only
+// one message may be under way.
 //
 // A message is 1 byte to 16 KiB of text, with at most one descriptor. What it means is up to the two.
 // SPDX-License-Identifier: Apache-2.0
@@ -16,9 +17,12 @@ struct LinkMessage {
   Descriptor socket;
 };
 
-// Both block for 5 s at most. After a failure the link is of no more use. [any thread]
+inline constexpr int kLinkTimeoutMs = 5000;
+
+// Both block until the timeout at most. After a failure the link is of no more use. [any thread]
 // `socket` stays the caller's; a negative number attaches none.
 bool send_on_link(int link, std::string text, int socket = -1);
-std::optional<LinkMessage> receive_on_link(int link);
+// A negative timeout means none.
+std::optional<LinkMessage> receive_on_link(int link, int timeout_ms = kLinkTimeoutMs);
 
 }  // namespace skep::base

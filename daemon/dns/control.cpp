@@ -2,11 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/control.hpp"
 
-#include <sys/stat.h>
-
 #include <array>
 #include <nlohmann/json.hpp>
-#include <system_error>
 
 #include "sdk/os/json.hpp"
 
@@ -84,16 +81,6 @@ Status decode_status(std::string_view line) {
   } catch (const json::exception& error) {
     return fail(ErrorKind::invalid, error.what());
   }
-}
-
-std::string file_identity(const std::string& path) {
-  struct stat facts {};
-  if (stat(path.c_str(), &facts) != 0) return "";
-  return std::to_string(facts.st_dev) + ":" + std::to_string(facts.st_ino);
-}
-
-Error system_failure(const std::string& what, int number) {
-  return {ErrorKind::internal, what + ": " + std::generic_category().message(number)};
 }
 
 }  // namespace skep::dns

@@ -16,8 +16,6 @@
 
 namespace skep::dns {
 
-// skep-dns is started with its listening control socket as this descriptor.
-inline constexpr int kControlDescriptor = 3;
 // Far more than any part of a zone needs.
 inline constexpr size_t kControlLineBytesMax = 64 << 20;
 
@@ -48,11 +46,5 @@ std::string encode_command(const Command& command);
 Result<Command> decode_command(std::string_view line);
 std::string encode_status(const Status& status);
 Status decode_status(std::string_view line);
-
-// Device and inode: it changes when a file that is in use is replaced. Empty if there is no file.
-std::string file_identity(const std::string& path);
-
-// An internal error: "WHAT: the text of `number`", which is a value of errno.
-Error system_failure(const std::string& what, int number);
 
 }  // namespace skep::dns

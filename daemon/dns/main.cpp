@@ -5,10 +5,7 @@
 // seconds without a connected skepd, if it has no tasks left or the control socket's path no longer
 // refers to it.
 // SPDX-License-Identifier: Apache-2.0
-#include <signal.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <boost/asio/co_spawn.hpp>
@@ -19,12 +16,13 @@
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
 #include <cstdio>
-#include <filesystem>
 #include <map>
 
+#include "daemon/base/companion.hpp"
 #include "daemon/base/sandbox.hpp"
 #include "daemon/dns/control.hpp"
 #include "daemon/dns/task_server.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::dns {
 namespace {
@@ -43,7 +41,7 @@ class NodeServer {
   explicit NodeServer(RootProcess root)
       : sources_{std::move(root)},
         socket_identity_(control_identity()),
-        control_(loop_, asio::local::stream_protocol(), kControlDescriptor) {
+        control_(loop_, asio::local::stream_protocol(), base::kCompanionListener) {
     sources_.random.seed(std::random_device()());
   }
 
@@ -163,26 +161,12 @@ class NodeServer {
 
   Sources sources_;
   std::string socket_identity_;
-  std::string program_identity_ = file_identity("/proc/self/exe");
+  std::string program_identity_ = os::file_identity("/proc/self/exe");
   asio::io_context loop_{1};
   asio::local::stream_protocol::acceptor control_;
   std::map<std::string, std::shared_ptr<TaskServer>> tasks_;
   bool connected_ = false;  // to a skepd
 };
-
-// Drops skepd's session, working directory and signal mask, and raises the descriptor limit to the
-// maximum.
-bool become_daemon() {
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
-  signal(SIGPIPE, SIG_IGN);
-  if (rlimit files{}; getrlimit(RLIMIT_NOFILE, &files) == 0) {
-    files.rlim_cur = files.rlim_max;
-    setrlimit(RLIMIT_NOFILE, &files);
-  }
-  return daemon(/*nochdir=*/0, /*noclose=*/1) == 0;
-}
 
 Status serve_node(const std::string& socket_path) {
   SKEP_TRY_ASSIGN(RootProcess root, RootProcess::start(socket_path));
@@ -193,15 +177,8 @@ Status serve_node(const std::string& socket_path) {
 }  // namespace skep::dns
 
 int main(int argc, char** argv) {
-  if (argc != 2 || isfdtype(skep::dns::kControlDescriptor, S_IFSOCK) != 1) {
-    std::fputs("skep-dns is started by skepd, not by hand\n", stderr);
-    return 2;
-  }
-  const std::string socket_path = std::filesystem::absolute(argv[1]);
-  if (!skep::dns::become_daemon()) {
-    std::perror("skep-dns");
-    return 1;
-  }
+  const std::string socket_path = skep::base::companion_path(argc, argv);
+  skep::base::become_companion();
   const skep::Status served = skep::dns::serve_node(socket_path);
   if (!served) std::fprintf(stderr, "skep-dns: %s\n", served.error().message.c_str());
   return served ? 0 : 1;

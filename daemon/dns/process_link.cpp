@@ -1,12 +1,8 @@
-// Spawning, and a pipeline of commands whose answers come back in order.
+// The link to skep-dns: a pipeline of commands whose answers come back in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/process_link.hpp"
 
-#include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
-#include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <boost/asio/read_until.hpp>
@@ -14,6 +10,9 @@
 #include <utility>
 
 #include "daemon/base/clock.hpp"
+#include "daemon/base/companion.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::dns {
 namespace {
@@ -26,46 +25,21 @@ constexpr std::chrono::seconds kStallLimit{10};
 // Commands are encoded as the socket takes them, so a large zone doesn't hold the loop.
 constexpr size_t kBytesPerWrite = 64 << 10;
 
-// Asio's own open() doesn't set close-on-exec.
-Status open_local(Local::socket& socket, const std::string& path) {
-  if (path.size() >= sizeof(sockaddr_un::sun_path)) return fail(system_failure(path, ENAMETOOLONG));
-  const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (descriptor < 0) return fail(system_failure("socket", errno));
-  boost::system::error_code error;
-  socket.assign(Local(), descriptor, error);
-  if (!error) return {};
-  ::close(descriptor);
-  return fail(system_failure("socket", error.value()));
-}
-
-Result<pid_t> spawn_with_listener(std::string program, std::string path, int listener) {
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, listener, kControlDescriptor);
-  posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-  posix_spawn_file_actions_addclosefrom_np(&files, kControlDescriptor + 1);
-  char* arguments[] = {program.data(), path.data(), nullptr};
-  pid_t child = 0;
-  const int error = posix_spawn(&child, program.c_str(), &files, nullptr, arguments, environ);
-  posix_spawn_file_actions_destroy(&files);
-  if (error != 0) return fail(system_failure("starting " + program, error));
-  return child;
-}
-
 }  // namespace
 
 ProcessLink::ProcessLink(const asio::any_io_executor& loop, Events events)
     : socket_(loop), stall_(loop), events_(std::move(events)) {}
 
 Status ProcessLink::connect(const std::string& path) {
-  Local::socket socket(socket_.get_executor());
-  SKEP_TRY(open_local(socket, path));
-  const Local::endpoint address(path);
-  if (::connect(socket.native_handle(), address.data(), address.size()) != 0) {
-    return fail(system_failure("connecting to " + path, errno));
-  }
-  socket_ = std::move(socket);
+  SKEP_TRY_ASSIGN(Descriptor link, os::connect_unix(path, SOCK_STREAM | SOCK_NONBLOCK));
+  return begin(std::move(link));
+}
+
+Status ProcessLink::begin(Descriptor link) {
+  boost::system::error_code error;
+  socket_.assign(Local(), link.get(), error);
+  if (error) return fail_errno("socket", error.value());
+  link.release();
   expect_line([this](std::string_view greeting) {
     program_ = greeting;
     reap_launcher();
@@ -76,17 +50,10 @@ Status ProcessLink::connect(const std::string& path) {
 
 Status ProcessLink::launch(const std::string& program, const std::string& path) {
   // Checked first, so that a running process keeps its socket when there is no replacement.
-  if (access(program.c_str(), X_OK) != 0) return fail(system_failure("starting " + program, errno));
-  Local::socket listener(socket_.get_executor());
-  SKEP_TRY(open_local(listener, path));
-  const Local::endpoint address(path);
-  unlink(path.c_str());
-  if (bind(listener.native_handle(), address.data(), address.size()) != 0 ||
-      chmod(path.c_str(), 0600) != 0 || listen(listener.native_handle(), SOMAXCONN) != 0) {
-    return fail(system_failure("listening at " + path, errno));
-  }
-  SKEP_TRY_ASSIGN(launcher_, spawn_with_listener(program, path, listener.native_handle()));
-  return connect(path);
+  if (access(program.c_str(), X_OK) != 0) return fail_errno("starting " + program);
+  SKEP_TRY_ASSIGN(auto started, base::replace_companion({program, path}, SOCK_STREAM));
+  launcher_.emplace(std::move(started.launcher));
+  return begin(std::move(started.link));
 }
 
 void ProcessLink::send(Command command, Done done) {
@@ -152,11 +119,10 @@ void ProcessLink::lose(Loss loss) {
 
 // The launcher has forked or is no longer wanted. Killing it keeps the wait short in both cases.
 void ProcessLink::reap_launcher() {
-  if (launcher_ == 0) return;
-  kill(launcher_, SIGKILL);
-  while (waitpid(launcher_, nullptr, 0) < 0 && errno == EINTR) {
-  }
-  launcher_ = 0;
+  if (!launcher_) return;
+  launcher_->kill();
+  launcher_->wait();
+  launcher_.reset();
 }
 
 }  // namespace skep::dns

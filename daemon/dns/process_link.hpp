@@ -1,13 +1,8 @@
-// skepd's connection to one skep-dns process, which it has either found or started.
+// skepd's connection to one skep-dns process, which it has either found or started (base/companion.hpp).
 //
-// skepd creates the listening socket and passes it to the new process, so commands can be sent
-// without waiting for it to be ready. The process forks and its parent exits, so it isn't skepd's
-// child and can't become its zombie. It inherits standard error and no other descriptor. All calls
-// run on the loop.
+// Commands can be sent without waiting for the process to be ready. All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
-
-#include <sys/types.h>
 
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -17,6 +12,7 @@
 #include <string>
 
 #include "daemon/dns/control.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::dns {
 
@@ -45,6 +41,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   const std::string& program() const { return program_; }
 
  private:
+  Status begin(Descriptor link);
   void expect_line(std::function<void(std::string_view)> handler);
   void read();
   void write();
@@ -60,7 +57,7 @@ class ProcessLink : public std::enable_shared_from_this<ProcessLink> {
   std::deque<Command> queued_;
   std::string writing_;
   std::string program_;
-  pid_t launcher_ = 0;  // the child that forks the process, until it is reaped
+  std::optional<os::Child> launcher_;  // the child that forks the process, until it is reaped
 };
 
 }  // namespace skep::dns

@@ -16,6 +16,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/dns/process_link.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::dns {
 namespace {
@@ -227,7 +228,7 @@ class ProcessResolver final : public Resolver {
     close(predecessor_);
     if (!knows_all_) return;
     if (tasks_.empty()) return close(link_);  // lets the process exit
-    if (std::exchange(may_be_outdated_, false) && link_->program() != file_identity(program_)) {
+    if (std::exchange(may_be_outdated_, false) && link_->program() != os::file_identity(program_)) {
       base::log_info("dns", program_ + " has changed; a new process takes over");
       open(Process::new_only);
     }

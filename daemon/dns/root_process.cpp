@@ -4,7 +4,6 @@
 
 #include <fmt/format.h>
 #include <malloc.h>
-#include <poll.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 
@@ -12,12 +11,16 @@
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <optional>
 #include <sstream>
 
-#include "daemon/dns/control.hpp"
+#include "daemon/base/companion.hpp"
 #include "daemon/dns/task_namespace.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/namespaces.hpp"
+#include "sdk/os/process.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::dns {
 namespace {
@@ -28,9 +31,9 @@ using RootVerb = RootProcess::Request::Verb;
 constexpr size_t kAnswerBytesMax = 8192;
 
 Status make_socket(uint16_t family, int type, base::LinkMessage& answer) {
-  if (family != AF_INET && family != AF_INET6) return fail(system_failure("socket", EAFNOSUPPORT));
+  if (family != AF_INET && family != AF_INET6) return fail_errno("socket", EAFNOSUPPORT);
   answer.socket = Descriptor(socket(family, type | SOCK_CLOEXEC, 0));
-  if (!answer.socket) return fail(system_failure("socket", errno));
+  if (!answer.socket) return fail_errno("socket");
   return {};
 }
 
@@ -51,23 +54,22 @@ Status carry_out(const std::string& line, const std::filesystem::path& control,
   const std::string netns =
       control.parent_path() / "netns" / std::filesystem::path(name).filename();
   switch (static_cast<RootVerb>(verb)) {
-    case RootVerb::resolv_conf: {
-      std::ifstream file("/etc/resolv.conf");
-      std::getline(file, answer.text, '\0');
+    case RootVerb::resolv_conf:
+      answer.text = os::read_or_empty("/etc/resolv.conf");
       return {};
-    }
     case RootVerb::control_identity:
-      answer.text = file_identity(control);
+      answer.text = os::file_identity(control);
       return {};
     case RootVerb::identity:
-      answer.text = file_identity(netns);
+      answer.text = os::file_identity(netns);
       return {};
     case RootVerb::udp_socket:
       return in_namespace(netns, [&] { return make_socket(first, SOCK_DGRAM, answer); });
     case RootVerb::tcp_socket:
       return in_namespace(netns, [&] { return make_socket(first, SOCK_STREAM, answer); });
     case RootVerb::raise_loopback:
-      return in_namespace(netns, raise_loopback);
+      return in_namespace(netns,
+                          [] { return or_error(ErrorKind::internal, os::raise_loopback()); });
     case RootVerb::redirect:
       return in_namespace(netns, [&] { return redirect_and_read({first, second}, answer); });
     case RootVerb::rules:
@@ -81,37 +83,32 @@ Status carry_out(const std::string& line, const std::filesystem::path& control,
 
 // Without a time limit: the root process may wait long for a lock of the kernel. None at the link's end.
 std::optional<base::LinkMessage> next_message(int link) {
-  pollfd wait{link, POLLIN, 0};
-  while (poll(&wait, 1, -1) < 0 && errno == EINTR) {
-  }
-  return base::receive_on_link(link);
+  return base::receive_on_link(link, /*timeout_ms=*/-1);
 }
 
-[[noreturn]] void serve_as_root(int link, const std::filesystem::path& control) {
+void serve_as_root(int link, const std::filesystem::path& control) {
   prctl(PR_SET_NAME, "skep-dns-root");
-  close(kControlDescriptor);
+  close(base::kCompanionListener);
   while (const std::optional<base::LinkMessage> request = next_message(link)) {
     base::LinkMessage answer;
     const Status done = carry_out(request->text, control, answer);
     const std::string text = done ? "+" + answer.text : "-" + done.error().message;
     if (!base::send_on_link(link, text.substr(0, kAnswerBytesMax), answer.socket.get())) break;
   }
-  std::_Exit(0);
 }
 
 }  // namespace
 
 Result<RootProcess> RootProcess::start(const std::string& control_path) {
-  int ends[2];
-  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
-    return fail(system_failure("socketpair", errno));
-  Descriptor own(ends[0]);
-  const Descriptor other(ends[1]);
-  const pid_t child = fork();
-  if (child < 0) return fail(system_failure("fork", errno));
-  if (child > 0) return RootProcess(std::move(own));
-  own.reset();
-  serve_as_root(other.get(), control_path);
+  SKEP_TRY_ASSIGN(os::SocketPair link, os::socket_pair(SOCK_SEQPACKET));
+  const auto serve = [&] {
+    link.ours.reset();
+    serve_as_root(link.theirs.get(), control_path);
+    return 0;
+  };
+  SKEP_TRY_ASSIGN(os::Child child, os::fork_child(serve));
+  child.release();
+  return RootProcess(std::move(link.ours));
 }
 
 Result<base::LinkMessage> RootProcess::ask(const Request& request) const {

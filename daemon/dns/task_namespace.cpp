@@ -1,4 +1,4 @@
-// setns(2), and the rules as text for libnftables.
+// Enters a task's namespace, and writes and reads the nftables rules that redirect its port 53.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/task_namespace.hpp"
 
@@ -9,15 +9,16 @@
 #include <linux/netlink.h>
 #include <net/if.h>
 #include <nftables/libnftables.h>
-#include <sched.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <memory>
 
 #include "daemon/dns/control.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/namespaces.hpp"
 
 namespace skep::dns {
 namespace {
@@ -60,14 +61,13 @@ Result<std::string> dump_rules(int netlink) {
     char chain_name[8] = "output";
   } request;
   request.header.nlmsg_len = sizeof request;
-  if (send(netlink, &request, sizeof request, 0) < 0)
-    return fail(system_failure("nftables", errno));
+  if (send(netlink, &request, sizeof request, 0) < 0) return fail_errno("nftables");
   std::string rules;
   alignas(nlmsghdr) char buffer[8192];
   // Our rules fit in one buffer, so a longer chain must differ.
   while (rules.size() < sizeof buffer) {
     ssize_t size = recv(netlink, buffer, sizeof buffer, MSG_DONTWAIT);
-    if (size < 0) return fail(system_failure("reading the rules", errno));
+    if (size < 0) return fail_errno("reading the rules");
     auto* message = reinterpret_cast<nlmsghdr*>(buffer);
     for (; NLMSG_OK(message, size); message = NLMSG_NEXT(message, size)) {
       if (message->nlmsg_type == NLMSG_DONE) return rules;
@@ -80,38 +80,25 @@ Result<std::string> dump_rules(int netlink) {
   return rules;
 }
 
-ifreq loopback_flags(int socket) {
-  ifreq request{.ifr_ifrn = {"lo"}};
-  ioctl(socket, SIOCGIFFLAGS, &request);  // on failure no flag is set
-  return request;
-}
-
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
   // A task on the host network has such a path. There a socket of root's could send into the tunnels.
-  if (file_identity(path) == file_identity("/proc/thread-self/ns/net"))
+  if (os::file_identity(path) == os::file_identity("/proc/thread-self/ns/net"))
     return fail(ErrorKind::denied, path + " is the node's network namespace");
-  const int home = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
-  if (home < 0) return fail(system_failure("opening the node's network namespace", errno));
-  const int target = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  Status status;
-  if (target < 0 || setns(target, CLONE_NEWNET) != 0) {
-    status = fail(system_failure("entering " + path, errno));
-  } else {
-    status = work();
-    const int returned = setns(home, CLONE_NEWNET);
-    SKEP_ASSERT(returned == 0, "other tasks' queries must not leave through this namespace");
-  }
-  if (target >= 0) close(target);
-  close(home);
+  const Descriptor own(open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC));
+  if (!own) return fail_errno("opening the node's network namespace");
+  SKEP_TRY(os::enter_namespace(path));
+  const Status status = work();
+  const bool returned = os::enter_namespace(own.get()).has_value();
+  SKEP_ASSERT(returned, "other tasks' queries must not leave through this namespace");
   return status;
 }
 
 // libnftables doesn't tell which descriptor its socket has. So it gets the lowest, that of standard input, for a moment.
 Result<RuleWriter> redirect_to(ResolverPorts ports) {
   const int input = dup(STDIN_FILENO);
-  if (input < 0) return fail(system_failure("redirecting port 53", errno));
+  if (input < 0) return fail_errno("redirecting port 53");
   close(STDIN_FILENO);
   Result<RuleWriter> writer =
       write_rules(fmt::format(kRules, kResolverAddress, ports.udp, ports.tcp));
@@ -122,28 +109,13 @@ Result<RuleWriter> redirect_to(ResolverPorts ports) {
 
 Result<std::string> read_rules(const RuleWriter& writer) {
   if (writer) return dump_rules(writer.get());
-  const int netlink = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
-  if (netlink < 0) return fail(system_failure("reading the rules", errno));
-  Result<std::string> rules = dump_rules(netlink);
-  close(netlink);
-  return rules;
+  const Descriptor netlink(socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER));
+  return netlink ? dump_rules(netlink.get()) : fail_errno("reading the rules");
 }
 
 bool loopback_is_up(int socket) {
-  return (loopback_flags(socket).ifr_flags & IFF_UP) != 0;
-}
-
-Status raise_loopback() {
-  const int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (control < 0) return fail(system_failure("setting lo up", errno));
-  ifreq request = loopback_flags(control);
-  request.ifr_flags |= IFF_UP;
-  Status status;
-  if (!loopback_is_up(control) && ioctl(control, SIOCSIFFLAGS, &request) != 0) {
-    status = fail(system_failure("setting lo up", errno));
-  }
-  close(control);
-  return status;
+  ifreq request{.ifr_ifrn = {"lo"}};
+  return ioctl(socket, SIOCGIFFLAGS, &request) == 0 && (request.ifr_flags & IFF_UP) != 0;
 }
 
 }  // namespace skep::dns

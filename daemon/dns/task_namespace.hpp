@@ -44,7 +44,5 @@ Result<std::string> read_rules(const RuleWriter& writer);
 
 // Whether `lo` is up in the namespace of this socket.
 bool loopback_is_up(int socket);
-// Sets `lo` up. Requires: called within in_namespace().
-Status raise_loopback();
 
 }  // namespace skep::dns

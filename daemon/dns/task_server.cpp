@@ -10,6 +10,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "daemon/dns/control.hpp"
+#include "sdk/os/fail.hpp"
 
 namespace skep::dns {
 namespace {
@@ -107,7 +108,7 @@ Result<ResolverPorts> TaskServer::open_sockets() {
     return ResolverPorts{.udp = datagrams_.local_endpoint().port(),
                          .tcp = acceptor_.local_endpoint().port()};
   } catch (const boost::system::system_error& error) {
-    return fail(system_failure("listening in " + client_.netns, error.code().value()));
+    return fail_errno("listening in " + client_.netns, error.code().value());
   }
 }
 

@@ -17,6 +17,7 @@
 #include "daemon/dns/answer.hpp"
 #include "daemon/dns/control.hpp"
 #include "daemon/dns/root_process.hpp"
+#include "sdk/os/fail.hpp"
 
 namespace skep::dns {
 
@@ -43,7 +44,7 @@ Status open_in(const RootProcess& root, const std::string& netns, Socket& socket
   if (!made) return fail(made.error());
   boost::system::error_code error;
   socket.assign(protocol, made->socket.get(), error);
-  if (error) return fail(system_failure("socket", error.value()));
+  if (error) return fail_errno("socket", error.value());
   made->socket.release();
   return {};
 }

@@ -1,7 +1,7 @@
 # The sockets of published ports: the skep-ports program, and the library with which skepd makes them.
 find_package(Boost 1.81 REQUIRED)
 
-skep_library(skep_ports SOURCES keeper.cpp reservations.cpp sockets.cpp
+skep_library(skep_ports SOURCES reservations.cpp sockets.cpp
   LINK skep_model Boost::headers Threads::Threads PRIVATE_LINK skep_async skep_base)
 
 add_executable(skep-ports main.cpp relay.cpp)

@@ -1,11 +1,21 @@
 // skep-ports: keeps published ports reserved while skepd is away, and relays their IPv6 clients.
 //
-// skepd starts it and makes its sockets (protocol.hpp), so it needs no rights. It has one thread and no
-// state on disk, and never has to be stopped. Without a linked skepd it closes its sockets as soon as
-// the link's file is gone, and exits when it has neither a socket nor a connection.
+// skepd starts it (base/companion.hpp) and makes its sockets, so it needs no rights. It has one thread
+// and no state on disk, and never has to be stopped. Without a linked skepd it closes its sockets as soon
+// as the link's file is gone, and exits when it has neither a socket nor a connection.
+//
+// skepd sends these messages (base/link.hpp). A socket's id is its inode number.
+//
+//   hold ID [TARGET CIDR...]   Keep the attached socket. Clients of an IPv6 socket that are in these
+//                              ranges are relayed to the same port at the IPv4 address TARGET.
+//   drop ID                    Close it.
+//   sync                       The answer is "done PROGRAM", with the file_identity() of the program.
+//   list                       The same, after one message "socket" for each socket.
+//
+// A skep-ports may be older than its skepd, which asks it for its sockets and then replaces it. So `list`
+// and its answer may never change.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -16,10 +26,11 @@
 #include <cstdio>
 #include <sstream>
 
+#include "daemon/base/companion.hpp"
 #include "daemon/base/link.hpp"
 #include "daemon/base/sandbox.hpp"
-#include "daemon/ports/protocol.hpp"
 #include "daemon/ports/relay.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::ports {
 namespace {
@@ -63,8 +74,8 @@ class PortKeeper {
   // One at a time: the last messages of a skepd that died must not overtake those of the next.
   asio::awaitable<void> serve_daemons() {
     while (co_await ready(listener_, Watched::wait_read)) {
-      Watched link =
-          watch(loop_.get_executor(), Descriptor(::accept(STDIN_FILENO, nullptr, nullptr)));
+      Watched link = watch(loop_.get_executor(),
+                           Descriptor(::accept(base::kCompanionListener, nullptr, nullptr)));
       linked_ = true;
       while (co_await ready(link, Watched::wait_read)) {
         if (!obey(link.native_handle())) break;
@@ -115,7 +126,7 @@ class PortKeeper {
   Descriptor link_file_;
   std::string program_;
   asio::io_context loop_{1};
-  Watched listener_ = watch(loop_.get_executor(), Descriptor(STDIN_FILENO));
+  Watched listener_ = watch(loop_.get_executor(), Descriptor(base::kCompanionListener));
   Relay relay_{loop_.get_executor()};
   bool linked_ = true;  // the skepd that started it has connected already
 };
@@ -124,18 +135,12 @@ class PortKeeper {
 }  // namespace skep::ports
 
 int main(int argc, char** argv) {
-  if (argc != 2 || isfdtype(STDIN_FILENO, S_IFSOCK) != 1) {
-    std::fputs("skep-ports is started by skepd, not by hand\n", stderr);
-    return EINVAL;
-  }
+  const std::string path = skep::base::companion_path(argc, argv);
   // Without rights it could look at neither of them.
-  std::string program = skep::ports::program_identity("/proc/self/exe");
-  skep::Descriptor link_file(::open(argv[1], O_PATH | O_CLOEXEC));
-  skep::ports::allow_many_sockets();
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, nullptr);
-  if (!link_file || daemon(/*nochdir=*/0, /*noclose=*/1) != 0) return errno;
+  std::string program = skep::os::file_identity("/proc/self/exe");
+  skep::Descriptor link_file(::open(path.c_str(), O_PATH | O_CLOEXEC));
+  if (!link_file) return errno;
+  skep::base::become_companion();
   const skep::Status ended =
       skep::ports::PortKeeper(std::move(link_file), std::move(program)).run();
   if (!ended) std::fprintf(stderr, "skep-ports: %s\n", ended.error().message.c_str());

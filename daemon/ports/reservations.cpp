@@ -1,3 +1,5 @@
+// Makes the sockets that reserve published ports, and gives copies of them to skep-ports.
+//
 // A socket is closed only when skep-ports has closed its copy too. So every round that closes one
 // waits for that process before it looks at the port again.
 // SPDX-License-Identifier: Apache-2.0
@@ -11,9 +13,13 @@
 
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/clock.hpp"
+#include "daemon/base/companion.hpp"
+#include "daemon/base/link.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/ports/keeper.hpp"
 #include "daemon/ports/sockets.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/process.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::ports {
 namespace {
@@ -55,11 +61,82 @@ class Quota {
   size_t left_ = SIZE_MAX, ephemeral_left_ = 0;
 };
 
+// Finds or starts skep-ports, and tells it which sockets to keep. main.cpp describes the messages.
+//
+// Any failure closes the link. The owner then starts another process and gives it all sockets; the
+// one before it lets go of its copies, and ends with its last connection. All calls block, for
+// seconds if the process is stalled.
+class Keeper {
+ public:
+  explicit Keeper(base::CompanionOptions options) : options_(std::move(options)) {}
+
+  // The sockets that a running skep-ports has. Empty if none runs.
+  std::vector<Descriptor> adopt() {
+    os::raise_limit(RLIMIT_NOFILE);  // each port takes two
+    link_ = os::connect_unix(options_.path, SOCK_SEQPACKET | SOCK_NONBLOCK).value_or(Descriptor());
+    return ask("list");
+  }
+
+  // Starts a process without sockets, unless one is linked that runs the program on disk. Returns
+  // whether it did. Errors: internal, with the system's reason.
+  Result<bool> ensure_current() {
+    const std::string on_disk = os::file_identity(options_.program);
+    if (sync() && (running_ == on_disk || on_disk.empty())) return false;
+    predecessor_ = std::move(link_);
+    SKEP_TRY_ASSIGN(auto started, base::replace_companion(options_, SOCK_SEQPACKET));
+    SKEP_TRY(base::await_companion(started.launcher, options_.program));
+    link_ = std::move(started.link);
+    return true;
+  }
+
+  // Does nothing without a link. `socket` stays the caller's.
+  void tell(std::string text, int socket = -1) {
+    if (link_ && !base::send_on_link(link_.get(), std::move(text), socket)) link_.reset();
+  }
+
+  // Waits until the process has done all that it was told. False if there is no link afterwards.
+  bool sync() {
+    ask("sync");
+    predecessor_.reset();
+    return static_cast<bool>(link_);
+  }
+
+  // Lets the process end. Call it when that has no socket left.
+  void dismiss() {
+    if (sync()) ::unlink(options_.path.c_str());
+    link_.reset();
+  }
+
+ private:
+  std::vector<Descriptor> ask(const char* question) {
+    constexpr std::string_view kDone = "done ";
+    std::vector<Descriptor> sockets;
+    tell(question);
+    while (link_) {
+      std::optional<base::LinkMessage> answer = base::receive_on_link(link_.get());
+      if (!answer) {
+        link_.reset();
+      } else if (answer->text.starts_with(kDone)) {
+        running_ = answer->text.substr(kDone.size());
+        break;
+      } else {
+        sockets.push_back(std::move(answer->socket));
+      }
+    }
+    return sockets;
+  }
+
+  base::CompanionOptions options_;
+  Descriptor link_;
+  Descriptor predecessor_;  // it keeps its sockets until its successor has them
+  std::string running_;     // the file_identity() of the linked process's program
+};
+
 // The blocking side of Reservations. One thread at a time.
 class SocketTable {
  public:
   explicit SocketTable(const ReservationOptions& options)
-      : keeper_(options.program, options.run_dir + "/ports.sock") {}
+      : keeper_({.program = options.program, .path = options.run_dir + "/ports.sock"}) {}
 
   Result<Reserved> apply(const WantedPorts& wanted) {
     adopt();

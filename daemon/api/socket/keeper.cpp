@@ -6,7 +6,6 @@
 // no process has the file mounted, it removes the file and exits. See docs/decisions/0031.
 // SPDX-License-Identifier: Apache-2.0
 #include <poll.h>
-#include <sys/stat.h>
 
 #include <cstdio>
 #include <cstring>
@@ -18,7 +17,9 @@
 
 #include "daemon/api/socket/handover.hpp"
 #include "daemon/base/clock.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "daemon/base/companion.hpp"
+#include "daemon/base/link.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::api {
 namespace {
@@ -62,13 +63,6 @@ bool is_mounted(const fs::path& file) {
   return false;
 }
 
-// Zeros if there is no such file.
-std::pair<dev_t, ino_t> identity_of(const fs::path& file) {
-  struct stat found {};
-  if (lstat(file.c_str(), &found) != 0) return {};
-  return {found.st_dev, found.st_ino};
-}
-
 // If the client has left, there is nobody to tell.
 void refuse(Descriptor client) {
   send(client.get(), kRefusal.data(), kRefusal.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -92,13 +86,7 @@ bool hand_over(const Descriptor& client) {
       !peer_is_same_user(client.get()) || !peer_is_outside_containers(client)) {
     return false;
   }
-  HandoverMessage message;
-  cmsghdr* attached = CMSG_FIRSTHDR(&message.header);
-  attached->cmsg_level = SOL_SOCKET;
-  attached->cmsg_type = SCM_RIGHTS;
-  attached->cmsg_len = CMSG_LEN(sizeof(int));
-  std::memcpy(CMSG_DATA(attached), &kKeeperListener, sizeof(int));
-  return sendmsg(client.get(), &message.header, MSG_NOSIGNAL | MSG_DONTWAIT) == 1;
+  return base::send_on_link(client.get(), "+", base::kCompanionListener);
 }
 
 // Refuses clients for one period. Returns the link to the next skepd as soon as there is one.
@@ -109,7 +97,7 @@ Descriptor stand_in() {
   while (!link && base::mono_time() < end && clients.size() < kSilentClientsMax) {
     std::vector<pollfd> waits;
     for (const Descriptor& client : clients) waits.push_back({client.get(), POLLIN, 0});
-    waits.push_back({kKeeperListener, POLLIN, 0});
+    waits.push_back({base::kCompanionListener, POLLIN, 0});
     if (poll(waits.data(), waits.size(), kCheckPeriod.count()) <= 0) continue;
     for (size_t i = 0; i < clients.size() && !link; ++i) {
       if (waits[i].revents == 0) continue;
@@ -119,7 +107,7 @@ Descriptor stand_in() {
         refuse(std::move(clients[i]));
       }
     }
-    if (!link) clients.emplace_back(accept(kKeeperListener, nullptr, nullptr));
+    if (!link) clients.emplace_back(accept(base::kCompanionListener, nullptr, nullptr));
     std::erase_if(clients, [](const Descriptor& client) { return !client; });
   }
   for (Descriptor& client : clients) refuse(std::move(client));
@@ -127,13 +115,13 @@ Descriptor stand_in() {
 }
 
 // A skepd that is stopping waits for its link to close, so that comes after the file's removal.
-void keep(const fs::path& file, std::pair<dev_t, ino_t> identity) {
-  Descriptor link(kKeeperLink);
+void keep(const fs::path& file, const std::string& identity) {
+  Descriptor link(base::kCompanionLink);
   while (true) {
     pollfd gone{link.get(), POLLIN, 0};
     if (link && poll(&gone, 1, -1) < 0) continue;
     const bool mounted = is_mounted(file);
-    if (identity_of(file) != identity) return;
+    if (os::file_identity(file) != identity) return;
     if (!mounted) break;
     link.reset();
     link = stand_in();
@@ -145,12 +133,8 @@ void keep(const fs::path& file, std::pair<dev_t, ino_t> identity) {
 }  // namespace skep::api
 
 int main(int argc, char** argv) {
-  if (argc != 2 || isfdtype(skep::api::kKeeperListener, S_IFSOCK) != 1) {
-    std::fputs("skep-socket is started by skepd, not by hand\n", stderr);
-    return 2;
-  }
-  const std::filesystem::path file = std::filesystem::absolute(argv[1]);
-  const auto identity = skep::api::identity_of(file);
-  if (daemon(/*nochdir=*/0, /*noclose=*/1) != 0) return 1;
+  const std::string file = skep::base::companion_path(argc, argv);
+  const std::string identity = skep::os::file_identity(file);
+  skep::base::become_companion();
   skep::api::keep(file, identity);
 }

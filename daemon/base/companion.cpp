@@ -1,0 +1,53 @@
+// Both sides of a companion's start: skepd's, then the companion's.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/base/companion.hpp"
+
+#include <sys/stat.h>
+
+#include <csignal>
+#include <cstdio>
+#include <filesystem>
+
+#include "sdk/os/fail.hpp"
+#include "sdk/os/sockets.hpp"
+
+namespace skep::base {
+
+Result<os::Child> start_companion(const CompanionOptions& options, int listener) {
+  return or_error(ErrorKind::internal, os::spawn({.arguments = {options.program, options.path},
+                                                  .input = os::kNullDevice,
+                                                  .output = os::kNullDevice,
+                                                  .errors = options.errors,
+                                                  .more_files = {listener, options.link}}));
+}
+
+Result<LinkedCompanion> replace_companion(const CompanionOptions& options, int type) {
+  unlink(options.path.c_str());
+  SKEP_TRY_ASSIGN(const Descriptor listener, os::listen_unix(options.path, type | SOCK_NONBLOCK));
+  SKEP_TRY_ASSIGN(Descriptor link, os::connect_unix(options.path, type | SOCK_NONBLOCK));
+  SKEP_TRY_ASSIGN(os::Child launcher, start_companion(options, listener.get()));
+  return LinkedCompanion{std::move(link), std::move(launcher)};
+}
+
+Status await_companion(os::Child& launcher, const std::string& program) {
+  const int status = launcher.wait();
+  return status == 0 ? Status() : fail_errno("can't start " + program, status);
+}
+
+std::string companion_path(int argc, char** argv) {
+  if (argc == 2 && isfdtype(kCompanionListener, S_IFSOCK) == 1)
+    return std::filesystem::absolute(argv[1]);
+  std::fprintf(stderr, "%s is started by skepd, not by hand\n", program_invocation_short_name);
+  _exit(2);
+}
+
+void become_companion() {
+  std::signal(SIGPIPE, SIG_IGN);
+  os::raise_limit(RLIMIT_NOFILE);
+  if (daemon(/*nochdir=*/0, /*noclose=*/1) == 0) return;
+  const int number = errno;
+  std::perror(program_invocation_short_name);
+  _exit(number);
+}
+
+}  // namespace skep::base
