@@ -53,7 +53,7 @@ skep_library(skep_cli_plugin
   PRIVATE_LINK fmt::fmt nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_commands
-  SOURCES clock.cpp client/daemon.cpp client/hijacked_connection.cpp client/program.cpp client/registry_login.cpp
+  SOURCES clock.cpp client/daemon.cpp client/hijacked_connection.cpp client/registry_login.cpp
     commands/container_options.cpp commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/exec.cpp commands/process_options.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp

@@ -2,19 +2,15 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/registry_login.hpp"
 
-#include <sys/mman.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/program.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/image_reference.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -48,12 +44,14 @@ Json login_of(const std::string& server, const Json& entry) {
 Result<Json> login_from_helper(const std::string& helper, const std::string& server) {
   constexpr size_t kAnswerBytesMax = 1 << 20;
   const std::string program = "docker-credential-" + helper;
-  const Descriptor output(memfd_create("login", MFD_CLOEXEC));
-  SKEP_TRY_ASSIGN(const int status, run_program({program, "get"}, server, output.get()));
-  std::string text(kAnswerBytesMax, '\0');
-  text.resize(
-      static_cast<size_t>(std::max<ssize_t>(pread(output.get(), text.data(), text.size(), 0), 0)));
-  if (status != 0) {
+  const os::Command command{
+      .arguments = {program, "get"}, .output = os::kCaptured, .inherits_files = true};
+  std::fflush(stdout);
+  const auto exit = os::run(command, {.input = server, .output_bytes_max = kAnswerBytesMax});
+  if (!exit)
+    return fail(ErrorKind::precondition, "can't run " + program + ": " + exit.error().reason());
+  const std::string& text = exit->output;
+  if (exit->status != 0) {
     if (text.starts_with("credentials not found")) return Json::object();
     return fail(ErrorKind::precondition, program + " failed: " + text.substr(0, text.find('\n')));
   }
@@ -75,9 +73,9 @@ Result<Json> read_docker_config() {
       (folder != nullptr ? std::string(folder)
                          : std::string(home != nullptr ? home : "") + "/.docker") +
       "/config.json";
-  std::ifstream file(path);
-  if (!file || file.peek() == std::ifstream::traits_type::eof()) return Json::object();
-  Json config = Json::parse(file, nullptr, /*allow_exceptions=*/false);
+  const std::string text = os::read_or_empty(path);
+  if (text.empty()) return Json::object();
+  Json config = Json::parse(text, nullptr, /*allow_exceptions=*/false);
   if (config.is_object()) return config;
   return fail(ErrorKind::invalid, path + " is not a JSON object");
 }

@@ -7,10 +7,11 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/program.hpp"
 #include "cli/import/steps.hpp"
 #include "cli/output/terminal.hpp"
+#include "sdk/os/fail.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -28,14 +29,16 @@ bool may_mount(const Json& service, const std::string& volume) {
 
 Status copy_folder(const std::string& from, const std::string& to) {
   const std::string partial = to + ".import";
+  std::fflush(stdout);
   // The rename fails unless `to` is empty.
   for (const Words& words : {Words{"rm", "-rf", "--", partial},
                              Words{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
                              Words{"sync", "-f", partial}, Words{"mv", "-T", "--", partial, to},
                              Words{"sync", "-f", to}}) {
-    SKEP_TRY_ASSIGN(const int status, run_program(words, "", STDERR_FILENO));
-    if (status == 0) continue;
-    SKEP_TRY(run_program({"rm", "-rf", "--", partial}, "", STDERR_FILENO));
+    const os::Command command{.arguments = words, .output = STDERR_FILENO};
+    SKEP_TRY_ASSIGN(const os::Exit exit, or_error(ErrorKind::precondition, os::run(command)));
+    if (exit.status == 0) continue;
+    SKEP_TRY(os::run({.arguments = {"rm", "-rf", "--", partial}}));
     return fail(ErrorKind::internal,
                 "can't copy " + from + "; mend the cause above, and run this again");
   }

@@ -8,7 +8,6 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "cli/client/program.hpp"
 #include "cli/client/registry_login.hpp"
 #include "cli/client/volume_data.hpp"
 #include "cli/clock.hpp"
@@ -22,6 +21,7 @@
 #include "compose/translate.hpp"
 #include "core/model/stack.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -239,11 +239,14 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
   Words words = {"docker", "--host", builder, "build"};
   words.insert(words.end(), build.arguments.begin(), build.arguments.end());
-  const Result<int> status = run_program(words, build.input, STDERR_FILENO);
-  if (status && *status == 0) return push_image(daemon, builder, build.image);
+  std::fflush(stdout);
+  // There is no deadline: Ctrl-C ends both programs.
+  const auto exit = os::run({.arguments = words, .output = STDERR_FILENO, .inherits_files = true},
+                            {.input = build.input});
+  if (exit && exit->status == 0) return push_image(daemon, builder, build.image);
   return fail(ErrorKind::precondition,
               "can't build " + build.image + " with the Docker at " + builder +
-                  (status ? "" : " (" + status.error().message + ")") +
+                  (exit ? "" : " (" + exit.error().message() + ")") +
                   "; `skep image push` takes an image that was built elsewhere");
 }
 

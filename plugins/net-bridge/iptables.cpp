@@ -2,18 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "iptables.hpp"
 
-#include <spawn.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <map>
 #include <sstream>
-#include <system_error>
 
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/process.hpp"
 #include "skep/cpp/driver.hpp"
 #include "skep/lb.h"
 
@@ -112,10 +106,6 @@ std::string transaction(const std::string& changes) {
   return changes.empty() ? changes : "*filter\n" + changes + "COMMIT\n";
 }
 
-[[noreturn]] void fail_to_run(const std::string& program, int error) {
-  throw sdk::Failure(SKEP_E_UNAVAILABLE, program + ": " + std::generic_category().message(error));
-}
-
 }  // namespace
 
 std::string iptables_changes(const std::string& listing, const std::string& chain,
@@ -133,33 +123,14 @@ std::string ip6tables_changes(const std::string& listing, const std::string& cha
   return transaction(changes_at(listing, "INPUT", chain + "_in", arrivals));
 }
 
-// Input and output are files in memory, so neither side can block the other.
 std::string run_iptables(const std::string& program, const char* option, const std::string& input) {
-  const Descriptor in(memfd_create("input", MFD_CLOEXEC));
-  const Descriptor out(memfd_create("output", MFD_CLOEXEC));
-  if (!in || !out || pwrite(in.get(), input.data(), input.size(), 0) < 0)
-    fail_to_run(program, errno);
-  posix_spawn_file_actions_t files;
-  posix_spawn_file_actions_init(&files);
-  posix_spawn_file_actions_adddup2(&files, in.get(), STDIN_FILENO);
-  posix_spawn_file_actions_adddup2(&files, out.get(), STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(&files, out.get(), STDERR_FILENO);
-  posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
-  const char* words[] = {program.c_str(), "--wait=2", option, nullptr};
-  pid_t child = 0;
-  const int error =
-      posix_spawnp(&child, words[0], &files, nullptr, const_cast<char**>(words), environ);
-  posix_spawn_file_actions_destroy(&files);
-  if (error != 0) fail_to_run(program, error);
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0) {
-    if (errno != EINTR) fail_to_run(program, errno);
-  }
-  std::string output(static_cast<size_t>(lseek(out.get(), 0, SEEK_END)), '\0');
-  if (pread(out.get(), output.data(), output.size(), 0) < 0) fail_to_run(program, errno);
-  if (status == 0) return output;
+  const os::Command command{
+      .arguments = {program, "--wait=2", option}, .output = os::kCaptured, .errors = os::kCaptured};
+  const os::Result<os::Exit> exit = os::run(command, {.input = input});
+  if (!exit) throw sdk::Failure(SKEP_E_UNAVAILABLE, program + ": " + exit.error().reason());
+  if (exit->status == 0) return exit->output;
   // The reason follows what was listed until then.
-  std::istringstream lines(output);
+  std::istringstream lines(exit->output);
   std::string reason;
   while (std::getline(lines, reason) && (reason.starts_with('-') || reason.starts_with('#'))) {
   }

@@ -5,12 +5,13 @@
 #include "runtime-containerd/apparmor.hpp"
 
 #include <fcntl.h>
-#include <spawn.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <fstream>
+
+#include "sdk/os/files.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::containerd {
 namespace {
@@ -60,18 +61,11 @@ bool kernel_has_profile() {
 
 // Whether the parser ran and succeeded.
 bool run_parser(const std::filesystem::path& source, const std::filesystem::path& output) {
-  const char* const argv[] = {"timeout",      kParserTimeout, kParser, "--replace",
-                              "--skip-cache", source.c_str(), nullptr};
-  posix_spawn_file_actions_t actions;
-  if (posix_spawn_file_actions_init(&actions) != 0) return false;
-  pid_t child = 0;
-  const bool started =
-      posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, output.c_str(),
-                                       O_WRONLY | O_CREAT | O_TRUNC, 0600) == 0 &&
-      posix_spawnp(&child, argv[0], &actions, nullptr, const_cast<char**>(argv), environ) == 0;
-  posix_spawn_file_actions_destroy(&actions);
-  int status = 0;
-  return started && TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) == child && status == 0;
+  const Descriptor log(open(output.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+  os::Result<os::Child> parser = os::spawn(
+      {.arguments = {"timeout", kParserTimeout, kParser, "--replace", "--skip-cache", source},
+       .errors = log.get()});
+  return parser && parser->wait() == 0;
 }
 
 }  // namespace
@@ -95,8 +89,7 @@ void AppArmor::load() const {
   const std::filesystem::path output = folder_ / "apparmor.log";
   const std::string features =
       access(kFeatureSet, R_OK) == 0 ? std::string("abi \"") + kFeatureSet + "\",\n" : "";
-  if (!(std::ofstream(source) << features << "profile " << kProfileName << kProfileBody
-                              << std::flush)) {
+  if (!os::write_file(source, features + "profile " + kProfileName + kProfileBody)) {
     throw sdk::Failure(SKEP_E_PRECONDITION, "can't write " + source.string());
   }
   if (!run_parser(source, output)) {

@@ -1,43 +1,26 @@
-// posix_spawn and flock.
+// Starts the driver's programs, and locks a container's root with flock.
 // SPDX-License-Identifier: Apache-2.0
 #include "runtime-containerd/child.hpp"
 
 #include <fcntl.h>
-#include <spawn.h>
 #include <sys/file.h>
 
 #include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <thread>
 
+#include "sdk/os/process.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
 
 pid_t spawn_program(std::vector<std::string> words, const std::vector<int>& files) {
-  std::vector<char*> arguments;
-  for (std::string& word : words) arguments.push_back(word.data());
-  arguments.push_back(nullptr);
-  char* const environment[] = {nullptr};
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  const int end = 3 + static_cast<int>(files.size());
-  std::vector<Descriptor> moved;  // out of the way of the numbers that they get
-  int error = 0;
-  for (const int file : files) {
-    const int number = 3 + static_cast<int>(moved.size());
-    moved.emplace_back(fcntl(file, F_DUPFD_CLOEXEC, end));
-    if (error == 0) error = posix_spawn_file_actions_adddup2(&actions, moved.back().get(), number);
-  }
-  if (error == 0) error = posix_spawn_file_actions_addclosefrom_np(&actions, end);
-  pid_t child = -1;
-  if (error == 0) {
-    error = posix_spawn(&child, arguments[0], &actions, nullptr, arguments.data(), environment);
-  }
-  posix_spawn_file_actions_destroy(&actions);
-  if (error == 0) return child;
-  throw sdk::Failure(SKEP_E_INTERNAL, "can't run " + words[0] + ": " + std::strerror(error));
+  os::Result<os::Child> child = os::spawn({.arguments = std::move(words),
+                                           .more_files = files,
+                                           .environment = std::vector<std::string>()});
+  if (!child) throw sdk::Failure(SKEP_E_INTERNAL, child.error().message());
+  child->release();
+  return child->pid();
 }
 
 Descriptor lock_root(const std::filesystem::path& folder) {

@@ -3,13 +3,10 @@
 #include "mounts.hpp"
 
 #include <netdb.h>
-#include <poll.h>
 #include <signal.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
 #include <sys/statfs.h>
-#include <sys/syscall.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -20,15 +17,15 @@
 #include <memory>
 #include <sstream>
 
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::volume_local {
 namespace {
 
 using sdk::Failure;
 
-constexpr int kServerPatienceMs = 10'000;  // well below the host's deadline for a call
-constexpr int kKillPatienceMs = 1'000;
+constexpr std::chrono::seconds kServerTimeout{10};  // well below the host's deadline for a call
+constexpr std::chrono::seconds kKillTimeout{1};
 
 // mountinfo escapes space, tab, newline and backslash as three octal digits.
 std::string unescaped(const std::string& text) {
@@ -98,37 +95,18 @@ std::string server_address(const std::string& name) {
 }
 
 // Makes a system call that may wait for a dead server for minutes, or forever. Returns 0 or its
-// errno, which is ETIMEDOUT after kServerPatienceMs. Only SIGKILL ends such a wait, so `call` runs
+// errno, which is ETIMEDOUT after kServerTimeout. Only SIGKILL ends such a wait, so `call` runs
 // in a child process, where it may use nothing but system calls.
-template <class Call>
-int with_patience(Call call) {
-  const pid_t child = fork();
-  if (child < 0) return errno;
-  if (child == 0) {
-    syscall(SYS_close_range, 0U, ~0U, 0U);
-    _exit(call() == 0 ? 0 : errno);
-  }
-  const Descriptor process(static_cast<int>(syscall(SYS_pidfd_open, child, 0U)));
-  if (!process) {
-    const int number = errno;
-    kill(child, SIGKILL);
-    waitpid(child, nullptr, 0);
-    return number;
-  }
-  const auto ends_within = [&](int limit_ms) {
-    pollfd end{process.get(), POLLIN, 0};
-    int ready = 0;
-    while ((ready = poll(&end, 1, limit_ms)) < 0 && errno == EINTR) {
-    }
-    return ready > 0;
-  };
-  const bool ended = ends_within(kServerPatienceMs);
-  if (!ended) kill(child, SIGKILL);
-  int status = 0;
+int with_timeout(const std::function<int()>& call) {
+  os::Result<os::Child> child = os::fork_child([&] {
+    close_range(0, ~0U, 0);
+    return call() == 0 ? 0 : errno;
+  });
+  if (!child) return child.error().number;
+  if (!child->wait_for(kServerTimeout)) child->kill();
   // A child that even SIGKILL doesn't end is abandoned.
-  const bool reaped =
-      (ended || ends_within(kKillPatienceMs)) && waitpid(child, &status, 0) == child;
-  return reaped && WIFEXITED(status) ? WEXITSTATUS(status) : ETIMEDOUT;
+  const int status = child->wait_for(kKillTimeout).value_or(ETIMEDOUT);
+  return status >= 128 + SIGKILL ? ETIMEDOUT : status;  // no errno is that high
 }
 
 // Returns 0 or an errno.
@@ -140,7 +118,7 @@ int mount_device(const MountPlan& plan, const std::string& path) {
     return mount(plan.device.c_str(), path.c_str(), plan.type.c_str(), plan.flags,
                  data.empty() ? nullptr : data.c_str());
   };
-  if (plan.remote()) return with_patience(call);
+  if (plan.remote()) return with_timeout(call);
   return call() == 0 ? 0 : errno;
 }
 
@@ -185,7 +163,7 @@ void mount_on(const MountPlan& plan, const std::string& path) {
   } else if (plan.remote()) {
     // The runtime would hang on a mount whose server has died. statfs always asks the server.
     struct statfs about {};
-    if (const int number = with_patience([&] { return statfs(path.c_str(), &about); });
+    if (const int number = with_timeout([&] { return statfs(path.c_str(), &about); });
         number != 0) {
       fail(plan, number);
     }
@@ -219,7 +197,7 @@ void unmount_below(const std::string& path, bool force) {
     const auto call = [&] {
       return umount2(last.c_str(), UMOUNT_NOFOLLOW | (force ? MNT_DETACH : 0));
     };
-    const int number = has_server(last) ? with_patience(call) : call() == 0 ? 0 : errno;
+    const int number = has_server(last) ? with_timeout(call) : call() == 0 ? 0 : errno;
     // The kernel removes a mount first, and then waits to take leave of its server.
     if (number == 0 || (number == ETIMEDOUT && mounts_below(last).empty())) continue;
     // EINVAL: a forced unmount has already detached this one too.

@@ -1,17 +1,12 @@
-// Calls posix_spawn, whose cost doesn't depend on the host's size, on a thread that never exits.
+// The thread that starts helper processes and reaps killed ones. It never exits.
 // SPDX-License-Identifier: Apache-2.0
 #include "sdk/host/spawner.hpp"
 
-#include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
 #include <condition_variable>
-#include <csignal>
-#include <cstring>
 #include <deque>
 #include <mutex>
 #include <optional>
@@ -19,57 +14,10 @@
 #include <utility>
 #include <vector>
 
-#include "sdk/os/pidfd.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::host {
 namespace {
-
-constexpr int kFirstUnused = 5;   // the child closes this and higher descriptors
-constexpr int kOutOfTheWay = 10;  // above the child's descriptor numbers
-
-tl::unexpected<Error> failed(const ChildPlan& plan, int number) {
-  return fail(number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
-              "the helper program " + plan.program + " can't be started (" + std::strerror(number) +
-                  "); install it again");
-}
-
-// Owns posix_spawn's file actions and attributes.
-class SpawnPlan {
- public:
-  SpawnPlan() {
-    posix_spawn_file_actions_init(&actions_);
-    posix_spawnattr_init(&attributes_);
-    sigset_t all;
-    sigset_t none;
-    sigfillset(&all);
-    sigemptyset(&none);
-    posix_spawnattr_setsigdefault(&attributes_, &all);
-    posix_spawnattr_setsigmask(&attributes_, &none);
-    posix_spawnattr_setflags(&attributes_,
-                             POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSID);
-  }
-  ~SpawnPlan() {
-    posix_spawnattr_destroy(&attributes_);
-    posix_spawn_file_actions_destroy(&actions_);
-  }
-  SpawnPlan(const SpawnPlan&) = delete;
-  SpawnPlan& operator=(const SpawnPlan&) = delete;
-
-  void give(int own, int theirs) { posix_spawn_file_actions_adddup2(&actions_, own, theirs); }
-  int run(pid_t& pid, const ChildPlan& plan) {
-    posix_spawn_file_actions_addopen(&actions_, 0, "/dev/null", O_RDONLY, 0);
-    posix_spawn_file_actions_addclosefrom_np(&actions_, kFirstUnused);
-    std::string program = plan.program;
-    std::string name = plan.name;
-    std::array<char*, 3> arguments = {program.data(), name.data(), nullptr};
-    return posix_spawn(&pid, plan.program.c_str(), &actions_, &attributes_, arguments.data(),
-                       environ);
-  }
-
- private:
-  posix_spawn_file_actions_t actions_{};
-  posix_spawnattr_t attributes_{};
-};
 
 bool is_gone(int pidfd) {
   siginfo_t info{};
@@ -139,35 +87,16 @@ Spawner& the_spawner() {
 }  // namespace
 
 Result<Child> spawn_child_here(const ChildPlan& plan) {
-  // Duplicate them to numbers above 4, so that assigning one can't overwrite another.
-  const std::array<int, 3> own = {plan.socket, plan.file, plan.output};
-  std::array<int, 3> copies{};
-  int number = 0;
-  for (size_t index = 0; index < own.size(); ++index) {
-    copies.at(index) = fcntl(own.at(index), F_DUPFD_CLOEXEC, kOutOfTheWay);
-    if (copies.at(index) < 0) number = errno;
-  }
-  Child child;
-  if (number == 0) {
-    SpawnPlan spawn;
-    spawn.give(copies[2], 1);
-    spawn.give(copies[2], 2);
-    spawn.give(copies[0], 3);
-    spawn.give(copies[1], 4);
-    number = spawn.run(child.pid, plan);
-  }
-  for (const int copy : copies) {
-    if (copy >= 0) close(copy);
-  }
-  if (number != 0) return failed(plan, number);
-  child.pidfd = pidfd_open(child.pid, 0);
-  if (child.pidfd < 0) {
-    number = errno;
-    ::kill(child.pid, SIGKILL);
-    waitpid(child.pid, nullptr, 0);
-    return failed(plan, number);
-  }
-  return child;
+  os::Result<os::Child> child = os::spawn({.arguments = {plan.program, plan.name},
+                                           .input = os::kNullDevice,
+                                           .output = plan.output,
+                                           .errors = plan.output,
+                                           .more_files = {plan.socket, plan.file},
+                                           .own_session = true});
+  if (child) return Child{child->pid(), child->release().release()};
+  return fail(child.error().number == ENOENT ? ErrorKind::not_found : ErrorKind::internal,
+              "the helper program " + plan.program + " can't be started (" +
+                  child.error().reason() + "); install it again");
 }
 
 Result<Child> spawn_child(const ChildPlan& plan) {

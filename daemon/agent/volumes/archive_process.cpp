@@ -3,8 +3,6 @@
 #include "daemon/agent/volumes/archive_process.hpp"
 
 #include <signal.h>
-#include <spawn.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include <array>
@@ -15,10 +13,13 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>
-#include <cstring>
 
 #include "core/model/printable.hpp"
 #include "daemon/base/async/within.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/pidfd.hpp"
+#include "sdk/os/process.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::agent {
 namespace {
@@ -42,35 +43,19 @@ asio::awaitable<void> reap_archive(Descriptor process, pid_t pid) {
 }  // namespace
 
 Status ArchiveProcess::start(std::vector<std::string> words) {
-  const auto failure = [&](int code) {
-    return fail(ErrorKind::internal, "can't start " + words[0] + ": " + std::strerror(code));
-  };
-  int ends[2];
-  if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return failure(errno);
-  for (const int end : ends)  // a failure costs only speed
+  SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
+  for (const int end : {ends.ours.get(), ends.theirs.get()})  // a failure costs only speed
     setsockopt(end, SOL_SOCKET, SO_SNDBUFFORCE, &kArchiveSocketBytes, sizeof kArchiveSocketBytes);
-  socket_.assign(asio::local::stream_protocol(), ends[0]);
-  const Descriptor theirs(ends[1]);
-  std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  posix_spawn_file_actions_adddup2(&actions, theirs.get(), STDIN_FILENO);
-  posix_spawn_file_actions_addclosefrom_np(&actions, STDERR_FILENO + 1);
-  pid_t pid = 0;
-  const int code = posix_spawn(&pid, argv[0], &actions, nullptr, argv.data(), environ);
-  posix_spawn_file_actions_destroy(&actions);
-  if (code != 0) return failure(code);
-  process_ = Descriptor(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
-  Descriptor watched(static_cast<int>(syscall(SYS_pidfd_open, pid, 0)));
-  if (!process_ || !watched) return failure(errno);
-  reaper_.start(reap_archive(std::move(watched), pid));
+  socket_.assign(asio::local::stream_protocol(), ends.ours.release());
+  SKEP_TRY_ASSIGN(os::Child child, os::spawn({.arguments = words, .input = ends.theirs.get()}));
+  process_ = Descriptor(pidfd_open(child.pid(), 0));
+  if (!process_) return fail_errno("can't start " + words[0]);
+  reaper_.start(reap_archive(child.release(), child.pid()));
   return {};
 }
 
 asio::awaitable<void> ArchiveProcess::end() {
-  if (process_) syscall(SYS_pidfd_send_signal, process_.get(), SIGKILL, nullptr, 0);
+  if (process_) pidfd_send_signal(process_.get(), SIGKILL, nullptr, 0);
   return reaper_.done_by(base::mono_time() + kArchiveExitWait);
 }
 
