@@ -6,11 +6,11 @@
 
 #include <cerrno>
 #include <filesystem>
-#include <fstream>
 #include <system_error>
 #include <vector>
 
 #include "cli/playground/process.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -64,7 +64,7 @@ void thaw_node_cgroups(const std::string& node_name) {
   std::error_code ignored;  // a vanished cgroup has nothing to thaw
   const fs::path top = "/sys/fs/cgroup/freezer/skep/" + node_name;
   for (fs::recursive_directory_iterator at(top, ignored), end; at != end; at.increment(ignored)) {
-    if (at->path().filename() == "freezer.state") std::ofstream(at->path()) << "THAWED";
+    if (at->path().filename() == "freezer.state") (void)os::write_file(at->path(), "THAWED");
   }
 }
 

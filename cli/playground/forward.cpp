@@ -5,9 +5,7 @@
 #include "cli/playground/forward.hpp"
 
 #include <arpa/inet.h>
-#include <fcntl.h>
 #include <netinet/tcp.h>
-#include <sched.h>
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -25,7 +23,8 @@
 #include <utility>
 
 #include "cli/playground/process.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/namespaces.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -110,17 +109,13 @@ void relay_stream(int from, int to, const std::function<void()>& on_data) {
   shutdown(to, count == 0 ? SHUT_WR : SHUT_RDWR);
 }
 
-// Done for each connection, because a node gets a new namespace after a crash.
-bool enter_network_of(const Node& node) {
-  const Descriptor netns(open(("/run/netns/" + node.netns).c_str(), O_RDONLY | O_CLOEXEC));
-  return netns && setns(netns.get(), CLONE_NEWNET) == 0;
-}
-
 void relay_connection(const Layout& layout, const Descriptor& client, const Forward& forward,
                       const std::function<void()>& on_data) {
   const bool inside = !forward.node.empty();
   for (const Node& node : layout.nodes()) {
-    if (inside && (node.name != forward.node || !enter_network_of(node))) continue;
+    if (inside && node.name != forward.node) continue;
+    // Done for each connection, because a node gets a new namespace after a crash.
+    if (inside && !os::enter_namespace("/run/netns/" + node.netns)) continue;
     const Descriptor server(socket(AF_INET, SOCK_STREAM, 0));
     const sockaddr_in address = tcp_address(inside ? "127.0.0.1" : node.address, forward.port);
     setsockopt(server.get(), SOL_SOCKET, SO_SNDTIMEO, &kNodeConnectLimit, sizeof(timeval));
@@ -182,15 +177,19 @@ Status run_relay(const Layout& layout, const Forward& forward) {
       return fail(ErrorKind::internal, std::string("accept: ") + std::strerror(errno));
     }
     RelayedConnections::Slot& slot = connections.take();
-    const pid_t child = fork();
-    if (child > 0) slot.process = child;
-    if (child < 0) slot.last_use = 0;
-    if (child != 0) continue;
-    close(STDIN_FILENO);
-    prctl(PR_SET_PDEATHSIG, SIGKILL);  // `down` may have listed the processes before the fork
-    if (getppid() == relay)
-      relay_connection(layout, client, forward, [&] { connections.use(slot); });
-    _exit(0);
+    os::Result<os::Child> child = os::fork_child([&] {
+      close(STDIN_FILENO);
+      prctl(PR_SET_PDEATHSIG, SIGKILL);  // `down` may have listed the processes before the fork
+      if (getppid() == relay)
+        relay_connection(layout, client, forward, [&] { connections.use(slot); });
+      return 0;
+    });
+    if (child) {
+      slot.process = child->pid();
+      child->release();
+    } else {
+      slot.last_use = 0;
+    }
   }
 }
 

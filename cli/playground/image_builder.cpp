@@ -20,6 +20,8 @@
 
 #include "cli/playground/layout.hpp"
 #include "cli/playground/process.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -150,7 +152,7 @@ Result<Layer> make_layer(std::vector<Entry> entries) {
 
 Result<std::vector<Entry>> base_entries(const std::filesystem::path& busybox) {
   using enum Entry::Kind;
-  SKEP_TRY_ASSIGN(std::string program, read_file(busybox));
+  SKEP_TRY_ASSIGN(std::string program, or_error(ErrorKind::not_found, os::read_file(busybox)));
   SKEP_TRY_ASSIGN(const std::string applets, run({busybox, "--list"}, milliseconds(10'000)));
   std::vector<Entry> entries = {
       {file, "bin/busybox", std::move(program), 0755},

@@ -7,11 +7,12 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
-#include <fstream>
 #include <nlohmann/json.hpp>
-#include <sstream>
+
+#include "core/model/address.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -22,23 +23,6 @@ constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its f
 // The longest socket name under a node's folder, which is a plugin's in run/plugins/.
 constexpr size_t kSocketNameBytes = 40;
 constexpr size_t kPrefixBytesMax = 10;  // also used in an interface name: 15 bytes at most
-
-bool is_number_up_to(std::string_view text, int limit) {
-  int value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  return error == std::errc() && end == text.data() + text.size() && value >= 0 && value <= limit;
-}
-
-bool is_three_bytes(std::string_view net) {
-  int parts = 0;
-  while (true) {
-    const size_t dot = net.find('.');
-    if (!is_number_up_to(net.substr(0, dot), 255)) return false;
-    ++parts;
-    if (dot == std::string_view::npos) return parts == 3;
-    net.remove_prefix(dot + 1);
-  }
-}
 
 bool is_prefix(std::string_view text) {
   return !text.empty() && text.size() <= kPrefixBytesMax && text.front() >= 'a' &&
@@ -91,7 +75,7 @@ Status check(const Settings& settings) {
   if (settings.nodes < 1 || settings.nodes > kNodesMax) {
     return fail(ErrorKind::invalid, "--nodes must be 1 to " + std::to_string(kNodesMax));
   }
-  if (!is_three_bytes(settings.net)) {
+  if (!model::Ipv4::parse(settings.net + ".0")) {
     return fail(ErrorKind::invalid,
                 "--net must be the first three numbers of an address, such as "
                 "10.77.0: " +
@@ -139,39 +123,14 @@ Status require_root_only(const fs::path& dir, IfMissing if_missing) {
   return {};
 }
 
-Result<std::string> read_file(const fs::path& path) {
-  std::ifstream in(path, std::ios::binary);
-  std::ostringstream text;
-  if (in) text << in.rdbuf();
-  if (!in) return fail(ErrorKind::not_found, "can't read " + path.string());
-  return std::move(text).str();
-}
-
-fs::path unfinished_file(const fs::path& path) {
-  return path.string() + ".new";
-}
-
 Status write_file(const fs::path& path, std::string_view text) {
-  const fs::path temporary = unfinished_file(path);
-  {
-    std::ofstream out(temporary, std::ios::binary | std::ios::trunc);
-    out.write(text.data(), static_cast<std::streamsize>(text.size()));
-    out.flush();
-    if (!out)
-      return fail(ErrorKind::internal,
-                  "can't write " + temporary.string() + ": " + std::strerror(errno));
-  }
-  std::error_code error;
-  fs::rename(temporary, path, error);
-  if (error)
-    return fail(ErrorKind::internal, "can't write " + path.string() + ": " + error.message());
-  return {};
+  return or_error(ErrorKind::internal, os::replace_file(path, text, {.mode = 0644, .sync = false}));
 }
 
 Result<Layout> load_layout(const fs::path& dir) {
   Layout layout;
   layout.settings.dir = dir;
-  Result<std::string> text = read_file(layout.state_file());
+  const os::Result<std::string> text = os::read_file(layout.state_file());
   if (!text) {
     return fail(ErrorKind::not_found,
                 "no playground in " + dir.string() + "; make one with `skep playground up`");

@@ -87,9 +87,7 @@ Status require_root_only(const std::filesystem::path& dir, IfMissing if_missing)
 Result<Layout> load_layout(const std::filesystem::path& dir);
 Status save_layout(const Layout& layout);
 
-// Writes the file atomically, with mode 0644, by renaming unfinished_file(path).
+// Writes the file atomically, with mode 0644, by renaming os::draft_of(path).
 Status write_file(const std::filesystem::path& path, std::string_view text);
-std::filesystem::path unfinished_file(const std::filesystem::path& path);
-Result<std::string> read_file(const std::filesystem::path& path);
 
 }  // namespace skep::cli::playground

@@ -2,11 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/network.hpp"
 
-#include <algorithm>
 #include <filesystem>
 #include <vector>
 
 #include "cli/playground/process.hpp"
+#include "core/model/address.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -40,14 +40,7 @@ Status ensure_netns(const std::string& name) {
 // MAC. Otherwise neighbours would send to the old MAC until their entry expires. Requires: an IPv4
 // address.
 std::string mac_of(const std::string& address) {
-  std::string mac = "02:42";
-  for (size_t from = 0; from < address.size();) {
-    const size_t end = std::min(address.find('.', from), address.size());
-    const int byte = std::stoi(address.substr(from, end - from));
-    mac += {':', "0123456789abcdef"[byte >> 4 & 15], "0123456789abcdef"[byte & 15]};
-    from = end + 1;
-  }
-  return mac;
+  return model::mac_of(model::Ipv4::parse(address).value_or(model::Ipv4()));
 }
 
 }  // namespace

@@ -6,17 +6,9 @@
 #include <sched.h>
 #include <signal.h>
 #include <sys/socket.h>
-#include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-extern "C" {  // glibc 2.36 forgot it in this one header
-#include <sys/pidfd.h>
-}
-
 #include <algorithm>
-#include <cerrno>
-#include <cstring>
 #include <fstream>
 #include <map>
 #include <set>
@@ -28,7 +20,10 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include "cli/playground/node_config.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/shared_volumes.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/pidfd.hpp"
+#include "sdk/os/process.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -80,14 +75,7 @@ std::string label_of(const Process& process, const Process& init, const Process*
 }
 
 bool answers(const fs::path& socket_path) {
-  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  socket_path.string().copy(address.sun_path, sizeof address.sun_path - 1);
-  const bool yes =
-      fd >= 0 && connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
-  if (fd >= 0) close(fd);
-  return yes;
+  return os::connect_unix(socket_path, SOCK_STREAM).has_value();
 }
 
 // Waits until `ready` or until the program dies. Asks its parent rather than /proc, where a process
@@ -268,30 +256,17 @@ Result<int> run_in_node(const Layout& layout, const Node& node,
                         const std::vector<std::string>& arguments) {
   const std::optional<Process> init = find_init(layout, node);
   if (!init) return fail(ErrorKind::conflict, node.name + " is down");
-  const int pidfd = pidfd_open(init->pid, 0);
-  if (pidfd < 0 || setns(pidfd, CLONE_NEWNET | CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID) != 0) {
-    return fail(ErrorKind::internal, "can't enter " + node.name + ": " + std::strerror(errno));
-  }
-  close(pidfd);
-  std::vector<std::string> words = arguments;
-  std::vector<char*> argv;
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
+  const Descriptor pidfd(pidfd_open(init->pid, 0));
+  if (!pidfd || setns(pidfd.get(), CLONE_NEWNET | CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID) != 0)
+    return fail_errno("can't enter " + node.name);
   setenv("DOCKER_HOST", ("unix://" + node.api_socket().string()).c_str(), 1);
   setenv("CONTAINERD_ADDRESS", node.containerd_socket().c_str(), 1);
   setenv("CONTAINERD_NAMESPACE", "k8s.io", 1);
   if (layout.settings.ceph) setenv("CEPH_CONF", layout.ceph_config().c_str(), 1);
-  const pid_t child = fork();
-  if (child < 0) return fail(ErrorKind::internal, std::string("fork: ") + std::strerror(errno));
-  if (child == 0) {
-    execvp(argv[0], argv.data());
-    std::fprintf(stderr, "skep playground: %s: %s\n", argv[0], std::strerror(errno));
-    _exit(127);
-  }
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  os::Result<os::Child> child = os::spawn({.arguments = arguments, .inherits_files = true});
+  if (child) return child->wait();
+  std::fprintf(stderr, "skep playground: %s\n", child.error().message().c_str());
+  return 127;  // as in a shell
 }
 
 }  // namespace skep::cli::playground

@@ -9,13 +9,10 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/time.h>
-#include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <fstream>
 #include <map>
 #include <optional>
@@ -24,19 +21,17 @@
 
 #include "cli/playground/process.hpp"
 #include "cli/playground/shared_volumes.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/process.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::cli::playground {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr time_t kControlSeconds = 10;  // to send or read a line
+constexpr std::chrono::seconds kControlTimeout{10};  // to send or read a line
 constexpr size_t kLineBytesMax = 200;
-
-Error last_error(const std::string& what) {
-  return {ErrorKind::internal,
-          what + ": " + std::error_code(errno, std::generic_category()).message()};
-}
 
 // The copy of the host's mounts references all other nodes' network namespaces. Unmount them, or a
 // deleted node's namespace would stay alive in its neighbours' mounts.
@@ -49,18 +44,18 @@ Status unmount_namespaces() {
     fields >> skipped >> skipped >> skipped >> skipped >> point;
     if (point.starts_with("/run/netns/")) points.push_back(point);
   }
-  if (!mounts.eof()) return fail(last_error("reading the list of mounts"));
+  if (!mounts.eof()) return fail_errno("reading the list of mounts");
   for (auto point = points.rbegin(); point != points.rend(); ++point) {
     // Another program's namespace may have been deleted meanwhile, or be hidden by a later mount.
     if (umount2(point->c_str(), MNT_DETACH) != 0 && errno != ENOENT && errno != EINVAL)
-      return fail(last_error("unmounting " + *point));
+      return fail_errno("unmounting " + *point);
   }
   return {};
 }
 
 Status mount_over(const char* type, const fs::path& target, const char* options) {
   if (mount(type, target.c_str(), type, MS_NOSUID | MS_NODEV, options) != 0) {
-    return fail(last_error("mounting " + target.string()));
+    return fail_errno("mounting " + target.string());
   }
   return {};
 }
@@ -71,14 +66,14 @@ Status bind_file(const fs::path& source, const fs::path& target) {
   // A symlink (as resolv.conf often is) may point into the host's /run, which this node can't see.
   if (mount(source.c_str(), fs::weakly_canonical(target, error).c_str(), nullptr, MS_BIND,
             nullptr) != 0) {
-    return fail(last_error("binding " + target.string()));
+    return fail_errno("binding " + target.string());
   }
   return {};
 }
 
 Status boot(const Layout& layout, const Node& node) {
   if (mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
-    return fail(last_error("making mounts private"));
+    return fail_errno("making mounts private");
   }
   SKEP_TRY(unmount_namespaces());
   std::string hosts = "127.0.0.1 localhost\n::1 localhost\n";
@@ -94,24 +89,11 @@ Status boot(const Layout& layout, const Node& node) {
   SKEP_TRY(mount_over("tmpfs", node.run_dir(), "mode=0755"));
   // As systemd does; binds with a propagation need it. The host is in none of these peer groups.
   if (mount(nullptr, "/", nullptr, MS_REC | MS_SHARED, nullptr) != 0) {
-    return fail(last_error("making mounts shared"));
+    return fail_errno("making mounts shared");
   }
-  if (mkdir("/run/netns", 0755) != 0) return fail(last_error("/run/netns"));
-  if (sethostname(node.name.data(), node.name.size()) != 0) return fail(last_error("sethostname"));
+  if (mkdir("/run/netns", 0755) != 0) return fail_errno("/run/netns");
+  if (sethostname(node.name.data(), node.name.size()) != 0) return fail_errno("sethostname");
   return {};
-}
-
-sockaddr_un address_of(const fs::path& path) {
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  path.string().copy(address.sun_path, sizeof address.sun_path - 1);
-  return address;
-}
-
-void limit_waiting(int fd) {
-  const timeval limit{.tv_sec = kControlSeconds, .tv_usec = 0};
-  setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-  setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
 }
 
 std::optional<std::string> read_line(int fd) {
@@ -167,41 +149,15 @@ void Init::reap() {
 
 std::string Init::start(const std::string& program) {
   if (children_.contains(program)) return "ok";
-  std::vector<std::string> words = commands_[program];
-  std::vector<std::string> environment = plain_environment();
-  std::vector<char*> argv, envp;
-  for (std::string& word : words) argv.push_back(word.data());
-  for (std::string& word : environment) envp.push_back(word.data());
-  argv.push_back(nullptr);
-  envp.push_back(nullptr);
-  // exec closes the pipe, which tells us that the program is visible in /proc under its own name.
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return "error pipe: " + std::string(std::strerror(errno));
-  const pid_t child = fork();
-  if (child < 0) {
-    close(ends[0]);
-    close(ends[1]);
-    return "error fork: " + std::string(std::strerror(errno));
-  }
-  if (child == 0) {
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, nullptr);
-    const int log =
-        open(node_.log(program).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-    dup2(log, STDOUT_FILENO);
-    dup2(log, STDERR_FILENO);
-    environ = envp.data();  // whose PATH has the program
-    execvp(argv[0], argv.data());
-    dprintf(ends[1], "%s: %s", argv[0], std::strerror(errno));
-    _exit(127);
-  }
-  close(ends[1]);
-  char trouble[kLineBytesMax];
-  const ssize_t count = read(ends[0], trouble, sizeof trouble);
-  close(ends[0]);
-  if (count > 0) return "error " + std::string(trouble, static_cast<size_t>(count));
-  children_[program] = child;
+  const Descriptor log(
+      open(node_.log(program).c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644));
+  const int output = log ? log.get() : STDOUT_FILENO;  // the node's disk may be full
+  // The program inherits our plain_environment().
+  os::Result<os::Child> child =
+      os::spawn({.arguments = commands_[program], .output = output, .errors = output});
+  if (!child) return "error " + child.error().message();
+  children_[program] = child->pid();
+  child->release();  // to reap(), which waits for the node's orphans too
   return "ok";
 }
 
@@ -235,16 +191,11 @@ Status Init::serve() {
   sigaddset(&deaths, SIGCHLD);
   sigprocmask(SIG_BLOCK, &deaths, nullptr);
   const int signals = signalfd(-1, &deaths, SFD_CLOEXEC | SFD_NONBLOCK);
-  const int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const sockaddr_un address = address_of(node_.control_socket());
-  if (signals < 0 || listener < 0 ||
-      bind(listener, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 ||
-      chmod(address.sun_path, 0600) != 0 || listen(listener, 8) != 0) {
-    return fail(last_error("control socket"));
-  }
+  if (signals < 0) return fail_errno("signalfd");
+  SKEP_TRY_ASSIGN(const Descriptor listener, os::listen_unix(node_.control_socket(), SOCK_STREAM));
   while (true) {
-    pollfd wait[2] = {{signals, POLLIN, 0}, {listener, POLLIN, 0}};
-    if (poll(wait, 2, -1) < 0 && errno != EINTR) return fail(last_error("poll"));
+    pollfd wait[2] = {{signals, POLLIN, 0}, {listener.get(), POLLIN, 0}};
+    if (poll(wait, 2, -1) < 0 && errno != EINTR) return fail_errno("poll");
     if ((wait[0].revents & POLLIN) != 0) {
       signalfd_siginfo told;
       while (read(signals, &told, sizeof told) == sizeof told) {
@@ -252,11 +203,9 @@ Status Init::serve() {
       reap();
     }
     if ((wait[1].revents & POLLIN) == 0) continue;
-    const int peer = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
-    if (peer < 0) continue;
-    limit_waiting(peer);
-    if (const std::optional<std::string> line = read_line(peer)) write_line(peer, answer(*line));
-    close(peer);
+    const Descriptor peer(accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC));
+    if (!peer || !os::set_timeout(peer.get(), kControlTimeout)) continue;
+    if (const auto line = read_line(peer.get())) write_line(peer.get(), answer(*line));
   }
 }
 
@@ -280,16 +229,9 @@ Status run_node_init(const Layout& layout, const Node& node) {
 }
 
 Status ask_node_init(const Node& node, const std::string& line) {
-  const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return fail(last_error("socket"));
-  limit_waiting(fd);
-  const sockaddr_un address = address_of(node.control_socket());
+  const auto init = os::connect_unix(node.control_socket(), SOCK_STREAM, kControlTimeout);
   std::optional<std::string> heard;
-  if (connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
-      write_line(fd, line)) {
-    heard = read_line(fd);
-  }
-  close(fd);
+  if (init && write_line(init->get(), line)) heard = read_line(init->get());
   if (!heard) return fail(ErrorKind::unavailable, node.name + " is down or paused");
   if (*heard == "ok") return {};
   return fail(ErrorKind::internal, node.name + ": " + heard->substr(heard->find(' ') + 1));

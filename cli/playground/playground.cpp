@@ -21,6 +21,7 @@
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/registry.hpp"
 #include "cli/playground/shared_volumes.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -73,16 +74,16 @@ void say(const std::string& line) {
 }
 
 std::string owner() {
-  const Result<std::string> text = read_file(kOwnerFile);
+  const os::Result<std::string> text = os::read_file(kOwnerFile);
   return text ? text->substr(0, text->find('\n')) : "";
 }
 
 // Removes what a command left that was killed inside write_file(). Returns whether the state file
 // was among it. Requires: the lock.
 bool remove_unfinished_files(const Layout& layout) {
-  unlink(unfinished_file(kOwnerFile).c_str());
+  unlink(os::draft_of(kOwnerFile).c_str());
   return require_root_only(layout.settings.dir, IfMissing::refuse) &&
-         unlink(unfinished_file(layout.state_file()).c_str()) == 0;
+         unlink(os::draft_of(layout.state_file()).c_str()) == 0;
 }
 
 Status claim(const Layout& layout) {

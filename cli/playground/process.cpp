@@ -7,12 +7,7 @@
 #include <sched.h>
 #include <signal.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
-
-extern "C" {  // glibc 2.36 forgot it in this one header
-#include <sys/pidfd.h>
-}
 
 #include <algorithm>
 #include <cerrno>
@@ -25,7 +20,11 @@ extern "C" {  // glibc 2.36 forgot it in this one header
 #include <thread>
 
 #include "core/model/words.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/namespaces.hpp"
+#include "sdk/os/pidfd.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -37,22 +36,9 @@ constexpr milliseconds kPollInterval{15};
 constexpr size_t kOutputBytesMax = 1024 * 1024;
 constexpr size_t kTailLines = 15;
 
-std::string reason(int error) {
-  return std::error_code(error, std::generic_category()).message();
-}
-
-// The read fails if the process exits meanwhile. `<<` treats that as end of file, whereas an
-// iterator over the buffer would throw.
-std::string slurp(const fs::path& path) {
-  std::ifstream in(path, std::ios::binary);
-  std::ostringstream text;
-  text << in.rdbuf();
-  return std::move(text).str();
-}
-
 std::optional<Process> read_process(pid_t pid) {
   const fs::path base = "/proc/" + std::to_string(pid);
-  const std::string stat = slurp(base / "stat");
+  const std::string stat = os::read_or_empty(base / "stat");
   const size_t name_end = stat.rfind(')');  // the name may contain spaces and parentheses
   if (name_end == std::string::npos) return std::nullopt;
   std::istringstream fields(stat.substr(name_end + 1));
@@ -62,7 +48,7 @@ std::optional<Process> read_process(pid_t pid) {
   for (int field = 5; field < 22; ++field) fields >> skipped;
   fields >> process.start_time;
   if (!fields || process.state == 'Z' || process.state == 'X') return std::nullopt;
-  std::istringstream arguments(slurp(base / "cmdline"));
+  std::istringstream arguments(os::read_or_empty(base / "cmdline"));
   for (std::string one; std::getline(arguments, one, '\0');) process.arguments.push_back(one);
   std::error_code error;
   process.pid_namespace = fs::read_symlink(base / "ns/pid", error).string();
@@ -80,21 +66,14 @@ int open_same(const Process& process) {
   return -1;
 }
 
-std::vector<char*> pointers(std::vector<std::string>& texts) {
-  std::vector<char*> all;
-  for (std::string& text : texts) all.push_back(text.data());
-  all.push_back(nullptr);
-  return all;
-}
-
 [[noreturn]] void die(const char* what) {
   dprintf(STDERR_FILENO, "skep playground: %s: %s\n", what, std::strerror(errno));
   _exit(127);
 }
 
-// The half of spawn_detached that runs in the forked child; it never returns.
-[[noreturn]] void become_detached(const DetachedOptions& options, char* const* arguments,
-                                  char* const* environment) {
+// The half of spawn_detached that runs in the forked child. Returns that child's exit code.
+int become_detached(const DetachedOptions& options, char* const* arguments,
+                    char* const* environment) {
   const int log = open(options.log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0644);
   const int null = open("/dev/null", O_RDONLY);
   if (log < 0 || null < 0) die("log file");
@@ -102,10 +81,8 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
   dup2(log, STDOUT_FILENO);
   dup2(log, STDERR_FILENO);
   if (setsid() < 0) die("setsid");
-  if (!options.netns.empty()) {
-    const int netns = open(("/run/netns/" + options.netns).c_str(), O_RDONLY);
-    if (netns < 0 || setns(netns, CLONE_NEWNET) != 0) die("entering the network namespace");
-  }
+  if (!options.netns.empty() && !os::enter_namespace("/run/netns/" + options.netns))
+    die("entering the network namespace");
   if (options.own_namespaces && unshare(CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID) != 0) {
     die("making namespaces");
   }
@@ -113,11 +90,13 @@ std::vector<char*> pointers(std::vector<std::string>& texts) {
   if (close_range(3, ~0U, CLOSE_RANGE_CLOEXEC) != 0) die("closing descriptors");
   if (chdir("/") != 0) die("chdir");
   umask(022);
-  const pid_t child = fork();
-  if (child < 0) die("fork");
-  if (child > 0) _exit(0);
-  execve(arguments[0], arguments, environment);
-  die(arguments[0]);
+  os::Result<os::Child> child = os::fork_child([&]() -> int {
+    execve(arguments[0], arguments, environment);
+    die(arguments[0]);
+  });
+  if (!child) die("fork");
+  child->release();
+  return 0;
 }
 
 }  // namespace
@@ -147,14 +126,11 @@ std::vector<Process> find_processes(const std::vector<std::string>& arguments_af
 
 std::optional<Process> find_own_process(const std::string& netns,
                                         const std::vector<std::string>& arguments_after_program) {
-  struct stat wanted = {};
-  if (stat(("/run/netns/" + netns).c_str(), &wanted) != 0) return std::nullopt;
+  const std::string wanted = os::file_identity("/run/netns/" + netns);
+  if (wanted.empty()) return std::nullopt;
   for (Process& process : find_processes(arguments_after_program)) {
-    struct stat found = {};
-    if (stat(("/proc/" + std::to_string(process.pid) + "/ns/net").c_str(), &found) == 0 &&
-        found.st_dev == wanted.st_dev && found.st_ino == wanted.st_ino) {
+    if (os::file_identity("/proc/" + std::to_string(process.pid) + "/ns/net") == wanted)
       return std::move(process);
-    }
   }
   return std::nullopt;
 }
@@ -164,7 +140,7 @@ Status send_signal(const Process& process, int signal) {
   if (fd.get() >= 0 && pidfd_send_signal(fd.get(), signal, nullptr, 0) == 0) return {};
   if (errno == ESRCH) return {};
   return fail(ErrorKind::internal,
-              "can't signal process " + std::to_string(process.pid) + ": " + reason(errno));
+              "can't signal process " + std::to_string(process.pid) + ": " + std::strerror(errno));
 }
 
 Status kill_and_wait(const Process& process, milliseconds limit) {
@@ -172,11 +148,11 @@ Status kill_and_wait(const Process& process, milliseconds limit) {
   if (fd.get() < 0) {
     if (errno == ESRCH) return {};
     return fail(ErrorKind::internal,
-                "can't open process " + std::to_string(process.pid) + ": " + reason(errno));
+                "can't open process " + std::to_string(process.pid) + ": " + std::strerror(errno));
   }
   if (pidfd_send_signal(fd.get(), SIGKILL, nullptr, 0) != 0 && errno != ESRCH) {
     return fail(ErrorKind::internal,
-                "can't kill process " + std::to_string(process.pid) + ": " + reason(errno));
+                "can't kill process " + std::to_string(process.pid) + ": " + std::strerror(errno));
   }
   pollfd wait{.fd = fd.get(), .events = POLLIN, .revents = 0};
   if (poll(&wait, 1, static_cast<int>(limit.count())) == 1) return {};
@@ -206,45 +182,18 @@ std::vector<std::string> plain_environment() {
 }
 
 Result<std::string> run(const std::vector<std::string>& arguments, milliseconds limit) {
-  std::vector<std::string> words = arguments;
-  std::vector<std::string> environment = plain_environment();
-  const std::vector<char*> argv = pointers(words);
-  const std::vector<char*> envp = pointers(environment);
-  int ends[2];
-  if (pipe2(ends, O_CLOEXEC) != 0) return fail(ErrorKind::internal, "pipe: " + reason(errno));
-  Descriptor read_end(ends[0]);
-  Descriptor write_end(ends[1]);
-  const pid_t child = fork();
-  if (child < 0) return fail(ErrorKind::internal, "fork: " + reason(errno));
-  if (child == 0) {
-    dup2(write_end.get(), STDOUT_FILENO);
-    dup2(write_end.get(), STDERR_FILENO);
-    execvpe(argv[0], argv.data(), envp.data());
-    die(argv[0]);
-  }
-  write_end.reset();
-  std::string output;
-  bool in_time = true;
-  const Clock::time_point deadline = Clock::now() + limit;
-  for (char buffer[4096]; in_time;) {
-    const auto left = std::chrono::duration_cast<milliseconds>(deadline - Clock::now()).count();
-    pollfd wait{.fd = read_end.get(), .events = POLLIN, .revents = 0};
-    in_time = left > 0 && poll(&wait, 1, static_cast<int>(left)) == 1;
-    if (!in_time) break;
-    const ssize_t count = read(read_end.get(), buffer, sizeof buffer);
-    if (count <= 0) break;
-    if (output.size() < kOutputBytesMax) output.append(buffer, static_cast<size_t>(count));
-  }
-  if (!in_time) kill(child, SIGKILL);
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (in_time && WIFEXITED(status) && WEXITSTATUS(status) == 0) return output;
-  std::string command;
-  for (const std::string& word : arguments) command += (command.empty() ? "" : " ") + word;
+  const os::Command command{.arguments = arguments,
+                            .output = os::kCaptured,
+                            .errors = os::kCaptured,
+                            .environment = plain_environment()};
+  const auto exit = os::run(command, {.timeout = limit, .output_bytes_max = kOutputBytesMax});
+  if (exit && exit->status == 0) return exit->output;
+  const std::string failed = "`" + model::join(arguments, " ") + "` failed: ";
+  if (!exit && exit.error().number == ETIMEDOUT)
+    return fail(ErrorKind::deadline, failed + "it took too long");
+  std::string output = exit ? exit->output : exit.error().message();
   while (output.ends_with('\n')) output.pop_back();
-  return fail(in_time ? ErrorKind::internal : ErrorKind::deadline,
-              "`" + command + "` failed: " + (in_time ? output : "it took too long"));
+  return fail(ErrorKind::internal, failed + output);
 }
 
 Status require_tools(const Tools& tools) {
@@ -256,23 +205,19 @@ Status require_tools(const Tools& tools) {
   }
   for (const std::string& device : tools.devices) {
     if (Descriptor(open(device.c_str(), O_RDWR | O_CLOEXEC)).get() >= 0) continue;
-    return fail(ErrorKind::unavailable, tools.option + " needs " + device + ": " + reason(errno));
+    return fail(ErrorKind::unavailable,
+                tools.option + " needs " + device + ": " + std::strerror(errno));
   }
   return {};
 }
 
 Status spawn_detached(const DetachedOptions& options) {
-  std::vector<std::string> words = options.arguments;
-  std::vector<std::string> environment = plain_environment();
-  const std::vector<char*> argv = pointers(words);
-  const std::vector<char*> envp = pointers(environment);
-  const pid_t child = fork();
-  if (child < 0) return fail(ErrorKind::internal, "fork: " + reason(errno));
-  if (child == 0) become_detached(options, argv.data(), envp.data());
-  int status = 0;
-  while (waitpid(child, &status, 0) < 0 && errno == EINTR) {
-  }
-  if (WIFEXITED(status) && WEXITSTATUS(status) == 0) return {};
+  const std::vector<std::string> environment = plain_environment();
+  const std::vector<char*> argv = os::pointers_to(options.arguments);
+  const std::vector<char*> envp = os::pointers_to(environment);
+  const auto detach = [&] { return become_detached(options, argv.data(), envp.data()); };
+  SKEP_TRY_ASSIGN(os::Child child, os::fork_child(detach));
+  if (child.wait() == 0) return {};
   show_log_tail(options.log);
   return fail(ErrorKind::internal, "can't start " + options.arguments.front());
 }

@@ -2,17 +2,12 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/registry.hpp"
 
-#include <fcntl.h>
-#include <sched.h>
-#include <unistd.h>
-
-#include <cerrno>
-#include <cstring>
 #include <functional>
 #include <system_error>
-#include <thread>
 
 #include "cli/client/engine_client.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/namespaces.hpp"
 
 namespace skep::cli::playground {
 namespace {
@@ -55,17 +50,11 @@ Error refused(const std::string& what, const Response& response) {
 // Runs `work` in a thread inside the bridge's namespace, and waits for it.
 Status in_network(const std::function<Status()>& work) {
   Status outcome;
-  std::jthread([&] {
-    const int netns =
-        open((std::string("/run/netns/") + kNetworkNamespace).c_str(), O_RDONLY | O_CLOEXEC);
-    if (netns < 0 || setns(netns, CLONE_NEWNET) != 0) {
-      outcome = fail(ErrorKind::internal,
-                     std::string("entering the bridge's namespace: ") + std::strerror(errno));
-    } else {
-      outcome = work();
-    }
-    if (netns >= 0) close(netns);
-  }).join();
+  os::on_new_thread([&] {
+    const os::Result<> entered =
+        os::enter_namespace(std::string("/run/netns/") + kNetworkNamespace);
+    outcome = entered ? work() : fail(entered.error());
+  });
   return outcome;
 }
 
