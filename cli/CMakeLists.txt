@@ -15,7 +15,7 @@ skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE
 
 skep_library(skep_playground
   SOURCES playground/ceph.cpp playground/cgroups.cpp playground/cluster.cpp playground/commands.cpp
-    playground/forward.cpp playground/image_builder.cpp playground/install.cpp playground/layout.cpp
+    playground/forward.cpp playground/image_builder.cpp playground/layout.cpp
     playground/network.cpp playground/node.cpp playground/node_config.cpp playground/node_init.cpp
     playground/playground.cpp playground/process.cpp playground/registry.cpp playground/shared_volumes.cpp
   LINK skep_model skep_engine_client
