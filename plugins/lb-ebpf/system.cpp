@@ -3,16 +3,14 @@
 #include "system.hpp"
 
 #include <arpa/inet.h>
-#include <fcntl.h>
 #include <net/if.h>
-#include <sched.h>
 #include <unistd.h>
 
 #include <array>
 #include <fstream>
-#include <future>
 #include <system_error>
 
+#include "sdk/os/namespaces.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::lb_ebpf {
@@ -63,17 +61,14 @@ std::optional<std::string> device_name(uint32_t index) {
 }
 
 void in_namespace(const std::string& path, const std::function<void()>& work) {
-  const auto enter_and_work = [&] {
-    const Descriptor netns(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    const int entered = netns.get() < 0 ? -1 : setns(netns.get(), CLONE_NEWNET);
-    // EINVAL: the file is still there, but the namespace was unmounted.
-    if (entered < 0 && (errno == ENOENT || errno == EINVAL)) {
+  os::on_new_thread([&] {
+    const os::Result<> entered = os::enter_namespace(path);
+    if (entered) return work();
+    if (entered.error().number == ENOENT || entered.error().number == EINVAL) {
       throw sdk::Failure(SKEP_E_NOTFOUND, "there is no network namespace at " + path);
     }
-    checked(entered, "enter the task's network namespace");
-    work();
-  };
-  std::async(std::launch::async, enter_and_work).get();
+    throw sdk::Failure(SKEP_E_INTERNAL, entered.error().message());
+  });
 }
 
 }  // namespace skep::lb_ebpf

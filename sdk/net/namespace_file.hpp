@@ -8,27 +8,26 @@
 #include <functional>
 #include <string>
 
+#include "sdk/os/descriptor.hpp"
+#include "sdk/os/namespaces.hpp"
+
 namespace skep::net {
 
 // An open network namespace; NOTFOUND when its path is gone.
 class NamespaceFile {
  public:
   explicit NamespaceFile(const std::string& path);
-  ~NamespaceFile();
-  NamespaceFile(const NamespaceFile&) = delete;
-  NamespaceFile& operator=(const NamespaceFile&) = delete;
 
-  int descriptor() const { return descriptor_; }
+  int descriptor() const { return descriptor_.get(); }
 
  private:
-  int descriptor_;
+  Descriptor descriptor_;
 };
 
 // Runs `work` in the namespace `netns` (a descriptor, borrowed), and rethrows its exceptions.
 void in_namespace(int netns, const std::function<void()>& work);
 
-// Also false for the plain file that a reboot or a crash leaves.
-bool is_namespace(const std::string& path);
+using os::is_namespace;
 // Creates a namespace, runs `set_up` in it, and only then mounts it at `path`.
 void create_namespace(const std::string& path, const std::function<void()>& set_up);
 // Succeeds if it is already gone.

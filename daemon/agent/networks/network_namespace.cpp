@@ -1,5 +1,4 @@
-// Uses unshare and a bind mount of /proc/thread-self/ns/net, like `ip netns add` but without a
-// subprocess.
+// Makes containers' network namespaces, and looks into them, on threads beside the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_namespace.hpp"
 
@@ -7,12 +6,7 @@
 #include <fcntl.h>
 #include <ifaddrs.h>
 #include <linux/if_packet.h>
-#include <net/if.h>
-#include <sched.h>
-#include <sys/ioctl.h>
-#include <sys/mount.h>
 #include <sys/socket.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <array>
@@ -24,80 +18,34 @@
 #include <functional>
 #include <memory>
 #include <system_error>
-#include <thread>
 #include <utility>
 
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/base/folders.hpp"
+#include "sdk/os/descriptor.hpp"
+#include "sdk/os/namespaces.hpp"
 
 namespace skep::agent {
 namespace {
 
-constexpr long kNamespaceFsMagic = 0x6e736673;  // NSFS_MAGIC of linux/magic.h
-constexpr size_t kThreads = 2;                  // starts worth running concurrently
-constexpr int kStackedMountsMax = 8;            // above one only if it was mounted over
+constexpr size_t kThreads = 2;  // starts worth running concurrently
 
-Error system_error(std::string_view what, const std::string& path) {
-  const int code = errno;
-  const ErrorKind kind = code == EPERM || code == EACCES ? ErrorKind::denied : ErrorKind::internal;
-  return {kind, std::string(what) + " " + path + ": " + std::strerror(code)};
-}
-
-bool is_namespace(const std::string& path) {
-  struct statfs about {};
-  return statfs(path.c_str(), &about) == 0 && about.f_type == kNamespaceFsMagic;
-}
-
-Status raise_loopback() {
-  const int socket_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (socket_fd < 0) return fail(system_error("can't open a socket in", "the new namespace"));
-  ifreq request{};
-  std::memcpy(request.ifr_name, "lo", 3);
-  request.ifr_flags = IFF_UP;
-  const int outcome = ioctl(socket_fd, SIOCSIFFLAGS, &request);
-  Status result;
-  if (outcome != 0) result = fail(system_error("can't raise", "lo"));
-  close(socket_fd);
-  return result;
-}
-
-// Runs on a thread that exits right afterwards.
-Status create_on_this_thread(const std::string& path, NetworkNamespaces::Kind kind) {
-  if (kind == NetworkNamespaces::Kind::own) {
-    if (unshare(CLONE_NEWNET) != 0) {
-      return fail(system_error("can't make a network namespace for", path));
-    }
-    SKEP_TRY(raise_loopback());
-  }
-  if (mount("/proc/thread-self/ns/net", path.c_str(), "none", MS_BIND, nullptr) != 0) {
-    return fail(system_error("can't mount the network namespace at", path));
-  }
-  return {};
+Status namespace_status(const os::Result<>& done) {
+  if (done) return {};
+  const bool denied = done.error().number == EPERM || done.error().number == EACCES;
+  return fail(denied ? ErrorKind::denied : ErrorKind::internal, done.error().message());
 }
 
 Status make(const std::string& folder, const std::string& path, NetworkNamespaces::Kind kind) {
-  if (is_namespace(path)) return {};
+  if (os::is_namespace(path)) return {};
   SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
-  const int file = open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0444);
-  if (file < 0) return fail(system_error("can't make", path));
-  close(file);
-  Status made;
-  std::thread maker([&] { made = create_on_this_thread(path, kind); });
-  maker.join();
-  if (!made) unlink(path.c_str());
-  return made;
-}
-
-Status destroy(const std::string& path) {
-  for (int i = 0; i < kStackedMountsMax; ++i) {
-    if (umount2(path.c_str(), MNT_DETACH) == 0) continue;
-    if (errno == EINVAL || errno == ENOENT) break;
-    return fail(system_error("can't unmount", path));
-  }
-  if (unlink(path.c_str()) != 0 && errno != ENOENT) {
-    return fail(system_error("can't remove", path));
-  }
-  return {};
+  os::Result<> made;
+  os::on_new_thread([&] {
+    if (kind == NetworkNamespaces::Kind::own)
+      made = os::enter_new_namespace().and_then(os::raise_loopback);
+    if (made) made = os::mount_namespace(path);
+  });
+  return namespace_status(made);
 }
 
 std::string mac_text(const sockaddr_ll& link) {
@@ -114,22 +62,10 @@ std::string cidr_text(const sockaddr_in& address, const sockaddr_in& mask) {
   return std::string(text.data()) + "/" + std::to_string(std::popcount(mask.sin_addr.s_addr));
 }
 
-// Runs on a thread that exits right afterwards.
-Status enter(const std::string& path) {
-  const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0 && errno == ENOENT) return fail(ErrorKind::not_found, "there is no " + path);
-  if (file < 0) return fail(system_error("can't open", path));
-  const int entered = setns(file, CLONE_NEWNET);
-  Status outcome;
-  if (entered != 0) outcome = fail(system_error("can't enter", path));
-  close(file);
-  return outcome;
-}
-
 Status find_address(const std::string& path, const std::string& interface,
                     InterfaceAddress* found) {
   ifaddrs* list = nullptr;
-  if (getifaddrs(&list) != 0) return fail(system_error("can't list the interfaces in", path));
+  if (getifaddrs(&list) != 0) return namespace_status(os::cant("list the interfaces in", path));
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, &freeifaddrs);
   for (const ifaddrs* at = list; at != nullptr; at = at->ifa_next) {
     if (interface != at->ifa_name || at->ifa_addr == nullptr) continue;
@@ -145,20 +81,19 @@ Status find_address(const std::string& path, const std::string& interface,
 }
 
 Status write_net_sysctl(const std::string& name, const std::string& value) {
-  const int file = open(("/proc/sys/net/" + name).c_str(), O_WRONLY | O_CLOEXEC);
-  Status outcome;
-  if (file < 0 || write(file, value.data(), value.size()) < 0) {
-    outcome = fail(ErrorKind::invalid, system_error("can't set the sysctl", "net/" + name).message);
-  }
-  if (file >= 0) close(file);
-  return outcome;
+  const Descriptor file(open(("/proc/sys/net/" + name).c_str(), O_WRONLY | O_CLOEXEC));
+  if (file && write(file.get(), value.data(), value.size()) >= 0) return {};
+  return fail(ErrorKind::invalid, "can't set the sysctl net/" + name + ": " + std::strerror(errno));
 }
 
 Status run_inside(const std::string& path, const std::function<Status()>& work) {
-  if (!is_namespace(path)) return fail(ErrorKind::not_found, path + " is not a network namespace");
-  Status outcome;
-  std::thread visitor([&] { outcome = enter(path).and_then(work); });
-  visitor.join();
+  Status outcome = fail(ErrorKind::not_found, path + " is not a network namespace");
+  if (!os::is_namespace(path)) return outcome;
+  os::on_new_thread([&] {
+    const os::Result<> entered = os::enter_namespace(path);
+    if (entered || entered.error().number != ENOENT)
+      outcome = namespace_status(entered).and_then(work);
+  });
   return outcome;
 }
 
@@ -179,7 +114,9 @@ boost::asio::awaitable<Status> NetworkNamespaces::create(std::string name, Kind 
 }
 
 boost::asio::awaitable<Status> NetworkNamespaces::remove(std::string name) {
-  std::function<Status()> work = [file = path(name)] { return destroy(file); };
+  std::function<Status()> work = [file = path(name)] {
+    return namespace_status(os::remove_namespace(file));
+  };
   co_return co_await work_.run(std::move(work));
 }
 
