@@ -2,12 +2,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
-#include <fstream>
-#include <iterator>
-
 #include "cli/commands/commands.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/plugin/console.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -27,9 +26,7 @@ struct PluginRunOptions {
 // Accepts a literal JSON object or the path of a file that contains one.
 Result<std::string> config_text(const std::string& given) {
   if (given.starts_with('{')) return given;
-  std::ifstream file(given);
-  if (!file) return fail(ErrorKind::invalid, "can't open " + given);
-  return std::string(std::istreambuf_iterator<char>(file), {});
+  return or_error(ErrorKind::invalid, os::read_file(given));
 }
 
 Result<int> run(const PluginRunOptions& given, const Words& words) {

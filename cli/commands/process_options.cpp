@@ -6,26 +6,20 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "cli/client/framed_stream.hpp"
 #include "cli/commands/service_options.hpp"
 #include "cli/output/terminal.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
 
 Status write_output(int file, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t written = ::write(file, bytes.data(), bytes.size());
-    if (written < 0 && errno == EINTR) continue;
-    if (written < 0) return fail(ErrorKind::cancelled, "the output was closed");
-    bytes.remove_prefix(static_cast<size_t>(written));
-  }
-  return {};
+  if (os::write_all(file, bytes, "the output")) return {};
+  return fail(ErrorKind::cancelled, "the output was closed");
 }
 
 void send_size(const Daemon& daemon, const std::string& object) {

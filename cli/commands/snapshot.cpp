@@ -10,11 +10,12 @@
 #include <fstream>
 #include <iostream>
 #include <nlohmann/json.hpp>
-#include <sstream>
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/new_file.hpp"
 #include "cli/output/terminal.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -124,19 +125,12 @@ struct RestoreOptions {
   std::optional<std::string> advertise;
 };
 
-Result<std::string> read_file(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return fail(ErrorKind::invalid, "can't open " + path);
-  std::ostringstream all;
-  all << file.rdbuf();
-  if (!file || !all) return fail(ErrorKind::invalid, "can't read " + path);
-  return std::move(all).str();
-}
-
 Result<int> restore(const RestoreOptions& options, const std::string& path,
                     const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(const std::string file, read_file(path));
+  SKEP_TRY_ASSIGN(const std::string file,
+                  or_error(ErrorKind::invalid, os::read_file(path, {.bytes_max = SIZE_MAX})));
+  if (file.empty()) return fail(ErrorKind::invalid, path + " is empty");
   if (!file.starts_with(kMagic)) {
     return fail(ErrorKind::invalid, path + " is not a snapshot of a cluster");
   }

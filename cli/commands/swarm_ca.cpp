@@ -6,11 +6,11 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <chrono>
 #include <cstdio>
-#include <fstream>
 #include <nlohmann/json.hpp>
 #include <thread>
 
 #include "cli/commands/commands.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -29,14 +29,12 @@ struct CaOptions {
 };
 
 Result<std::string> read_pem(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return fail(ErrorKind::invalid, "can't open " + path);
-  std::string text(static_cast<size_t>(kPemBytesMax) + 1, '\0');
-  file.read(text.data(), kPemBytesMax + 1);
-  if (file.gcount() > kPemBytesMax) return fail(ErrorKind::too_large, path + " is over 256 KiB");
-  text.resize(static_cast<size_t>(file.gcount()));
-  if (text.empty()) return fail(ErrorKind::invalid, path + " is empty");
-  return text;
+  const os::Result<std::string> text = os::read_file(path, {.bytes_max = kPemBytesMax});
+  if (!text && text.error().number == EFBIG)
+    return fail(ErrorKind::too_large, path + " is over 256 KiB");
+  if (!text) return fail(ErrorKind::invalid, text.error().message());
+  if (text->empty()) return fail(ErrorKind::invalid, path + " is empty");
+  return *text;
 }
 
 // Rejects options that need --rotate, and invalid combinations.

@@ -7,7 +7,9 @@
 
 #include <cerrno>
 #include <cstdio>
-#include <cstring>
+
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -15,19 +17,11 @@ namespace {
 // The disk starts on each such amount, so that keep() has little left to wait for.
 constexpr size_t kFlushBytes = 8 << 20;
 
-tl::unexpected<Error> file_failure(const std::string& path) {
-  return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
-}
-
 }  // namespace
 
 Status write_fully(int file, std::string_view bytes, const std::string& name) {
-  while (!bytes.empty()) {
-    const ssize_t written = TEMP_FAILURE_RETRY(::write(file, bytes.data(), bytes.size()));
-    if (written < 0) return file_failure(name);
-    bytes.remove_prefix(static_cast<size_t>(written));
-  }
-  return {};
+  const os::Result<> written = os::write_all(file, bytes, name);
+  return written ? Status() : fail_errno(name, written.error().number);
 }
 
 NewFile::NewFile(const std::string& path)
@@ -40,12 +34,12 @@ Result<NewFile> NewFile::create(const std::string& path) {
   NewFile made(path);
   const char* temporary = made.temporary_.c_str();
   // Always create the file ourselves: an existing one would keep its owner and mode.
-  if (::unlink(temporary) != 0 && errno != ENOENT) return file_failure(temporary);
+  if (::unlink(temporary) != 0 && errno != ENOENT) return fail_errno(temporary);
   made.file_ = Descriptor(::open(made.folder_.c_str(), O_WRONLY | O_TMPFILE | O_CLOEXEC, 0600));
   made.has_name_ = !made.file_;
   if (made.has_name_)
     made.file_ = Descriptor(::open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-  if (!made.file_) return file_failure(path);
+  if (!made.file_) return fail_errno(path);
   return made;
 }
 
@@ -62,15 +56,14 @@ Status NewFile::write(std::string_view bytes) {
 }
 
 Status NewFile::keep() {
-  if (::fsync(file_.get()) != 0) return file_failure(path_);
+  if (::fsync(file_.get()) != 0) return fail_errno(path_);
   const std::string own = "/proc/self/fd/" + std::to_string(file_.get());
   if (!has_name_ &&
       ::linkat(AT_FDCWD, own.c_str(), AT_FDCWD, temporary_.c_str(), AT_SYMLINK_FOLLOW) != 0)
-    return file_failure(temporary_);
-  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return file_failure(path_);
+    return fail_errno(temporary_);
+  if (::rename(temporary_.c_str(), path_.c_str()) != 0) return fail_errno(path_);
   file_.reset();
-  const Descriptor folder(::open(folder_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  return folder && ::fsync(folder.get()) == 0 ? Status() : file_failure(folder_);
+  return or_error(ErrorKind::internal, os::sync_path(folder_));
 }
 
 }  // namespace skep::cli

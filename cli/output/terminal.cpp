@@ -10,11 +10,11 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
-#include <cstring>
 #include <iostream>
 #include <utility>
 #include "cli/output/new_file.hpp"
 #include "core/model/printable.hpp"
+#include "sdk/os/fail.hpp"
 
 namespace skep::cli {
 namespace {
@@ -99,8 +99,7 @@ Result<RawMode> RawMode::enter_silent(int file) {
 
 Result<RawMode> RawMode::change(int file, void (*settings)(termios*)) {
   if (tcgetattr(file, &saved_settings) != 0) {
-    return fail(ErrorKind::internal,
-                std::string("cannot read the terminal's settings: ") + std::strerror(errno));
+    return fail_errno("cannot read the terminal's settings");
   }
   saved_file = file;
   for (const int signal : kEndingSignals) std::signal(signal, restore_and_end);
@@ -109,8 +108,7 @@ Result<RawMode> RawMode::change(int file, void (*settings)(termios*)) {
   termios wanted = saved_settings;
   settings(&wanted);
   if (tcsetattr(file, TCSADRAIN, &wanted) != 0) {
-    return fail(ErrorKind::internal,
-                std::string("cannot set the terminal's mode: ") + std::strerror(errno));
+    return fail_errno("cannot set the terminal's mode");
   }
   return mode;
 }
@@ -122,7 +120,7 @@ Result<std::string> read_line(int file) {
     const ssize_t got = ::read(file, &one, 1);
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) {
-      return fail(ErrorKind::internal, std::string("cannot read a line: ") + std::strerror(errno));
+      return fail_errno("cannot read a line");
     }
     if (got == 0 || one == '\n') return line;
     line += one;

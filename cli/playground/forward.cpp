@@ -23,6 +23,7 @@
 #include <utility>
 
 #include "cli/playground/process.hpp"
+#include "sdk/os/fail.hpp"
 #include "sdk/os/namespaces.hpp"
 #include "sdk/os/process.hpp"
 
@@ -167,14 +168,13 @@ Status run_relay(const Layout& layout, const Forward& forward) {
   const pid_t relay = getpid();
   void* const shared = mmap(nullptr, sizeof(RelayedConnections), PROT_READ | PROT_WRITE,
                             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-  if (shared == MAP_FAILED)
-    return fail(ErrorKind::internal, std::string("mmap: ") + std::strerror(errno));
+  if (shared == MAP_FAILED) return fail_errno("mmap");
   RelayedConnections& connections = *new (shared) RelayedConnections();
   while (true) {
     const Descriptor client(accept(STDIN_FILENO, nullptr, nullptr));
     if (client.get() < 0) {
       if (errno == ECONNABORTED) continue;
-      return fail(ErrorKind::internal, std::string("accept: ") + std::strerror(errno));
+      return fail_errno("accept");
     }
     RelayedConnections::Slot& slot = connections.take();
     os::Result<os::Child> child = os::fork_child([&] {

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstring>
 #include <nlohmann/json.hpp>
 
 #include "core/model/address.hpp"
@@ -111,7 +110,7 @@ Status require_root_only(const fs::path& dir, IfMissing if_missing) {
     struct stat status = {};
     if ((if_missing == IfMissing::create && mkdir(path.c_str(), 0755) != 0 && errno != EEXIST) ||
         lstat(path.c_str(), &status) != 0) {
-      return fail(ErrorKind::internal, path.string() + ": " + std::strerror(errno));
+      return fail_errno(path.string());
     }
     if (!S_ISDIR(status.st_mode)) return refuse(" is a symbolic link or a file");
     if (status.st_uid != 0) return refuse(" belongs to another user");

@@ -139,20 +139,17 @@ Status send_signal(const Process& process, int signal) {
   const Descriptor fd(open_same(process));
   if (fd.get() >= 0 && pidfd_send_signal(fd.get(), signal, nullptr, 0) == 0) return {};
   if (errno == ESRCH) return {};
-  return fail(ErrorKind::internal,
-              "can't signal process " + std::to_string(process.pid) + ": " + std::strerror(errno));
+  return fail_errno("can't signal process " + std::to_string(process.pid));
 }
 
 Status kill_and_wait(const Process& process, milliseconds limit) {
   const Descriptor fd(open_same(process));
   if (fd.get() < 0) {
     if (errno == ESRCH) return {};
-    return fail(ErrorKind::internal,
-                "can't open process " + std::to_string(process.pid) + ": " + std::strerror(errno));
+    return fail_errno("can't open process " + std::to_string(process.pid));
   }
   if (pidfd_send_signal(fd.get(), SIGKILL, nullptr, 0) != 0 && errno != ESRCH) {
-    return fail(ErrorKind::internal,
-                "can't kill process " + std::to_string(process.pid) + ": " + std::strerror(errno));
+    return fail_errno("can't kill process " + std::to_string(process.pid));
   }
   pollfd wait{.fd = fd.get(), .events = POLLIN, .revents = 0};
   if (poll(&wait, 1, static_cast<int>(limit.count())) == 1) return {};

@@ -8,12 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <chrono>
-#include <cstring>
 #include <filesystem>
-#include <fstream>
-#include <iterator>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -26,6 +22,8 @@
 #include "sdk/conformance/child.hpp"
 #include "sdk/conformance/driver.hpp"
 #include "sdk/conformance/namespaces.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -67,7 +65,7 @@ class Folder {
     }
     std::string pattern = (fs::temp_directory_path() / "skep-plugin-XXXXXX").string();
     if (::mkdtemp(pattern.data()) == nullptr) {
-      return fail(ErrorKind::internal, pattern + ": " + std::strerror(errno));
+      return fail_errno(pattern);
     }
     folder.path_ = pattern;
     folder.goes_ = true;
@@ -361,16 +359,14 @@ class Console {
             const std::string& reply) {
     book_.saw(operation, request, reply);
     if (folder_.book_file().empty()) return;
-    std::ofstream file(folder_.book_file(), std::ios::trunc);
-    file << book_.to_text() << std::flush;
-    if (!file) complain("error: " + folder_.book_file() + " can't be written");
+    if (!os::write_file(folder_.book_file(), book_.to_text()))
+      complain("error: " + folder_.book_file() + " can't be written");
   }
   Status read_book() {
     const std::string path = folder_.book_file();
     if (path.empty() || !fs::exists(path)) return {};
-    std::ifstream file(path);
-    Result<ObjectBook> book =
-        ObjectBook::from_text(std::string(std::istreambuf_iterator<char>(file), {}));
+    SKEP_TRY_ASSIGN(const std::string text, os::read_file(path));
+    Result<ObjectBook> book = ObjectBook::from_text(text);
     if (!book) return fail(book.error().within(path));
     book_ = std::move(*book);
     return {};

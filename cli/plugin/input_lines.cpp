@@ -9,8 +9,9 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
-#include <cstring>
 #include <utility>
+
+#include "sdk/os/fail.hpp"
 
 namespace skep::cli {
 namespace {
@@ -26,7 +27,7 @@ Result<InputLines> InputLines::on(int descriptor) {
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   const int file = ::signalfd(-1, &signals, SFD_CLOEXEC | SFD_NONBLOCK);
   if (file < 0) {
-    return fail(ErrorKind::internal, std::string("cannot catch Ctrl-C: ") + std::strerror(errno));
+    return fail_errno("cannot catch Ctrl-C");
   }
   return InputLines(descriptor, file);
 }
@@ -69,7 +70,7 @@ Result<Heard> InputLines::next(int patience_ms) {
   const ssize_t count = ::read(descriptor_, bytes.data(), bytes.size());
   if (count < 0 && errno == EINTR) return Heard::nothing;
   if (count < 0) {
-    return fail(ErrorKind::internal, std::string("cannot read the input: ") + std::strerror(errno));
+    return fail_errno("cannot read the input");
   }
   ended_ = count == 0;
   buffer_.append(bytes.data(), static_cast<size_t>(count));

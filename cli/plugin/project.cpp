@@ -12,8 +12,10 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <set>
+
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -79,10 +81,7 @@ Status write_text(const fs::path& path, const std::string& text) {
   std::error_code error;
   fs::create_directories(path.parent_path(), error);
   if (error) return fail(ErrorKind::internal, path.string() + ": " + error.message());
-  std::ofstream file(path, std::ios::binary);
-  file << text << std::flush;
-  if (!file) return fail(ErrorKind::internal, path.string() + ": can't be written");
-  return {};
+  return or_error(ErrorKind::internal, os::write_file(path, text));
 }
 
 // A temporary folder that is removed unless it is renamed.
@@ -130,7 +129,7 @@ Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
   }
   std::string pattern = (fs::path(inside) / ("." + wanted.name + "-XXXXXX")).string();
   if (::mkdtemp(pattern.data()) == nullptr) {
-    return fail(ErrorKind::internal, inside + ": " + std::strerror(errno));
+    return fail_errno(inside);
   }
   Unfinished folder(pattern);
   const std::string project = wanted.kind + "-" + wanted.language;
@@ -141,7 +140,7 @@ Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
   }
   // Use mkdir's usual mode, but never writable by others, or plugins could not be loaded from it.
   if (::chmod(folder.path().c_str(), 0755) != 0) {
-    return fail(ErrorKind::internal, target.string() + ": " + std::strerror(errno));
+    return fail_errno(target.string());
   }
   return folder.rename_to(target);
 }

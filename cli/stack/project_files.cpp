@@ -10,7 +10,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::cli {
 namespace {
@@ -20,14 +20,9 @@ tl::unexpected<Error> unreadable(const std::string& path, int code) {
 }
 
 Result<std::string> read_to_end(int file, const std::string& path) {
-  std::string text;
-  char piece[16384];
-  while (text.size() <= compose::Disk::kFileBytesMax) {
-    const ssize_t size = TEMP_FAILURE_RETRY(::read(file, piece, sizeof piece));
-    if (size < 0) return unreadable(path, errno);
-    if (size == 0) return text;
-    text.append(piece, static_cast<size_t>(size));
-  }
+  const auto text = os::read_up_to(file, compose::Disk::kFileBytesMax + 1, path);
+  if (!text) return unreadable(path, text.error().number);
+  if (text->size() <= compose::Disk::kFileBytesMax) return *text;
   return fail(ErrorKind::too_large, path + " is over 1000 KiB");
 }
 

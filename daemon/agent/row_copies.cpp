@@ -2,12 +2,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/row_copies.hpp"
 
-#include <fstream>
-#include <sstream>
-
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 
@@ -16,23 +14,19 @@ Result<std::map<std::string, std::string>> RowCopies::load() const {
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, files_->list(folder_));
   std::map<std::string, std::string> rows;
   for (const std::string& id : ids) {
-    std::ifstream file(path(id));
-    std::string checksum;
-    std::ostringstream row;
-    row << std::getline(file, checksum).rdbuf();
-    if (checksum == sha256_hex(id + row.str())) rows[id] = row.str();
+    const std::string text = os::read_or_empty(path(id));
+    const std::string row = text.substr(text.find('\n') + 1);
+    if (text.starts_with(sha256_hex(id + row) + "\n")) rows[id] = row;
   }
   return rows;
 }
 
 void RowCopies::put(const std::string& id, const std::string& row) const {
-  const auto write = [&]() -> Status {
-    SKEP_TRY_ASSIGN(const std::unique_ptr<storage::File> file, files_->create(path("new")));
-    SKEP_TRY(file->write(0, sha256_hex(id + row) + "\n" + row));
-    return files_->rename(path("new"), path(id));
-  };
-  if (const Status written = write(); !written)
-    base::log_warning("agent", "the copy of " + id + " isn't updated: " + written.error().message);
+  const os::Result<> written = os::replace_file(path(id), sha256_hex(id + row) + "\n" + row,
+                                                {.sync = false, .draft = path("new")});
+  if (!written)
+    base::log_warning("agent",
+                      "the copy of " + id + " isn't updated: " + written.error().message());
 }
 
 }  // namespace skep::agent

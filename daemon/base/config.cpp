@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
-#include <fstream>
 #include <initializer_list>
 #include <optional>
 #include <sstream>
@@ -17,6 +16,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "sdk/host/limits.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::base {
 namespace {
@@ -398,11 +398,9 @@ Result<Config> load_config(const std::string& path) {
   std::error_code missing;
   if (path.empty() && !std::filesystem::exists(kDefaultPath, missing)) return default_config();
   const std::string file = path.empty() ? kDefaultPath : path;
-  std::ifstream in(file);
-  std::ostringstream text;
-  text << in.rdbuf();
-  if (!in) return fail(ErrorKind::invalid, "cannot read the configuration file " + file);
-  SKEP_TRY_ASSIGN(Config config, parse_config(text.str(), file));
+  const os::Result<std::string> text = os::read_file(file);
+  if (!text) return fail(ErrorKind::invalid, "cannot read the configuration file " + file);
+  SKEP_TRY_ASSIGN(Config config, parse_config(*text, file));
   config.path = file;
   return config;
 }

@@ -5,15 +5,15 @@
 #include <sys/stat.h>
 
 #include <cerrno>
-#include <cstring>
+
+#include "sdk/os/fail.hpp"
 
 namespace skep::base {
 
 Status make_folder(const std::filesystem::path& path, FolderMode mode) {
   const auto bits = static_cast<mode_t>(mode);
   const auto failure = [&path](int number) {
-    return fail(ErrorKind::internal,
-                "can't make the folder " + path.string() + ": " + std::strerror(number));
+    return fail_errno("can't make the folder " + path.string(), number);
   };
   struct stat status {};
   if (path.has_parent_path() && stat(path.parent_path().c_str(), &status) != 0 && errno == ENOENT) {

@@ -15,8 +15,9 @@
 
 #include <cerrno>
 #include <cstddef>
-#include <cstring>
 #include <vector>
+
+#include "sdk/os/fail.hpp"
 
 namespace skep::base {
 namespace {
@@ -100,7 +101,7 @@ Status enter_sandbox(SandboxUser user) {
       prctl(PR_SET_DUMPABLE, 0L, 0L, 0L, 0L) != 0 ||
       prctl(PR_SET_NO_NEW_PRIVS, 1L, 0L, 0L, 0L) != 0 ||
       prctl(PR_SET_SECCOMP, long{SECCOMP_MODE_FILTER}, &program, 0L, 0L) != 0) {
-    return fail(ErrorKind::internal, std::string("dropping its rights: ") + std::strerror(errno));
+    return fail_errno("dropping its rights");
   }
   return {};
 }

@@ -9,7 +9,6 @@
 #include <sys/socket.h>
 
 #include <boost/asio/ip/address.hpp>
-#include <cerrno>
 #include <cstring>
 #include <memory>
 #include <set>
@@ -20,6 +19,7 @@
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/transport/address.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
 
 namespace skep::membership {
 namespace {
@@ -32,7 +32,7 @@ struct InterfaceAddress {
 Result<std::vector<InterfaceAddress>> global_addresses() {
   ifaddrs* list = nullptr;
   if (getifaddrs(&list) != 0) {
-    return fail(ErrorKind::internal, std::string("reading interfaces: ") + std::strerror(errno));
+    return fail_errno("reading interfaces");
   }
   const std::unique_ptr<ifaddrs, decltype(&freeifaddrs)> owner(list, &freeifaddrs);
   std::vector<InterfaceAddress> found;

@@ -2,10 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/spare_file.hpp"
 
-#include <fstream>
-
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::membership {
 namespace {
@@ -14,9 +13,8 @@ constexpr const char* kSpareSuffix = ".spare";
 
 // Empty if the file can't be read.
 std::string written_part_of(const std::string& path) {
-  std::string text;
-  std::getline(std::ifstream(path), text, '\0');
-  return text;
+  const std::string text = os::read_or_empty(path);
+  return text.substr(0, text.find('\0'));
 }
 
 void warn_of_spare(const Status& done) {

@@ -15,6 +15,8 @@
 #include <cstring>
 #include <fstream>
 
+#include "sdk/os/fail.hpp"
+
 namespace skep::ports {
 namespace {
 
@@ -119,8 +121,7 @@ bool has_ipv4_wildcard(model::Port port) {
 Result<std::set<Address>> interface_addresses() {
   ifaddrs* list = nullptr;
   if (::getifaddrs(&list) != 0) {
-    return fail(ErrorKind::internal,
-                std::string("can't list the node's addresses: ") + std::strerror(errno));
+    return fail_errno("can't list the node's addresses");
   }
   std::set<Address> all;
   for (const ifaddrs* one = list; one != nullptr; one = one->ifa_next) {

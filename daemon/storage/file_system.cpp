@@ -13,7 +13,7 @@
 #include <cstring>
 #include <filesystem>
 
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/free_space.hpp"
 
 namespace skep::storage {
@@ -31,30 +31,14 @@ class MachineFile final : public File {
   MachineFile(int descriptor, std::string path) : descriptor_(descriptor), path_(std::move(path)) {}
 
   Status write(uint64_t offset, std::string_view bytes) override {
-    while (!bytes.empty()) {
-      const ssize_t written =
-          ::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
-      if (written < 0 && errno == EINTR) continue;
-      if (written < 0) return failure(path_, errno);
-      offset += static_cast<uint64_t>(written);
-      bytes.remove_prefix(static_cast<size_t>(written));
-    }
-    return {};
+    const os::Result<> written = os::write_all(descriptor_.get(), bytes, path_, offset);
+    return written ? Status() : failure(path_, written.error().number);
   }
 
   Result<std::string> read(uint64_t offset, size_t size) override {
-    std::string bytes(size, '\0');
-    size_t have = 0;
-    while (have < size) {
-      const ssize_t got = ::pread(descriptor_.get(), bytes.data() + have, size - have,
-                                  static_cast<off_t>(offset + have));
-      if (got < 0 && errno == EINTR) continue;
-      if (got < 0) return failure(path_, errno);
-      if (got == 0) break;
-      have += static_cast<size_t>(got);
-    }
-    bytes.resize(have);
-    return bytes;
+    os::Result<std::string> bytes = os::read_up_to(descriptor_.get(), size, path_, offset);
+    if (!bytes) return failure(path_, bytes.error().number);
+    return std::move(*bytes);
   }
 
   Status sync() override {

@@ -7,16 +7,16 @@
 
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
 #include <utility>
+
+#include "sdk/os/files.hpp"
 
 namespace skep::storage {
 namespace {
 
-tl::unexpected<Error> failure(const std::string& what) {
-  const bool full = errno == ENOSPC || errno == EDQUOT;
-  return fail(full ? ErrorKind::exhausted : ErrorKind::internal,
-              what + ": " + std::strerror(errno));
+tl::unexpected<Error> failure(const os::Error& error) {
+  const bool full = error.number == ENOSPC || error.number == EDQUOT;
+  return fail(full ? ErrorKind::exhausted : ErrorKind::internal, error.message());
 }
 
 }  // namespace
@@ -29,41 +29,21 @@ Result<NamelessFile> NamelessFile::create(const std::string& folder) {
     file = ::mkostemp(path.data(), O_CLOEXEC);
     if (file >= 0) ::unlink(path.c_str());
   }
-  if (file < 0) return failure("a temporary file in " + folder);
+  if (file < 0) return failure({errno, "a temporary file in " + folder});
   return NamelessFile(file);
 }
 
-NamelessFile::NamelessFile(NamelessFile&& other) noexcept
-    : file_(std::exchange(other.file_, -1)), size_(other.size_) {}
-
-NamelessFile::~NamelessFile() {
-  if (file_ >= 0) ::close(file_);
-}
-
 Status NamelessFile::append(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t written = ::pwrite(file_, bytes.data(), bytes.size(), static_cast<off_t>(size_));
-    if (written < 0 && errno == EINTR) continue;
-    if (written < 0) return failure("writing a temporary file");
-    size_ += static_cast<uint64_t>(written);
-    bytes.remove_prefix(static_cast<size_t>(written));
-  }
+  const os::Result<> written = os::write_all(file_.get(), bytes, "a temporary file", size_);
+  if (!written) return failure(written.error());
+  size_ += bytes.size();
   return {};
 }
 
 Result<std::string> NamelessFile::read(uint64_t offset, size_t most) const {
-  std::string bytes(most, '\0');
-  size_t have = 0;
-  while (have < most) {
-    const ssize_t got =
-        ::pread(file_, bytes.data() + have, most - have, static_cast<off_t>(offset + have));
-    if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return failure("reading a temporary file");
-    if (got == 0) break;
-    have += static_cast<size_t>(got);
-  }
-  bytes.resize(have);
-  return bytes;
+  os::Result<std::string> bytes = os::read_up_to(file_.get(), most, "a temporary file", offset);
+  if (!bytes) return failure(bytes.error());
+  return std::move(*bytes);
 }
 
 }  // namespace skep::storage

@@ -10,15 +10,13 @@
 #include <string_view>
 
 #include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::storage {
 
 class NamelessFile {
  public:
   static Result<NamelessFile> create(const std::string& folder);
-  NamelessFile(NamelessFile&& other) noexcept;
-  NamelessFile& operator=(NamelessFile&&) = delete;
-  ~NamelessFile();
 
   // Writes all bytes or fails; exhausted if the disk is full.
   Status append(std::string_view bytes);
@@ -28,7 +26,7 @@ class NamelessFile {
 
  private:
   explicit NamelessFile(int file) : file_(file) {}
-  int file_;
+  Descriptor file_;
   uint64_t size_ = 0;
 };
 

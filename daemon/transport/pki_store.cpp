@@ -1,18 +1,15 @@
-// Uses raw file descriptors, because std::ofstream can neither sync nor set the mode at creation.
+// Reads and writes the two files of a node's credentials, each atomically and durably.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/pki_store.hpp"
 
-#include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
-#include <cstring>
 #include <string>
 
 #include "daemon/base/folders.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::transport {
 namespace {
@@ -23,65 +20,33 @@ constexpr size_t kFileBytesMax = 256 * 1024;
 constexpr std::string_view kSealedName = "SKEP SEALED PRIVATE KEY";
 constexpr std::string_view kCertificateBegin = "-----BEGIN CERTIFICATE-----";
 
-tl::unexpected<Error> system_error(std::string_view doing, const fs::path& path, int error) {
-  const ErrorKind kind =
-      error == ENOSPC || error == EDQUOT ? ErrorKind::exhausted : ErrorKind::internal;
-  return fail(kind,
-              "can't " + std::string(doing) + " " + path.string() + ": " + std::strerror(error));
-}
-
-Status sync_folder(const fs::path& folder) {
-  Descriptor directory(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (directory.get() < 0) return system_error("open", folder, errno);
-  if (::fsync(directory.get()) != 0) return system_error("sync", folder, errno);
-  return {};
+Status disk_status(const os::Result<>& done) {
+  if (done) return {};
+  const bool full = done.error().number == ENOSPC || done.error().number == EDQUOT;
+  return fail(full ? ErrorKind::exhausted : ErrorKind::internal, done.error().message());
 }
 
 Status make_durable_folder(const fs::path& folder) {
   std::error_code error;
   const bool made = !fs::exists(folder, error);
   SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
-  return made && folder.has_parent_path() ? sync_folder(folder.parent_path()) : Status{};
+  return made && folder.has_parent_path() ? disk_status(os::sync_path(folder.parent_path()))
+                                          : Status{};
 }
 
 // On success the file is durable.
 Status write_file(const fs::path& path, std::string_view text) {
-  const fs::path beside = path.string() + ".new";
-  if (::unlink(beside.c_str()) != 0 && errno != ENOENT)
-    return system_error("remove", beside, errno);
-  {
-    Descriptor file(::open(beside.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
-    if (file.get() < 0) return system_error("create", beside, errno);
-    while (!text.empty()) {
-      const ssize_t written = ::write(file.get(), text.data(), text.size());
-      if (written < 0 && errno == EINTR) continue;
-      if (written < 0) return system_error("write", beside, errno);
-      text.remove_prefix(static_cast<size_t>(written));
-    }
-    if (::fsync(file.get()) != 0) return system_error("sync", beside, errno);
-  }
-  if (::rename(beside.c_str(), path.c_str()) != 0) return system_error("rename", beside, errno);
-  return sync_folder(path.parent_path());
+  return disk_status(os::replace_file(path, text));
 }
 
 // nullopt: no such file.
 Result<std::optional<std::string>> read_file(const fs::path& path) {
-  Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (file.get() < 0 && errno == ENOENT) return std::optional<std::string>();
-  if (file.get() < 0) return system_error("open", path, errno);
-  std::string text;
-  std::array<char, 4096> chunk;
-  while (true) {
-    const ssize_t got = ::read(file.get(), chunk.data(), chunk.size());
-    if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return system_error("read", path, errno);
-    if (got == 0) break;
-    text.append(chunk.data(), static_cast<size_t>(got));
-    if (text.size() > kFileBytesMax) {
-      return fail(ErrorKind::too_large, path.string() + " is over 256 KiB");
-    }
-  }
-  return std::optional<std::string>(std::move(text));
+  os::Result<std::string> text = os::read_file(path, {.bytes_max = kFileBytesMax});
+  if (text) return std::optional(std::move(*text));
+  if (text.error().number == ENOENT) return std::nullopt;
+  if (text.error().number == EFBIG)
+    return fail(ErrorKind::too_large, path.string() + " is over 256 KiB");
+  return fail(ErrorKind::internal, text.error().message());
 }
 
 // The two files. nullopt: the node has no credentials.
@@ -155,11 +120,12 @@ Result<std::optional<SealedCredentials>> load_sealed_credentials(const fs::path&
 Status remove_credentials(const fs::path& folder) {
   for (const char* name : {kNodeFile, kRootFile}) {
     const fs::path path = folder / name;
-    if (::unlink(path.c_str()) != 0 && errno != ENOENT) return system_error("remove", path, errno);
+    if (::unlink(path.c_str()) != 0 && errno != ENOENT)
+      return disk_status(os::cant("remove", path.native()));
   }
   std::error_code missing;
   if (!fs::exists(folder, missing)) return {};
-  return sync_folder(folder);
+  return disk_status(os::sync_path(folder));
 }
 
 }  // namespace skep::transport

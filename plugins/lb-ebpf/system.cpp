@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include <array>
-#include <fstream>
 #include <system_error>
 
+#include "sdk/os/files.hpp"
 #include "sdk/os/namespaces.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -24,9 +24,8 @@ int checked(int result, std::string_view action) {
 }
 
 void write_number(const std::string& path, uint32_t number) {
-  const std::string action = "write " + path;
-  std::ofstream file(path);
-  checked(file << number << std::flush ? 0 : -1, action);
+  const os::Result<> written = os::write_file(path, std::to_string(number));
+  if (!written) throw sdk::Failure(SKEP_E_INTERNAL, written.error().message());
 }
 
 uint32_t ipv4_address(const std::string& text) {

@@ -5,9 +5,8 @@
 
 #include <unistd.h>
 
-#include <fstream>
-
 #include "sdk/net/sysctl.hpp"
+#include "sdk/os/files.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net_bridge {
@@ -25,7 +24,7 @@ bool Forwarding::owned() const {
 }
 
 void Forwarding::adopt() {
-  if (!std::ofstream(marker_)) throw sdk::Failure(SKEP_E_DENIED, "can't create " + marker_);
+  if (!os::write_file(marker_, "")) throw sdk::Failure(SKEP_E_DENIED, "can't create " + marker_);
 }
 
 bool Forwarding::claim() {

@@ -5,12 +5,10 @@
 #include <openssl/evp.h>
 #include <sys/random.h>
 
-#include <cerrno>
-#include <cstring>
 #include <fstream>
 #include <memory>
 
-#include "saved_file.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -57,17 +55,18 @@ std::optional<KeyPair> read_key_pair(const std::filesystem::path& file) {
 }
 
 KeyPair new_key_pair(const std::filesystem::path& file, const std::string& name) {
-  const auto must = [&](bool done) {
+  const auto must = [&](const os::Result<>& done) {
     if (done) return;
-    const std::string reason = std::strerror(errno);
+    const std::string reason = done.error().reason();
     throw sdk::Failure(SKEP_E_INTERNAL, "can't make the key " + file.string() + ": " + reason);
   };
   KeyBytes secret = {};
-  must(getrandom(secret.data(), secret.size(), 0) == std::ssize(secret));
+  if (getrandom(secret.data(), secret.size(), 0) != std::ssize(secret))
+    must(os::cant("get", "random bytes"));
   // WireGuard sets these bits (RFC 7748), and the drift check compares the key that it reports.
   secret.front() = static_cast<uint8_t>(secret.front() & 248);
   secret.back() = static_cast<uint8_t>((secret.back() & 127) | 64);
-  must(save_file(file, key_text(secret) + "\n" + name));
+  must(os::replace_file(file, key_text(secret) + "\n" + name));
   return with_public_half(name, secret);
 }
 

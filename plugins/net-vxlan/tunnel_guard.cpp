@@ -4,14 +4,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
-#include <fstream>
 #include <iterator>
 #include <sstream>
 #include <utility>
 
 #include "door.hpp"
-#include "saved_file.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::net_vxlan {
 namespace {
@@ -39,9 +37,9 @@ TunnelGuard::TunnelGuard(const sdk::Place& place, net::LinkGroup owner)
       holders_(place.run_dir + "/holders") {}
 
 void TunnelGuard::load(Ports ports) {
-  std::ifstream file(file_);
-  std::string commands;
-  if (!std::getline(file, commands, '\0') || exists()) return;
+  // A damaged file may end in zero bytes.
+  std::string commands = os::read_or_empty(file_).c_str();
+  if (commands.empty() || exists()) return;
   if (ports == Ports::bound) commands += "flush chain " + table_ + " closed\n";
   nftables_.run(commands);
 }
@@ -54,10 +52,10 @@ void TunnelGuard::save() {
            " departures meta skuid != 0 drop\n";
     if (text == saved_) return;
   }
-  if (text.empty() ? unlink(file_.c_str()) != 0 && errno != ENOENT : !save_file(file_, text)) {
-    const std::string reason = std::strerror(errno);
-    throw sdk::Failure(SKEP_E_INTERNAL, "can't update " + file_ + ": " + reason);
-  }
+  os::Result<> saved = text.empty() ? os::Result<>() : os::replace_file(file_, text);
+  if (text.empty() && unlink(file_.c_str()) != 0 && errno != ENOENT)
+    saved = os::cant("remove", file_);
+  if (!saved) throw sdk::Failure(SKEP_E_INTERNAL, saved.error().message());
   saved_ = std::move(text);
 }
 

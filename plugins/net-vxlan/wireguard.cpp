@@ -7,18 +7,17 @@
 #include <netlink/genl/ctrl.h>
 #include <netlink/genl/genl.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <sys/utsname.h>
 
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 #include <functional>
 #include <sstream>
 
 #include "sdk/net/libnl.hpp"
 #include "sdk/net/namespace_file.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
+#include "sdk/os/sockets.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/network.hpp"
 
@@ -240,14 +239,9 @@ class ProcessWireGuard final : public WireGuard {
     const auto must = [&](bool done) {
       if (!done) throw sdk::Failure(SKEP_E_UNAVAILABLE, "no answer from " + path_);
     };
-    constexpr timeval kPatience = {2, 0};
-    const Descriptor stream(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    sockaddr_un place = {};
-    place.sun_family = AF_UNIX;
-    path_.copy(place.sun_path, sizeof place.sun_path - 1);
-    for (const int option : {SO_RCVTIMEO, SO_SNDTIMEO})
-      must(setsockopt(stream.get(), SOL_SOCKET, option, &kPatience, sizeof kPatience) == 0);
-    must(connect(stream.get(), reinterpret_cast<const sockaddr*>(&place), sizeof place) == 0);
+    constexpr std::chrono::seconds kTimeout{2};
+    const Descriptor stream = os::connect_unix(path_, SOCK_STREAM, kTimeout).value_or(Descriptor());
+    must(stream.get() >= 0);
     const std::string request = lines + "\n";
     must(send(stream.get(), request.data(), request.size(), MSG_NOSIGNAL) == std::ssize(request));
     std::string reply;
@@ -266,11 +260,7 @@ class ProcessWireGuard final : public WireGuard {
 };
 
 bool file_mentions(const std::filesystem::path& path, std::string_view word) {
-  std::ifstream file(path);
-  for (std::string line; std::getline(file, line);) {
-    if (line.find(word) != std::string::npos) return true;
-  }
-  return false;
+  return os::read_or_empty(path).find(word) != std::string::npos;
 }
 
 }  // namespace

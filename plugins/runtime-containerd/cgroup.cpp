@@ -14,6 +14,7 @@
 #include <thread>
 #include <vector>
 
+#include "sdk/os/files.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::containerd {
@@ -69,10 +70,9 @@ bool remove_or_kill(const fs::path& folder) {
     if (pid > 0) kill(pid, SIGKILL);  // 0 is a process of another PID namespace
   }
   // runc freezes a container while it sets up its cgroups. If runc is killed then, it leaves a frozen
-  // process. In v1 even SIGKILL has no effect on that process until it is thawed.
-  if (const fs::path state = folder / "freezer.state"; fs::exists(state, error)) {
-    std::ofstream(state) << "THAWED";
-  }
+  // process. In v1 even SIGKILL has no effect on that process until it is thawed. Only the freezer's
+  // cgroups have this file, and the caller tries again after any failure.
+  (void)os::write_file(folder / "freezer.state", "THAWED", /*flags=*/0);
   return false;
 }
 

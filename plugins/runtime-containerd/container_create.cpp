@@ -23,10 +23,10 @@
 #include "runtime-containerd/containers.hpp"
 #include "runtime-containerd/oci_spec.hpp"
 #include "runtime-containerd/populate.hpp"
-#include "runtime-containerd/replace_file.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::containerd {
 
@@ -110,7 +110,8 @@ void write_log_settings(const std::string& path, const json& settings) {
   constexpr size_t kBytesMax = (128 << 10) - 1;  // what skep-log reads
   const std::string text = settings.dump();
   if (text.size() > kBytesMax) throw Failure(SKEP_E_INVALID, "log: the attributes are too long");
-  if (!replace_private_file(path, text)) throw Failure(SKEP_E_INTERNAL, "can't write " + path);
+  if (!os::replace_file(path, text, {.sync = false}))
+    throw Failure(SKEP_E_INTERNAL, "can't write " + path);
 }
 
 // Mounts the node's `program` into the container, and puts `words` in front of the command. The

@@ -11,7 +11,6 @@
 
 #include <algorithm>
 #include <fstream>
-#include <iterator>
 #include <limits>
 #include <sstream>
 #include <system_error>
@@ -22,9 +21,9 @@
 #include "runtime-containerd/bind_sources.hpp"
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/oci_spec.hpp"
-#include "runtime-containerd/replace_file.hpp"
 #include "runtime-containerd/strays.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::containerd {
 
@@ -90,8 +89,7 @@ void kill_forwarder(const json& request) {
 std::string machine_boot_id() {
   std::string boot;
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
-  std::ifstream file("/proc/1/stat");
-  const std::string stat((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
+  const std::string stat = os::read_or_empty("/proc/1/stat");
   // The name, in parentheses, may contain anything. The start time is the 20th field after it.
   const size_t name_end = stat.rfind(')');
   std::istringstream fields(name_end == std::string::npos ? "" : stat.substr(name_end + 1));
@@ -182,7 +180,7 @@ json Containers::start(const json& request) {
   const std::string now = now_rfc3339();
   std::error_code ignored;  // without the file started_at is absent later on, which is allowed
   fs::create_directories(config_.data_dir / "started", ignored);
-  std::ofstream(start_file(id)) << now << " " << machine_boot_id() << "\n";
+  (void)os::write_file(start_file(id), now + " " + machine_boot_id() + "\n");
   tasks::StartRequest start;
   start.set_container_id(id);
   CallOptions options;
@@ -402,7 +400,7 @@ json Containers::release(const json& request) {
         {"pid", process->pid()},
         {"exit", ended(cgroup_path(wanted), process->exit_status(), process->exited_at())}};
     fs::create_directories(exit_file(id).parent_path());
-    if (!replace_private_file(exit_file(id), saved.dump()))
+    if (!os::replace_file(exit_file(id), saved.dump(), {.sync = false}))
       throw Failure(SKEP_E_INTERNAL, "can't write " + exit_file(id).string());
   }
   free_process(id, wanted);

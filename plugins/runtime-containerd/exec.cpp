@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <fstream>
 #include <utility>
 
 #include "github.com/containerd/containerd/api/services/containers/v1/containers.pb.h"
@@ -19,6 +18,7 @@
 #include "runtime-containerd/text.hpp"
 #include "runtime-containerd/user.hpp"
 #include "schema_members.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::containerd {
 
@@ -50,8 +50,7 @@ bool asks_the_same_process(const json& one, const json& other) {
 // The cgroup is checked because the number may be from another PID namespace than the driver's.
 bool leads_group_in(pid_t pid, const std::string& container) {
   if (pid <= 1 || getpgid(pid) != pid) return false;
-  std::string cgroups;
-  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/cgroup"), cgroups, '\0');
+  const std::string cgroups = os::read_or_empty("/proc/" + std::to_string(pid) + "/cgroup");
   return cgroups.find(container) != std::string::npos;
 }
 

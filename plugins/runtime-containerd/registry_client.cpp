@@ -8,12 +8,11 @@
 
 #include <algorithm>
 #include <exception>
-#include <fstream>
-#include <iterator>
 #include <memory>
 
 #include "runtime-containerd/image_documents.hpp"
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -50,9 +49,9 @@ std::string server_of(const std::string& url) {
 void set_tls(CURL* curl, const RegistryHost& host) {
   std::string certificates;
   for (const std::string& path : host.ca_files) {
-    std::ifstream file(path);
-    if (!file) throw sdk::Failure(SKEP_E_PRECONDITION, "can't read " + path);
-    certificates.append(std::istreambuf_iterator<char>(file), {}).push_back('\n');
+    const os::Result<std::string> text = os::read_file(path);
+    if (!text) throw sdk::Failure(SKEP_E_PRECONDITION, text.error().message());
+    certificates += *text + "\n";
   }
   // This replaces libcurl's file of CAs. Its folder of CAs, which has the same ones, still counts.
   curl_blob blob{certificates.data(), certificates.size(), CURL_BLOB_COPY};

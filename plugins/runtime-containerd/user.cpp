@@ -22,7 +22,7 @@
 #include <optional>
 #include <string_view>
 
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -56,16 +56,6 @@ bool holds_plain_data(const Descriptor& file) {
          system.f_type != SYSFS_MAGIC;
 }
 
-std::string read_all(int fd) {
-  std::string text;
-  std::string chunk(16 << 10, '\0');
-  ssize_t got = 0;
-  while (text.size() < kFileBytesMax && (got = read(fd, chunk.data(), chunk.size())) > 0) {
-    text.append(chunk, 0, static_cast<size_t>(got));
-  }
-  return text;
-}
-
 // The file's text; empty when no layer has it, or it is no plain file. `name` is "passwd" or "group".
 std::string read_etc(const RootLayers& layers, const char* name) {
   const std::string path = std::string("etc/") + name;
@@ -78,7 +68,7 @@ std::string read_etc(const RootLayers& layers, const char* name) {
       const std::string same = "/proc/self/fd/" + std::to_string(found.get());
       const Descriptor file(open(same.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
       if (!file) throw sdk::Failure(SKEP_E_INTERNAL, "can't read the container's /" + path);
-      return read_all(file.get());
+      return os::must(os::read_up_to(file.get(), kFileBytesMax, "the container's /" + path));
     }
     const std::string etc = layer / "etc";
     char value = 0;

@@ -11,7 +11,8 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
-#include <sstream>
+
+#include "sdk/os/files.hpp"
 
 namespace skep::volume_local {
 namespace {
@@ -28,20 +29,6 @@ constexpr const char* kOldPrefix = ".old-";
   throw std::system_error(errno, std::generic_category(), path);
 }
 
-void flush(const std::string& path, int flags) {
-  const int descriptor = open(path.c_str(), flags | O_CLOEXEC);
-  if (descriptor < 0) fail(path);
-  const int outcome = fsync(descriptor);
-  const int number = errno;
-  close(descriptor);
-  errno = number;
-  if (outcome != 0) fail(path);
-}
-
-void flush_folder(const std::string& path) {
-  flush(path, O_RDONLY | O_DIRECTORY);
-}
-
 // Who can read a volume must not depend on the umask.
 void make_folder(const std::string& path, mode_t mode) {
   if (mkdir(path.c_str(), mode) != 0 || chmod(path.c_str(), mode) != 0) fail(path);
@@ -51,11 +38,8 @@ void write_record(const std::string& path, const Record& record) {
   json document = {{"version", kRecordVersion}, {"options", record.options}};
   if (record.capacity_bytes) document["capacity_bytes"] = *record.capacity_bytes;
   if (record.project != 0) document["project"] = record.project;
-  std::ofstream file(path);
-  file << document.dump() << "\n" << std::flush;
-  if (!file) fail(path);
-  file.close();
-  flush(path, O_WRONLY);
+  os::must(os::write_file(path, document.dump() + "\n"));
+  os::must(os::sync_path(path));
 }
 
 }  // namespace
@@ -100,10 +84,7 @@ bool Folders::has(const std::string& volume) const {
 std::optional<Record> Folders::read(const std::string& volume) const {
   if (!has(volume)) return std::nullopt;
   const std::string path = folder(volume) + "/volume.json";
-  std::ifstream file(path);
-  std::ostringstream text;
-  text << file.rdbuf();
-  const json document = json::parse(text.str(), nullptr, false);
+  const json document = json::parse(os::read_or_empty(path), nullptr, false);
   if (document.is_discarded()) {
     throw Failure(SKEP_E_INTERNAL,
                   path + R"( is missing or damaged: write {"version":1,"options":{}} into it, )"
@@ -137,13 +118,13 @@ void Folders::make(
     make_folder(unfinished + "/_data", 0755);
     prepare(unfinished + "/_data", record);
     write_record(unfinished + "/volume.json", record);
-    flush_folder(unfinished);
+    os::must(os::sync_path(unfinished));
     if (renameat2(AT_FDCWD, unfinished.c_str(), AT_FDCWD, folder(volume).c_str(),
                   RENAME_NOREPLACE) != 0) {
       fail(folder(volume));
     }
     made = true;
-    flush_folder(root_);
+    os::must(os::sync_path(root_));
   } catch (...) {
     std::error_code ignored;  // any leftovers have a name that is swept later
     if (made) fs::rename(folder(volume), unfinished, ignored);
@@ -155,7 +136,7 @@ void Folders::make(
 std::optional<std::string> Folders::take_away(const std::string& volume) const {
   try {
     std::string path = put_aside(folder(volume), volume);
-    flush_folder(root_);
+    os::must(os::sync_path(root_));
     return path;
   } catch (const std::system_error& error) {
     if (error.code().value() == ENOENT) return std::nullopt;

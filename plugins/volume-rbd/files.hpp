@@ -10,6 +10,7 @@
 #include <fstream>
 
 #include "child.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::volume_rbd {
 
@@ -23,7 +24,7 @@ inline std::string read_line(const std::filesystem::path& path) {
 }
 
 inline void write_line(const std::filesystem::path& path, const std::string& line) {
-  if (!(std::ofstream(path) << line << std::endl)) check(errno, "writing " + path.string());
+  os::must(os::write_file(path, line + "\n"));
 }
 
 // "MAJOR:MINOR" of what is mounted at `path`, or empty. Doesn't wait for that file system.

@@ -2,28 +2,16 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "records.hpp"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <fstream>
+
+#include "sdk/os/files.hpp"
 
 namespace skep::volume_rexray {
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Record, volume, options, owes_unmount, path, device,
                                    refused_unmounts, cluster)
 
-namespace {
-
 namespace fs = std::filesystem;
-
-void flush(const fs::path& path) {
-  const int descriptor = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  const int error = descriptor >= 0 && fsync(descriptor) == 0 ? 0 : errno;
-  if (descriptor >= 0) close(descriptor);
-  if (error != 0) throw std::system_error(error, std::generic_category(), path);
-}
-
-}  // namespace
 
 Records::Records(fs::path folder) : folder_(std::move(folder)) {
   fs::create_directories(folder_);
@@ -62,21 +50,14 @@ std::vector<std::string> Records::names() const {
 }
 
 void Records::put(const Record& record) const {
-  const fs::path temporary = file_of(record.volume).replace_extension(".new");
-  std::ofstream file(temporary);
-  if (!(file << sdk::json(record) << std::flush)) {
-    const int error = errno;
-    unlink(temporary.c_str());
-    throw std::system_error(error, std::generic_category(), temporary);
-  }
-  flush(temporary);
-  fs::rename(temporary, file_of(record.volume));
-  flush(folder_);
+  // The usual NAME.json.new could be too long for a file's name.
+  const fs::path draft = file_of(record.volume).replace_extension(".new");
+  os::must(os::replace_file(file_of(record.volume), sdk::json(record).dump(), {.draft = draft}));
 }
 
 void Records::erase(const std::string& volume) const {
   fs::remove(file_of(volume));
-  flush(folder_);
+  os::must(os::sync_path(folder_));
 }
 
 }  // namespace skep::volume_rexray

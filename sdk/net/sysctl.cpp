@@ -6,6 +6,7 @@
 
 #include <fstream>
 
+#include "sdk/os/files.hpp"
 #include "skep/cpp/driver.hpp"
 
 namespace skep::net {
@@ -24,7 +25,7 @@ std::optional<int> read_sysctl(const std::string& name) {
 
 void write_sysctls(const Sysctls& settings) {
   for (const auto& [name, value] : settings) {
-    if (!(std::ofstream(sysctl_path(name)) << value << std::flush))
+    if (!os::write_file(sysctl_path(name), std::to_string(value)))
       throw sdk::Failure(SKEP_E_UNAVAILABLE, "can't write " + sysctl_path(name));
   }
 }

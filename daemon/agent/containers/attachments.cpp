@@ -4,7 +4,6 @@
 
 #include <fcntl.h>
 #include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,7 +21,7 @@
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::agent {
 namespace {
@@ -44,16 +43,12 @@ bool says_no_process(const Error& error) {
 // Goes through a descriptor, because the path may be too long for an address.
 Result<Descriptor> dial_output(const std::string& path) {
   const Descriptor file(::open(path.c_str(), O_PATH | O_CLOEXEC));
-  Descriptor made(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-  sockaddr_un address{};
-  address.sun_family = AF_UNIX;
-  std::snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d", file.get());
-  if (::connect(made.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0) {
-    return made;
-  }
-  const bool ended = errno == ECONNREFUSED || errno == ENOENT;
+  os::Result<Descriptor> made = os::connect_unix("/proc/self/fd/" + std::to_string(file.get()),
+                                                 SOCK_SEQPACKET | SOCK_NONBLOCK);
+  if (made) return std::move(*made);
+  const bool ended = made.error().number == ECONNREFUSED || made.error().number == ENOENT;
   return fail(ended ? ErrorKind::precondition : ErrorKind::internal,
-              "can't connect to " + path + ": " + std::strerror(errno));
+              "can't connect to " + path + ": " + made.error().reason());
 }
 
 }  // namespace

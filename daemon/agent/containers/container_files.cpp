@@ -3,41 +3,26 @@
 #include "daemon/agent/containers/container_files.hpp"
 
 #include <filesystem>
-#include <fstream>
-#include <sstream>
 #include <system_error>
 
-#include <fcntl.h>
-#include <unistd.h>
-#include <cstring>
 #include "daemon/base/folders.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
 
 // The container can take a lease on its file, for which a blocking open would wait 45 s.
 Status write_file(const std::string& path, std::string_view text) {
-  const Descriptor file(
-      open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NONBLOCK, 0666));
-  while (file && !text.empty()) {
-    const ssize_t written = write(file.get(), text.data(), text.size());
-    if (written <= 0) break;
-    text.remove_prefix(static_cast<size_t>(written));
-  }
-  if (file && text.empty()) return {};
-  return fail(ErrorKind::internal, "can't write " + path + ": " + std::strerror(errno));
+  return or_error(ErrorKind::internal, os::write_file(path, text, O_CREAT | O_NONBLOCK));
 }
 
 Status copy_container_file(const std::string& from, const std::string& to) {
-  std::string text(1 << 20, '\0');  // the container can make its file as large as it likes
-  const Descriptor file(open(from.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  const ssize_t count = file ? read(file.get(), text.data(), text.size()) : -1;
-  if (count < 0)
-    return fail(ErrorKind::internal, "can't read " + from + ": " + std::strerror(errno));
-  if (count == std::ssize(text))
-    return fail(ErrorKind::invalid, from + " has 1 MiB or more; restart its container");
-  return write_file(to, std::string_view(text).substr(0, static_cast<size_t>(count)));
+  // The container can make its file as large as it likes.
+  const auto text = os::read_file(from, {.bytes_max = (1 << 20) - 1, .flags = O_NONBLOCK});
+  if (text) return write_file(to, *text);
+  if (text.error().number != EFBIG) return fail(text.error());
+  return fail(ErrorKind::invalid, from + " has 1 MiB or more; restart its container");
 }
 
 // The task's other links never have IPv6.
@@ -62,10 +47,9 @@ std::string extra_hosts(const model::ContainerSpec& spec, std::string_view gatew
 }
 
 std::string node_hosts_text(const model::ContainerSpec& spec) {
-  std::ostringstream text;
-  text << std::ifstream("/etc/hosts").rdbuf();
-  if (text.str().empty()) return hosts_text(spec, "", "", "127.0.0.1");
-  return text.str() + "\n" + extra_hosts(spec, "127.0.0.1");
+  const std::string text = os::read_or_empty("/etc/hosts");
+  if (text.empty()) return hosts_text(spec, "", "", "127.0.0.1");
+  return text + "\n" + extra_hosts(spec, "127.0.0.1");
 }
 
 }  // namespace

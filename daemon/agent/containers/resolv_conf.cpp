@@ -3,12 +3,12 @@
 #include "daemon/agent/containers/resolv_conf.hpp"
 
 #include <algorithm>
-#include <fstream>
 #include <iterator>
 #include <sstream>
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -69,16 +69,11 @@ std::string line_of(std::string keyword, const Words& words) {
   return keyword + "\n";
 }
 
-std::string file_text(const char* path) {
-  std::ostringstream text;
-  text << std::ifstream(path).rdbuf();
-  return text.str();
-}
-
 }  // namespace
 
 NodeResolver read_node_resolver(bool has_own) {
-  return {file_text("/etc/resolv.conf"), file_text("/run/systemd/resolve/resolv.conf"), has_own};
+  return {os::read_or_empty("/etc/resolv.conf"),
+          os::read_or_empty("/run/systemd/resolve/resolv.conf"), has_own};
 }
 
 ResolvConf task_resolv_conf(const model::TaskSpec& task, const NodeResolver& node) {

@@ -8,11 +8,12 @@
 
 #include <cerrno>
 #include <filesystem>
-#include <fstream>
 #include <system_error>
 
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/base/folders.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -46,11 +47,9 @@ Status write_secret_files(const std::string& folder, const std::vector<SecretFil
   for (size_t i = 0; i < files.size(); ++i) {
     const SecretFile& file = files[i];
     const std::string path = secret_file_path(folder, i);
-    std::ofstream out(path, std::ios::binary);
-    out << *file.data;
-    out.close();
-    if (!out || chown(path.c_str(), file.uid, file.gid) != 0 ||
-        chmod(path.c_str(), file.mode) != 0) {
+    if (const os::Result<> written = os::write_file(path, *file.data); !written)
+      return fail_errno("can't make the file for " + file.target, written.error().number);
+    if (chown(path.c_str(), file.uid, file.gid) != 0 || chmod(path.c_str(), file.mode) != 0) {
       return secrets_failure("make the file for " + file.target);
     }
   }

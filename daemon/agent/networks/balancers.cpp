@@ -3,10 +3,10 @@
 #include "daemon/agent/networks/balancers.hpp"
 
 #include <algorithm>
-#include <fstream>
 
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 
@@ -47,7 +47,7 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
 asio::awaitable<void> Balancers::activate(Member& member) {
   // Traffic must not depend on the disk.
   if (!base::make_folder(directory_, base::FolderMode::closed) ||
-      !std::ofstream(directory_ / member.name)) {
+      !os::write_file(directory_ / member.name, "")) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
   }
   member.in_force = true;

@@ -3,12 +3,11 @@
 #include "daemon/agent/networks/served_ports.hpp"
 
 #include <filesystem>
-#include <fstream>
-#include <sstream>
 
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/transport/topic_pages.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
@@ -19,15 +18,13 @@ bool write_served(const std::string& folder, const drivers::BalancedService& ser
                   const endpoints::Table& table) {
   const std::optional<model::IdBits> id = model::parse_id_text(service.service);
   if (!id) return true;  // a host-mode port, which agent.db has
-  const std::string draft = folder + ".file";
-  std::ofstream file(draft);
-  file << transport::encode_entry(*table.find<endpoints::ServiceEntry>(*id));
+  std::string page = transport::encode_entry(*table.find<endpoints::ServiceEntry>(*id));
   for (const drivers::BalancedService::Backend& backend : service.backends) {
     const model::IdBits task = model::parse_id_text(backend.task).value();
-    file << transport::encode_entry(*table.find<endpoints::TaskEntry>(task));
+    page += transport::encode_entry(*table.find<endpoints::TaskEntry>(task));
   }
-  file.close();
-  return file && std::rename(draft.c_str(), (folder + "/" + service.service).c_str()) == 0;
+  const os::ReplaceOptions options{.sync = false, .draft = folder + ".file"};
+  return os::replace_file(folder + "/" + service.service, page, options).has_value();
 }
 
 }  // namespace
@@ -60,10 +57,9 @@ std::optional<std::vector<endpoints::Entry>> load_served_ports(const std::string
   std::vector<endpoints::Entry> all;
   for (const auto& file :
        std::filesystem::directory_iterator(run_dir + kServedPortsFolder, error)) {
-    std::ostringstream bytes;
-    bytes << std::ifstream(file.path()).rdbuf();
-    const Result<transport::TopicPage> page = transport::decode_page(bytes.str());
-    if (!bytes || !page) return std::nullopt;
+    const std::string bytes = os::read_or_empty(file.path());
+    const Result<transport::TopicPage> page = transport::decode_page(bytes);
+    if (bytes.empty() || !page) return std::nullopt;
     all.insert(all.end(), page->change.upsert.begin(), page->change.upsert.end());
   }
   if (error) return std::nullopt;

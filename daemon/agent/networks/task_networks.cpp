@@ -3,7 +3,6 @@
 #include "daemon/agent/networks/task_networks.hpp"
 
 #include <algorithm>
-#include <fstream>
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
@@ -12,6 +11,8 @@
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 
@@ -261,7 +262,7 @@ Status TaskNetworks::use_resolver(model::TaskId task) {
 Status TaskNetworks::mark_resolver(model::TaskId task) const {
   const std::filesystem::path mark = resolver_mark(task.str());
   SKEP_TRY(base::make_folder(mark.parent_path(), base::FolderMode::closed));
-  if (!std::ofstream(mark)) return fail(ErrorKind::internal, "can't write " + mark.string());
+  SKEP_TRY(os::write_file(mark, ""));
   return {};
 }
 

@@ -3,7 +3,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/container_usage.hpp"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,22 +12,12 @@
 #include <system_error>
 
 #include "core/model/words.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::api {
 namespace {
 
 constexpr size_t kChildCgroupsMax = 4096;  // a privileged container can make any number
-
-// Empty if it can't be read, as when the container has just ended.
-std::string kernel_text(const std::string& path) {
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  std::string text;
-  char piece[4096];
-  for (ssize_t size = 0; file && (size = ::read(file.get(), piece, sizeof piece)) > 0;)
-    text.append(piece, size);
-  return text;
-}
 
 // Removes the next field from `text`, and returns it. Empty at the end.
 std::string_view take_field(std::string_view& text, char separator = ' ') {
@@ -61,7 +50,7 @@ struct ContainerCgroup {
   }
   // `name` begins with its controller: "memory.stat".
   std::string text(const std::string& name) const {
-    return kernel_text(folder(name.substr(0, name.find('.'))) + "/" + name);
+    return os::read_or_empty(folder(name.substr(0, name.find('.'))) + "/" + name);
   }
   uint64_t number(const std::string& name, uint64_t otherwise = 0) const {
     return leading_number(text(name), otherwise);
@@ -76,7 +65,7 @@ std::string proc_folder(const agent::Container& container, const std::string& ro
 std::optional<ContainerCgroup> find_cgroup(const agent::Container& container,
                                            const std::string& root) {
   if (container.pid <= 0) return std::nullopt;
-  const std::string text = kernel_text(proc_folder(container, root) + "/cgroup");
+  const std::string text = os::read_or_empty(proc_folder(container, root) + "/cgroup");
   for (std::string_view lines = text; !lines.empty();) {
     const std::string_view line = take_field(lines, '\n');
     const size_t id = line.find(container.id);
@@ -161,7 +150,7 @@ std::optional<ContainerUsage> read_container_usage(const agent::Container& conta
   const std::string process = proc_folder(container, root);
   std::error_code gone;  // then there are no interfaces to read either
   if (!std::filesystem::equivalent(process + "/ns/net", root + "/proc/self/ns/net", gone)) {
-    usage.networks = read_interface_usage(kernel_text(process + "/net/dev"));
+    usage.networks = read_interface_usage(os::read_or_empty(process + "/net/dev"));
   }
   if (detail == UsageDetail::metrics) return usage;
 

@@ -20,7 +20,7 @@
 #include <nlohmann/json.hpp>
 
 #include "runtime-containerd/log_forward/forward.hpp"
-#include "runtime-containerd/replace_file.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::forward {
 namespace {
@@ -181,8 +181,9 @@ class Forwarder {
              trouble_ + (loss_.empty() ? "" : "; " + loss_);
     }
     if (text == reported_) return;
-    const bool written =
-        text.empty() ? std::remove("problem") == 0 : replace_private_file("problem", text);
+    const bool written = text.empty()
+                             ? std::remove("problem") == 0
+                             : os::replace_file("problem", text, {.sync = false}).has_value();
     if (written) reported_ = text;
   }
 
