@@ -8,7 +8,7 @@ find_package(fmt REQUIRED)
 
 set(SKEP_HEADERS json)
 
-skep_library(skep_engine_client SOURCES client/engine_client.cpp
+skep_library(skep_engine_client SOURCES client/engine_client.cpp client/hijacked_connection.cpp
   LINK skep_os skep_model PRIVATE_LINK CURL::libcurl nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_outcome SOURCES output/outcome.cpp LINK skep_model PRIVATE_LINK CLI11::CLI11)
@@ -53,7 +53,7 @@ skep_library(skep_cli_plugin
   PRIVATE_LINK fmt::fmt nlohmann_json::nlohmann_json)
 
 skep_library(skep_cli_commands
-  SOURCES clock.cpp client/daemon.cpp client/hijacked_connection.cpp client/registry_login.cpp
+  SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
     commands/container_options.cpp commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
     commands/exec.cpp commands/process_options.cpp commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp

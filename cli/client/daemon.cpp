@@ -17,8 +17,17 @@ constexpr std::chrono::milliseconds kNoTimeout{0};
 // With --node, a worker writes the answer. There is room for 200 000 tasks, and for a full /16 network.
 constexpr JsonBounds kAnswerBounds{.values = 20'000'000, .members = 65'536};
 
-Error refusal(const Error& error) {
-  return {error.kind, "Error response from daemon: " + error.message};
+// The error of the connection, or the daemon's refusal in docker's words.
+Status accepted(const Result<Response>& response) {
+  if (!response) return fail(response.error());
+  const Status status = success_of(*response);
+  return status ? status : fail(status.error().within("Error response from daemon"));
+}
+
+RequestOptions upload_options(int file = -1) {
+  return {.headers = {{"Content-Type", "application/octet-stream"}},
+          .timeout = kNoTimeout,
+          .body_file = file};
 }
 
 }  // namespace
@@ -36,14 +45,14 @@ Result<Daemon> Daemon::open(const std::optional<std::string>& host) {
 
 Result<Json> Daemon::exchange(Method method, std::string_view path, std::string_view body,
                               const RequestOptions& options) const {
-  SKEP_TRY_ASSIGN(const Response response, client_.request(method, path, body, options));
-  if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
-  if (response.body.empty()) return Json();
-  Json parsed = parse_json<Json>(response.body, kAnswerBounds);
+  const Result<Response> response = client_.request(method, path, body, options);
+  SKEP_TRY(accepted(response));
+  if (response->body.empty()) return Json();
+  Json parsed = parse_json<Json>(response->body, kAnswerBounds);
   if (parsed.is_discarded()) {
     return fail(ErrorKind::internal, "the daemon's answer to " + std::string(path) + " " +
-                                         why_discarded(response.body, kAnswerBounds) + ": " +
-                                         model::printable(response.body.substr(0, 200)));
+                                         why_discarded(response->body, kAnswerBounds) + ": " +
+                                         model::printable(response->body.substr(0, 200)));
   }
   return parsed;
 }
@@ -58,9 +67,7 @@ Result<Json> Daemon::post(std::string_view path) const {
 
 Result<Json> Daemon::post(std::string_view path, const Json& body,
                           const std::vector<Header>& headers) const {
-  RequestOptions options;
-  options.headers = headers;
-  return exchange(Method::post, path, compact(body), options);
+  return exchange(Method::post, path, compact(body), {.headers = headers});
 }
 
 Result<Json> Daemon::put(std::string_view path, const Json& body) const {
@@ -72,18 +79,14 @@ Result<Json> Daemon::del(std::string_view path) const {
 }
 
 Result<Json> Daemon::post_without_timeout(std::string_view path, std::string_view body) const {
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  return exchange(Method::post, path, body, options);
+  return exchange(Method::post, path, body, {.timeout = kNoTimeout});
 }
 
 Status Daemon::stream_lines(Method method, std::string_view path,
                             const std::function<bool(std::string_view line)>& line,
                             const std::vector<Header>& headers) const {
   constexpr size_t kLineBytesMax = 16 * 1024 * 1024;  // limit for one line of JSON
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  options.headers = headers;
+  const RequestOptions options{.headers = headers, .timeout = kNoTimeout};
   std::string pending;
   const ChunkSink sink = [&](std::string_view chunk) {
     pending.append(chunk);
@@ -96,8 +99,7 @@ Status Daemon::stream_lines(Method method, std::string_view path,
     pending.erase(0, start);
     return pending.size() <= kLineBytesMax;
   };
-  SKEP_TRY_ASSIGN(const Response response, client_.stream(method, path, {}, options, sink));
-  if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
+  SKEP_TRY(accepted(client_.stream(method, path, {}, options, sink)));
   if (pending.size() > kLineBytesMax)
     return fail(ErrorKind::too_large, "the daemon sent a line of more than 16 MiB");
   if (!pending.empty()) line(pending);
@@ -105,35 +107,29 @@ Status Daemon::stream_lines(Method method, std::string_view path,
 }
 
 Status Daemon::stream(std::string_view path, const ChunkSink& sink) const {
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  SKEP_TRY_ASSIGN(const Response response, client_.stream(Method::get, path, {}, options, sink));
-  if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
-  return {};
+  return accepted(client_.stream(Method::get, path, {}, {.timeout = kNoTimeout}, sink));
 }
 
 Status Daemon::download(std::string_view path, const Json& body, const ChunkSink& sink) const {
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  SKEP_TRY_ASSIGN(const Response response,
-                  client_.stream(Method::post, path, compact(body), options, sink));
-  if (const Status status = success_of(response); !status) return fail(refusal(status.error()));
-  return {};
+  return accepted(client_.stream(Method::post, path, compact(body), {.timeout = kNoTimeout}, sink));
 }
 
 Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const {
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  options.headers.push_back({"Content-Type", "application/octet-stream"});
-  return exchange(Method::post, path, bytes, options);
+  return exchange(Method::post, path, bytes, upload_options());
 }
 
 Result<Json> Daemon::upload_file(std::string_view path, int file) const {
-  RequestOptions options;
-  options.timeout = kNoTimeout;
-  options.headers.push_back({"Content-Type", "application/octet-stream"});
-  options.body_file = file;
-  return exchange(Method::post, path, {}, options);
+  return exchange(Method::post, path, {}, upload_options(file));
+}
+
+Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
+                                  const std::string& body) {
+  SKEP_TRY_ASSIGN(HijackedConnection connection, daemon.client().connect());
+  const Result<Response> response = daemon.client().upgrade(connection, path, body);
+  SKEP_TRY(accepted(response));
+  if (response->status == 101 || response->status == 200) return connection;
+  return fail(ErrorKind::internal, "the daemon answered HTTP status " +
+                                       std::to_string(response->status) + " to an upgrade");
 }
 
 Result<int> remove_each(const Daemon& daemon, const std::string& path,

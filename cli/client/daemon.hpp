@@ -72,6 +72,10 @@ struct Session {
   }
 };
 
+// Sends a POST that asks for an upgrade, and returns its connection once the daemon has accepted it.
+Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
+                                  const std::string& body);
+
 // Deletes each of `names` under `path` ("/services") and prints the names of those that are gone.
 // Goes on after a failure, and then fails with all their messages. Returns the exit code.
 Result<int> remove_each(const Daemon& daemon, const std::string& path,

@@ -8,6 +8,7 @@
 #include "cli/client/engine_client.hpp"
 
 #include <curl/curl.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -17,6 +18,8 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
+#include "sdk/os/fail.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -26,7 +29,8 @@ constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its f
 constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
 constexpr long kStreamBufferBytes = 256 * 1024;          // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
-constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
+constexpr size_t kUpgradeAnswerBytesMax = 64 * 1024;  // for its head, and for the body of a refusal
+constexpr long kConnectTimeoutMs = 5'000;             // one LAN round trip with a few lost packets
 // The daemon has given up a silent upload by then, and a restore must let its stopped tasks start.
 constexpr int kUploadSilenceMs = 120'000;
 
@@ -54,24 +58,28 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
 }
 
-size_t on_header(char* data, size_t size, size_t count, void* context) {
-  Exchange& exchange = *static_cast<Exchange*>(context);
-  const std::string_view line(data, size * count);
+void add_header_line(Response& response, std::string_view line) {
   // A new status line (after "100 Continue") starts the final response's headers.
-  if (line.starts_with("HTTP/")) exchange.response.headers.clear();
-  const size_t colon = line.find(':');
-  if (colon != std::string_view::npos && exchange.response.headers.size() < kHeadersMax) {
-    exchange.response.headers.push_back({std::string(trimmed(line.substr(0, colon))),
-                                         std::string(trimmed(line.substr(colon + 1)))});
+  if (line.starts_with("HTTP/")) {
+    response.headers.clear();
+    response.status = model::parse_number<int>(line.substr(line.find(' ') + 1, 3)).value_or(0);
   }
-  return line.size();
+  const size_t colon = line.find(':');
+  if (colon != std::string_view::npos && response.headers.size() < kHeadersMax) {
+    response.headers.push_back({std::string(trimmed(line.substr(0, colon))),
+                                std::string(trimmed(line.substr(colon + 1)))});
+  }
+}
+
+size_t on_header(char* data, size_t size, size_t count, void* context) {
+  add_header_line(static_cast<Exchange*>(context)->response, {data, size * count});
+  return size * count;
 }
 
 size_t on_body(char* data, size_t size, size_t count, void* context) {
   Exchange& exchange = *static_cast<Exchange*>(context);
   const std::string_view chunk(data, size * count);
-  long status = 0;
-  curl_easy_getinfo(exchange.handle, CURLINFO_RESPONSE_CODE, &status);
+  const int status = exchange.response.status;
   if (exchange.sink != nullptr && status >= 200 && status < 300) {
     if ((*exchange.sink)(chunk)) return chunk.size();
     exchange.stopped_by_sink = true;
@@ -123,6 +131,21 @@ HeaderList header_list(std::string_view body, const RequestOptions& options) {
   // Without this curl waits up to a second for "100 Continue" before a body over 1 MB.
   list = curl_slist_append(list, "Expect:");
   return HeaderList(list, &curl_slist_free_all);
+}
+
+// A handle that knows how to reach the daemon. `socket_path` is empty for TCP.
+Result<EasyHandle> handle_for(const std::string& url, const std::string& socket_path) {
+  CURL* const curl = curl_easy_init();
+  if (!curl) return fail(ErrorKind::internal, "libcurl could not be started");
+  curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
+  if (!socket_path.empty()) curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, socket_path.c_str());
+  curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, kConnectTimeoutMs);
+  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+  curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
+  curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http");
+  // Send the caller's path unchanged: "/.." must reach the daemon without being normalised.
+  curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
+  return EasyHandle(curl, &curl_easy_cleanup);
 }
 
 void set_method(CURL* handle, Method method, std::string_view body) {
@@ -220,16 +243,13 @@ Result<Response> EngineClient::request(Method method, std::string_view path, std
 
 Result<Response> EngineClient::stream(Method method, std::string_view path, std::string_view body,
                                       const RequestOptions& options, const ChunkSink& sink) const {
-  const EasyHandle handle(curl_easy_init(), &curl_easy_cleanup);
-  if (!handle) return fail(ErrorKind::internal, "libcurl could not be started");
+  SKEP_TRY_ASSIGN(const EasyHandle handle,
+                  handle_for(base_url_ + path_prefix_ + std::string(path), socket_path_));
   const HeaderList headers = header_list(body, options);
-  const std::string url = base_url_ + path_prefix_ + std::string(path);
   Exchange exchange{.handle = handle.get()};
   if (sink) exchange.sink = &sink;
 
   CURL* const curl = handle.get();
-  curl_easy_setopt(curl, CURLOPT_URL, url.c_str());
-  if (!socket_path_.empty()) curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, socket_path_.c_str());
   if (options.body_file < 0) {
     set_method(curl, method, body);
   } else {  // of unknown length, so it is sent in chunks
@@ -243,22 +263,13 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   curl_easy_setopt(curl, CURLOPT_HEADERDATA, &exchange);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, on_body);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &exchange);
-  curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, kConnectTimeoutMs);
   curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, static_cast<long>(options.timeout.count()));
   if (sink) curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, kStreamBufferBytes);
-  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
-  curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http");
-  // Send the caller's path unchanged: "/.." must reach the daemon without being normalised.
-  curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
 
   const CURLcode code = curl_easy_perform(curl);
   if (code != CURLE_OK && !exchange.stopped_by_sink) {
     return fail(error_of(code, exchange, method, address_));
   }
-  long status = 0;
-  curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
-  exchange.response.status = static_cast<int>(status);
   return std::move(exchange.response);
 }
 
@@ -266,6 +277,45 @@ Result<Response> EngineClient::call(Method method, std::string_view path, std::s
                                     const RequestOptions& options) const {
   SKEP_TRY_ASSIGN(Response response, request(method, path, body, options));
   SKEP_TRY(success_of(response));
+  return response;
+}
+
+Result<HijackedConnection> EngineClient::connect() const {
+  SKEP_TRY_ASSIGN(const EasyHandle handle, handle_for(base_url_, socket_path_));
+  curl_easy_setopt(handle.get(), CURLOPT_CONNECT_ONLY, 1L);
+  if (const CURLcode code = curl_easy_perform(handle.get()); code != CURLE_OK)
+    return fail(error_of(code, {.handle = handle.get()}, Method::get, address_));
+  curl_socket_t connected = CURL_SOCKET_BAD;
+  curl_easy_getinfo(handle.get(), CURLINFO_ACTIVESOCKET, &connected);
+  // libcurl's own descriptor is non-blocking, and is closed with the handle.
+  Descriptor socket(::fcntl(connected, F_DUPFD_CLOEXEC, 0));
+  if (!socket || ::fcntl(socket.get(), F_SETFL, 0) != 0)
+    return fail_errno("connecting to " + address_);
+  return HijackedConnection(std::move(socket));
+}
+
+// libcurl can't hand a connection over after a request, so this one is written by hand.
+Result<Response> EngineClient::upgrade(const HijackedConnection& connection, std::string_view path,
+                                       std::string_view json_body) const {
+  std::string text = "POST " + path_prefix_ + std::string(path) + " HTTP/1.1\r\nHost: skep\r\n";
+  text += "Connection: Upgrade\r\nUpgrade: tcp\r\nContent-Type: application/json\r\n";
+  text += "Content-Length: " + std::to_string(json_body.size()) + "\r\n\r\n";
+  SKEP_TRY(connection.send(text.append(json_body)));
+  std::string head;
+  while (!head.ends_with("\r\n\r\n")) {
+    if (head.size() > kUpgradeAnswerBytesMax)
+      return fail(ErrorKind::internal, "the header of the daemon's answer is too long");
+    SKEP_TRY_ASSIGN(const std::string byte, connection.receive(1));  // so that no output is taken
+    if (byte.empty()) return fail(ErrorKind::unavailable, "the daemon closed the connection");
+    head += byte;
+  }
+  Response response;
+  for (const std::string& line : model::split(head, '\n')) add_header_line(response, line);
+  if (response.status == 101 || response.status == 200) return response;
+  // Without a length, the body ends when the connection closes.
+  const auto length = model::parse_number<size_t>(response.header("Content-Length").value_or(""));
+  SKEP_TRY_ASSIGN(response.body,
+                  connection.receive(std::min(length.value_or(SIZE_MAX), kUpgradeAnswerBytesMax)));
   return response;
 }
 

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "cli/client/hijacked_connection.hpp"
 #include "core/model/result.hpp"
 
 namespace skep::cli {
@@ -70,10 +71,15 @@ class EngineClient {
   Result<Response> call(Method method, std::string_view path, std::string_view body = {},
                         const RequestOptions& options = {}) const;
 
+  // Only connects, and leaves all of HTTP to the caller. Errors: unavailable, denied.
+  Result<HijackedConnection> connect() const;
+  // Sends a POST that asks for an upgrade, and reads the head of the response, without a timeout.
+  // After the status 101 or 200 the rest is left in `connection`; any other response has its body.
+  Result<Response> upgrade(const HijackedConnection& connection, std::string_view path,
+                           std::string_view json_body) const;
+
   // A client whose requests the daemon forwards to this node.
   EngineClient on_node(std::string_view node) const;
-  // What precedes every path: empty, unless the client is from on_node().
-  const std::string& path_prefix() const { return path_prefix_; }
   // As it was given, for messages.
   const std::string& address() const { return address_; }
 
@@ -83,7 +89,7 @@ class EngineClient {
   std::string address_;
   std::string base_url_;     // http://host:port, or http://localhost for a Unix socket
   std::string socket_path_;  // empty for TCP
-  std::string path_prefix_;
+  std::string path_prefix_;  // precedes every path; set by on_node()
 };
 
 // Succeeds for a 1xx to 3xx response. Otherwise returns the daemon's message ({"message": ...}),

@@ -180,9 +180,8 @@ Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {
   if (wish.writes) query += "&write=1";
   SKEP_TRY_ASSIGN(const Json made, manager.post(kHoldsPath + query));
   const std::string id = text_at(made, "/ID");
-  SKEP_TRY_ASSIGN(
-      HijackedConnection keeper,
-      HijackedConnection::open(manager.client().address(), kHoldsPath + ("/" + id) + "/keep", ""));
+  SKEP_TRY_ASSIGN(HijackedConnection keeper,
+                  hijack(manager, kHoldsPath + ("/" + id) + "/keep", ""));
   return VolumeHold(manager, id, std::move(keeper));
 }
 

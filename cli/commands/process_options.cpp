@@ -65,12 +65,6 @@ Status ProcessOptions::check_terminal() const {
   return fail(ErrorKind::invalid, "the input device is not a TTY");
 }
 
-Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
-                                  const std::string& body) {
-  return HijackedConnection::open(daemon.client().address(), daemon.client().path_prefix() + path,
-                                  body);
-}
-
 Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
                           const std::string& object, HijackedConnection& connection) {
   std::optional<RawMode> raw;

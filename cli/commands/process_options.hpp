@@ -27,10 +27,6 @@ struct ProcessOptions {
   std::optional<std::string> workdir;
 };
 
-// Sends a POST, and returns once the daemon has accepted it.
-Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
-                                  const std::string& body);
-
 // Copies until the daemon closes the connection, and returns whether the user has pressed the detach
 // keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a container
 // without a terminal gets our signals. Our terminal is restored on return.

@@ -102,8 +102,7 @@ Result<int> info(const std::optional<std::string>& format, const Session& sessio
 Result<int> dial_stdio(const Session& session) {
   if (session.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(HijackedConnection connection,
-                  HijackedConnection::dial(daemon.client().address()));
+  SKEP_TRY_ASSIGN(HijackedConnection connection, daemon.client().connect());
   HijackedConnection::Pump pump;
   pump.input_file = STDIN_FILENO;
   pump.output_file = STDOUT_FILENO;

@@ -4,7 +4,6 @@
 
 #include <sys/socket.h>
 #include <sys/time.h>
-#include <sys/un.h>
 #include <unistd.h>
 
 #include <catch2/catch.hpp>
@@ -12,28 +11,21 @@
 #include <string>
 #include <thread>
 
+#include "cli/client/daemon.hpp"
+#include "sdk/os/sockets.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 namespace {
 
 constexpr size_t kMuch = 4 << 20;  // more than sockets hold
 
-int listening(const std::string& path) {
-  const int listener = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_un name{};
-  name.sun_family = AF_UNIX;
-  path.copy(name.sun_path, sizeof name.sun_path - 1);
-  REQUIRE(bind(listener, reinterpret_cast<const sockaddr*>(&name), sizeof name) == 0);
-  REQUIRE(listen(listener, 1) == 0);
-  return listener;
-}
-
 }  // namespace
 
 // Regression: each side waited for the other to read.
 TEST_CASE("a program that writes a lot before reading does not deadlock") {
   const skep::testing::TemporaryFolder folder;
-  const int listener = listening(folder.file("d.sock"));
+  const int listener =
+      skep::os::must(skep::os::listen_unix(folder.file("d.sock"), SOCK_STREAM)).release();
   size_t heard = 0;
   std::thread daemon([&] {
     const int client = accept(listener, nullptr, nullptr);
@@ -54,7 +46,7 @@ TEST_CASE("a program that writes a lot before reading does not deadlock") {
   REQUIRE(std::fputs(std::string(kMuch, 'i').c_str(), input) >= 0);
   std::rewind(input);
 
-  auto connection = skep::cli::HijackedConnection::open(folder.file("d.sock"), "/exec", "{}");
+  auto connection = hijack(skep::cli::Daemon::open(folder.file("d.sock")).value(), "/exec", "{}");
   REQUIRE(connection.has_value());
   size_t output = 0;
   skep::cli::HijackedConnection::Pump pump;
