@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/printable.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -140,7 +141,7 @@ Result<int> remove_each(const Daemon& daemon, const std::string& path,
     if (gone) {
       std::printf("%s\n", name.c_str());
     } else {
-      failures += (failures.empty() ? "" : "\n") + gone.error().message;
+      model::append_item(failures, "\n", gone.error().message);
     }
   }
   if (!failures.empty()) return fail(ErrorKind::conflict, failures);

@@ -17,6 +17,7 @@
 #include "cli/clock.hpp"
 #include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -106,7 +107,7 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes) {
 Result<VolumeSite> search_homes(const VolumeSite& own,
                                 const std::map<std::string, std::string>& homes) {
   std::string where;
-  for (const auto& [node, hostname] : homes) where += (where.empty() ? "" : ", ") + hostname;
+  for (const auto& [node, hostname] : homes) model::append_item(where, ", ", hostname);
   if (homes.size() == 1) {
     Result<VolumeSite> site =
         homes.contains(own.node) ? own : volume_on(own.daemon, homes.begin()->first, own.name);

@@ -9,6 +9,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/model/size.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -125,10 +126,10 @@ void add_cluster_columns(const Json& volume, Json& row) {
   std::string users;
   for (const Json& one : array_at(volume, "/Status/Attachments")) {
     const std::string state = text_at(one, "/State");
-    nodes += (nodes.empty() ? "" : ", ") + text_at(one, "/Node") +
-             (state == "attached" ? "" : " (" + state + ")");
+    model::append_item(nodes, ", ",
+                       text_at(one, "/Node") + (state == "attached" ? "" : " (" + state + ")"));
     for (const Json& user : array_at(one, "/Users"))
-      users += (users.empty() ? "" : ",") + text_at(user, "");
+      model::append_item(users, ",", text_at(user, ""));
   }
   const size_t count = array_at(volume, "/ClusterVolume/PublishStatus").size();
   if (status == "creating") status = "pending creation";  // the words are Docker's

@@ -11,6 +11,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -30,7 +31,7 @@ std::string names_of(const Json& container) {
   for (const Json& name : array_at(container, "/Names")) {
     std::string text = name.is_string() ? name.get<std::string>() : std::string();
     if (text.starts_with('/')) text.erase(0, 1);
-    out += (out.empty() ? "" : ",") + text;
+    model::append_item(out, ",", text);
   }
   return out;
 }
@@ -57,7 +58,7 @@ Json row_of(const Json& container, bool truncate) {
   const Json& label_map = value_at(container, "/Labels");
   for (const auto& [key, value] : label_map.items()) {
     if (!value.is_string()) continue;
-    labels += (labels.empty() ? "" : ",") + key + "=" + value.get<std::string>();
+    model::append_item(labels, ",", key + "=" + value.get<std::string>());
   }
   return {{"ID", truncate ? short_id(id) : id},
           {"Image", truncate ? model::without_needless_digest(image) : image},
@@ -87,8 +88,7 @@ Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path
       const std::string name = text_at(nodes[first + i], "/Description/Hostname");
       const Result<Json> containers = answers[i].get();
       if (!containers) {
-        failures +=
-            (failures.empty() ? "" : "\n") + name + " isn't listed. " + containers.error().message;
+        model::append_item(failures, "\n", name + " isn't listed. " + containers.error().message);
         continue;
       }
       for (const Json& container : *containers) {
@@ -138,7 +138,7 @@ Result<int> for_each(const Words& names, const Session& session,
       std::printf("%s\n", name.c_str());
       std::fflush(stdout);
     } else {
-      failures += (failures.empty() ? "" : "\n") + done.error().message;
+      model::append_item(failures, "\n", done.error().message);
     }
   }
   if (!failures.empty()) return fail(ErrorKind::conflict, failures);

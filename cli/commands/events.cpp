@@ -8,6 +8,7 @@
 #include "cli/output/format.hpp"
 #include "cli/values.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -24,7 +25,7 @@ std::string event_line(const Json& event) {
   std::string attributes;
   for (const auto& [key, value] : value_at(event, "/Actor/Attributes").items()) {
     if (!value.is_string()) continue;
-    attributes += (attributes.empty() ? "" : ", ") + key + "=" + value.get<std::string>();
+    model::append_item(attributes, ", ", key + "=" + value.get<std::string>());
   }
   return model::time_text_nine(model::WallTime{integer_at(event, "/timeNano")}) + " " +
          text_at(event, "/Type") + " " + text_at(event, "/Action") + " " +

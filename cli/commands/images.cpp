@@ -14,6 +14,7 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -188,7 +189,7 @@ Result<int> remove(bool force, bool no_prune, const Words& names, const Session&
         daemon.del("/images/" + url_escape(name) + "?force=" + (force ? "1" : "0") +
                    "&noprune=" + (no_prune ? "1" : "0"));
     if (!gone) {
-      failures += (failures.empty() ? "" : "\n") + gone.error().message;
+      model::append_item(failures, "\n", gone.error().message);
       continue;
     }
     for (const Json& step : *gone) {

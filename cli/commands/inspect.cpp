@@ -5,6 +5,7 @@
 
 #include "cli/commands/commands.hpp"
 #include "cli/output/listing.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -63,7 +64,7 @@ Result<int> inspect(const InspectOptions& options, const Words& names, const Ses
     if (object) {
       objects.push_back(std::move(*object));
     } else {
-      failures += (failures.empty() ? "" : "\n") + object.error().message;
+      model::append_item(failures, "\n", object.error().message);
     }
   }
   SKEP_TRY(print_objects(objects, options.format));

@@ -9,6 +9,7 @@
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -150,7 +151,7 @@ Result<int> inspect(const NodeInspectOptions& options, const Words& names, const
     if (node) {
       nodes.push_back(std::move(*node));
     } else {
-      failures += (failures.empty() ? "" : "\n") + node.error().message;
+      model::append_item(failures, "\n", node.error().message);
     }
   }
   if (!options.pretty) SKEP_TRY(print_objects(nodes, options.format));

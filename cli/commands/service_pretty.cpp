@@ -13,6 +13,7 @@
 #include "cli/values.hpp"
 #include "core/model/files.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -47,7 +48,7 @@ std::string spaced(const Json& list) {
 
 std::string joined(const Json& list) {
   std::string out;
-  for (const Json& item : list) out += (out.empty() ? "" : ", ") + word_of(item);
+  for (const Json& item : list) model::append_item(out, ", ", word_of(item));
   return out;
 }
 

@@ -208,7 +208,7 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
     if (service) {
       services.push_back(std::move(*service));
     } else if (service.error().kind == ErrorKind::not_found) {
-      missing += (missing.empty() ? "" : "\n") + std::string("Error: no such service: ") + name;
+      model::append_item(missing, "\n", std::string("Error: no such service: ") + name);
     } else {
       return fail(service.error());
     }
@@ -279,7 +279,7 @@ Result<int> scale(bool detach, const Words& words, const Session& session) {
     if (const Status status = scale_one(daemon, one)) {
       scaled.push_back(one.service);
     } else {
-      failures += (failures.empty() ? "" : "\n") + one.service + ": " + status.error().message;
+      model::append_item(failures, "\n", one.service + ": " + status.error().message);
     }
   }
   std::fflush(stdout);

@@ -14,6 +14,7 @@
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
 #include "core/model/printable.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -133,7 +134,7 @@ Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& no
   for (Json& row : rows) {
     const std::string name = text_at(row, "/Name");
     std::string names;
-    for (const std::string& user : users[name]) names += (names.empty() ? "" : ",") + user;
+    for (const std::string& user : users[name]) model::append_item(names, ",", user);
     row["Node"] = hostname;
     const bool is_spare = text_at(row, "/Labels").find("skep.spare-copy=") != std::string::npos;
     row["Users"] = is_spare && names.empty() ? "(spare copy)" : names;

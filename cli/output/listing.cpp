@@ -8,6 +8,7 @@
 #include "cli/output/format.hpp"
 #include "cli/output/table.hpp"
 #include "core/model/printable.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
@@ -15,16 +16,6 @@ namespace {
 
 void put(const std::string& text) {
   std::fwrite(text.data(), 1, text.size(), stdout);
-}
-
-TableRow split_at_tabs(const std::string& line) {
-  TableRow cells;
-  size_t start = 0;
-  for (size_t tab; (tab = line.find('\t', start)) != std::string::npos; start = tab + 1) {
-    cells.push_back(line.substr(start, tab - start));
-  }
-  cells.push_back(line.substr(start));
-  return cells;
 }
 
 void print_columns(const std::vector<Column>& columns, const std::vector<Json>& rows) {
@@ -64,12 +55,12 @@ Status print_listing(const std::vector<Column>& columns, const std::vector<Json>
   if (as_table) {
     Json names = Json::object();
     for (const Column& column : columns) names[column.field] = column.heading;
-    table.push_back(split_at_tabs(layout.header(names)));
+    table.push_back(model::split(layout.header(names), '\t'));
   }
   for (const Json& row : rows) {
     SKEP_TRY_ASSIGN(const std::string line, layout.print(row));
     if (as_table) {
-      table.push_back(split_at_tabs(line));
+      table.push_back(model::split(line, '\t'));
     } else {
       put(line + "\n");
     }
@@ -105,7 +96,7 @@ void print_warnings_of(const Json& answer) {
 std::string labels_text(const Json& labels) {
   std::string text;
   for (const auto& [key, value] : labels.items()) {
-    text += (text.empty() ? "" : ",") + key + "=" + (value.is_string() ? std::string(value) : "");
+    model::append_item(text, ",", key + "=" + (value.is_string() ? std::string(value) : ""));
   }
   return text;
 }

@@ -9,6 +9,7 @@
 
 #include "cli/output/table.hpp"
 #include "cli/values.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
@@ -39,7 +40,7 @@ std::string error_counts(const Json& operation) {
   const Json& errors = value_at(operation, "/errors");
   if (!errors.is_object()) return "-";
   for (const auto& [kind, count] : errors.items()) {
-    out += (out.empty() ? "" : ", ") + kind + " " + compact(count);
+    model::append_item(out, ", ", kind + " " + compact(count));
   }
   return out.empty() ? "-" : out;
 }
@@ -139,8 +140,7 @@ std::string plugin_page(const Json& plugin) {
   line("State:", plugin_state(plugin));
   std::string interfaces;
   for (const Json& interface : array_at(plugin, "/interfaces")) {
-    if (interface.is_string())
-      interfaces += (interfaces.empty() ? "" : " ") + interface.get<std::string>();
+    if (interface.is_string()) model::append_item(interfaces, " ", interface.get<std::string>());
   }
   line("Interfaces:", interfaces);
   line("File:", text_at(plugin, "/path"));

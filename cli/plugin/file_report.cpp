@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "skep/abi.h"
 
@@ -33,10 +34,6 @@ std::string owner_name(uint32_t user) {
     return entry.pw_name;
   }
   return std::to_string(user);
-}
-
-std::string joined(const std::vector<std::string>& words, const char* separator) {
-  return fmt::format("{}", fmt::join(words, separator));
 }
 
 void judge_places(PluginFileReport& report, const Status& as_loaded) {
@@ -171,7 +168,7 @@ std::string to_text(const PluginFileReport& report) {
     line("ABI:", fmt::format("{}.{} (this host has {})", identity->abi_major, identity->abi_minor,
                              abi_text(SKEP_ABI_MINOR)));
     line("Host needed:", abi_text(identity->host_minor_needed) + " or later");
-    line("Interfaces:", joined(identity->interfaces, " "));
+    line("Interfaces:", model::join(identity->interfaces, " "));
   }
   line("File:", report.path);
   line("SHA-256:", report.sha256);
@@ -179,7 +176,7 @@ std::string to_text(const PluginFileReport& report) {
     const size_t count = elf->exported.size();
     line("Exports:", fmt::format("{} symbol{}{}", count, count == 1 ? "" : "s",
                                  count == 1 ? " (" + elf->exported.front() + ")" : ""));
-    line("Needs:", elf->needed.empty() ? "no library" : joined(elf->needed, " "));
+    line("Needs:", elf->needed.empty() ? "no library" : model::join(elf->needed, " "));
   }
   out += "Owner and mode:\n";
   for (const host::Place& place : report.places) {

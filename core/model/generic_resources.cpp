@@ -6,6 +6,8 @@
 #include <cctype>
 #include <charconv>
 
+#include "core/model/words.hpp"
+
 namespace skep::model {
 namespace {
 
@@ -71,7 +73,7 @@ std::vector<std::string> resource_variables(const GenericResources& given) {
     std::string kind = one.kind;
     for (char& c : kind) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
     std::string& value = values[kind];
-    value += (value.empty() ? "" : ",") + (one.name.empty() ? std::to_string(one.count) : one.name);
+    append_item(value, ",", one.name.empty() ? std::to_string(one.count) : one.name);
   }
   std::vector<std::string> variables;
   for (const auto& [kind, value] : values)

@@ -247,7 +247,7 @@ Result<LogSettings> log_settings(const LogDriver& driver) {
   const std::string name = driver.name.empty() ? kDefaultLogDriver : driver.name;
   if (std::find(kLogDrivers.begin(), kLogDrivers.end(), name) == kLogDrivers.end()) {
     std::string all;
-    for (const char* known : kLogDrivers) all += (all.empty() ? "" : ", ") + std::string(known);
+    for (const char* known : kLogDrivers) append_item(all, ", ", known);
     return fail(ErrorKind::invalid,
                 "Name: logger: no log driver named '" + name + "' is registered; skep has " + all);
   }

@@ -6,6 +6,7 @@
 #include <set>
 #include <string>
 
+#include "core/model/words.hpp"
 #include "core/planner/addresses.hpp"
 #include "core/planner/attachments.hpp"
 #include "core/planner/data_paths.hpp"
@@ -98,7 +99,7 @@ Status Planner::run(store::Draft& draft, model::WallTime now) {
   }
   std::string names;
   for (const std::string_view name : unsettled) {
-    names += (names.empty() ? "" : ", ") + std::string(name);
+    model::append_item(names, ", ", name);
   }
   return fail(ErrorKind::internal, "the planner did not converge after " +
                                        std::to_string(kRoundsMax) +

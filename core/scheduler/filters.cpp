@@ -14,6 +14,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/volume_steps.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::scheduler {
 namespace {
@@ -226,7 +227,7 @@ std::string Refusals::reasons() const {
     if (const size_t at = reason.find("{}"); at != std::string::npos) {
       reason.replace(at, 2, std::to_string(count) + (count == 1 ? " node" : " nodes"));
     }
-    reasons += (reasons.empty() ? "" : "; ") + reason;
+    model::append_item(reasons, "; ", reason);
   }
   return reasons;
 }

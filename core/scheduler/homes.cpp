@@ -5,6 +5,7 @@
 #include <set>
 
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 #include "core/store/node_tags.hpp"
 #include "core/store/volumes.hpp"
 
@@ -145,7 +146,7 @@ std::string drain_warning(const store::View& view, const model::Node& node) {
   });
   if (services.empty()) return {};
   std::string names;
-  for (const std::string& name : services) names += (names.empty() ? "" : ", ") + name;
+  for (const std::string& name : services) model::append_item(names, ", ", name);
   return "the tasks of " + names + " stop until " + node.description.hostname +
          " is active again, because their local volumes are there (see skep volume move)";
 }

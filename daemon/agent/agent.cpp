@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_table.hpp"
@@ -730,7 +731,7 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
   core_->networks().describe_ports(node);
   if (const std::string outage = core_->runtime_outage(); !outage.empty()) {
     node.takes_no_tasks = true;
-    node.trouble += (node.trouble.empty() ? "" : "; ") + outage;
+    model::append_item(node.trouble, "; ", outage);
   }
   cluster.plane().describe_key(node);
   core_->probes().describe(node);

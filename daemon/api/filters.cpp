@@ -8,6 +8,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {
@@ -162,7 +163,7 @@ bool Filters::allows_prune(const model::Labels& labels) const {
 
 std::string joined(const std::vector<std::string>& values) {
   std::string text;
-  for (const std::string& value : values) text += (text.empty() ? "" : " ") + value;
+  for (const std::string& value : values) model::append_item(text, " ", value);
   return text;
 }
 

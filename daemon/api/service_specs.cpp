@@ -15,6 +15,7 @@
 #include "core/model/service_warnings.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/model/stack.hpp"
+#include "core/model/words.hpp"
 #include "core/update/match.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/images/task_images.hpp"
@@ -57,7 +58,7 @@ std::string restore_data_labels(model::ServiceSpec& spec, const model::ServiceSp
     const auto label = before.labels.find(std::string(name));
     const bool is_restored =
         label != before.labels.end() && label->second == value && spec.labels.insert(*label).second;
-    if (is_restored) kept += (kept.empty() ? "" : ", ") + label->first + "=" + value;
+    if (is_restored) model::append_item(kept, ", ", label->first + "=" + value);
     return is_restored;
   };
   const bool is_for_one_machine = keep(model::kWrittenForLabel, "machine");

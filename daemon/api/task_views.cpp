@@ -9,6 +9,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
+#include "core/model/words.hpp"
 #include "core/scheduler/tunnels.hpp"
 #include "core/store/volumes.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -53,7 +54,7 @@ void add_move_warnings(const store::View& store, const model::Task& task, std::s
   for (const store::Row<model::VolumeClaim>& claim : store::slot_claims(store, task)) {
     // A node that has joined again says itself whether it lacks the volume.
     if (claim->moved_task == task.id && claim->former_hostname != claim->hostname)
-      error += (error.empty() ? "" : "; ") + model::move_warning(*claim);
+      model::append_item(error, "; ", model::move_warning(*claim));
   }
 }
 

@@ -3,6 +3,7 @@
 #include "daemon/manager/cluster_log.hpp"
 
 #include "core/model/modes.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/scheduler/homes.hpp"
 
@@ -106,7 +107,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Cluster>& change, co
   if (encrypts != before->spec.encrypt_networks.value_or(false))
     text = std::string("the encryption of all networks was switched ") + (encrypts ? "on" : "off");
   if (after->spec.network_key_generation != before->spec.network_key_generation)
-    text += std::string(text.empty() ? "" : ", and ") + "every node gets a new network key";
+    model::append_item(text, ", and ", "every node gets a new network key");
   if (text.empty()) return std::nullopt;
   return LogLine{LogLevel::info, text};
 }
@@ -139,7 +140,7 @@ std::optional<LogLine> line_of(const store::Replaced<Row>&, const store::View&) 
 std::string volume_news(const model::ClusterVolume& before, const model::ClusterVolume& after) {
   using State = model::AttachmentState;
   std::string text;
-  const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
+  const auto add = [&](const std::string& more) { model::append_item(text, "; ", more); };
   if (before.spec != after.spec) add("its settings have changed");
   if (before.trouble.failures == 0 && after.trouble.failures > 0) add(after.trouble.error);
   for (const model::VolumeAttachment& was : before.attachments) {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/identity/rotation.hpp"
+#include "core/model/words.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/manager/trust.hpp"
 
@@ -59,9 +60,9 @@ manager::Membership NodeControl::membership() const {
     out.state = LocalState::pending;
     out.error = "no manager of the swarm has answered yet";
   } else if (!manager_.running() && !session_.connected()) {
-    out.network_trouble += std::string(out.network_trouble.empty() ? "" : "; ") +
-                           "this node reaches no leader; if the managers have new addresses, "
-                           "repeat `swarm join` with one";
+    model::append_item(out.network_trouble, "; ",
+                       "this node reaches no leader; if the managers have new addresses, "
+                       "repeat `swarm join` with one");
   }
   const std::string& address = addresses_.get().advertise_address;
   out.node_address = manager_.running() ? address.substr(0, address.rfind(':')) : address;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/agent/session/announce_restart.hpp"
 #include "daemon/base/clock.hpp"
@@ -86,7 +87,7 @@ model::NodeDescription NodeSession::description() const {
   model::NodeDescription own = host_.description();
   own.data_path = model::Ipv4::parse(addresses_.get().data_path_address).value_or(model::Ipv4());
   if (const Status granted = data_path_granted(); !granted)
-    own.trouble += (own.trouble.empty() ? "" : "; ") + granted.error().message;
+    model::append_item(own.trouble, "; ", granted.error().message);
   return own;
 }
 

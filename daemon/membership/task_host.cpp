@@ -15,6 +15,7 @@
 #include "core/model/host_grants.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/base/clock.hpp"
@@ -246,7 +247,7 @@ model::NodeDescription TaskHost::description() const {
   std::string balancer;
   for (const drivers::DriverState& state : drivers_->states()) {
     if (state.unhealthy()) {
-      trouble += (trouble.empty() ? "" : "; ") + state.run.reason;
+      model::append_item(trouble, "; ", state.run.reason);
       continue;
     }
     if (state.id == overlay_driver_) has_overlay = true;
@@ -275,7 +276,7 @@ model::NodeDescription TaskHost::description() const {
     plugins.push_back({"Network", "overlay"});
     plugins.push_back({"Balancer", balancer});
   } else if (has_overlay && !drivers_->lb()) {
-    trouble += (trouble.empty() ? "" : "; ") + drivers_->lb().error().message;
+    model::append_item(trouble, "; ", drivers_->lb().error().message);
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
   description.trouble += (description.trouble.empty() || trouble.empty() ? "" : "; ") + trouble;

@@ -4,6 +4,8 @@
 
 #include <sys/utsname.h>
 
+#include "sdk/os/text.hpp"
+
 namespace skep::containerd {
 namespace {
 
@@ -40,7 +42,7 @@ std::vector<std::string> own_manifests(const sdk::json& index) {
     const std::string os = platform.value("os", std::string("linux"));
     const std::string machine = platform.value("architecture", architecture);
     if (os == "linux" && machine == architecture) digests.push_back(entry.at("digest"));
-    offered += (offered.empty() ? "" : ", ") + os + "/" + machine;
+    os::append_item(offered, ", ", os + "/" + machine);
   }
   if (!digests.empty()) return digests;
   throw sdk::Failure(SKEP_E_NOTFOUND,

@@ -21,6 +21,7 @@
 
 #include "runtime-containerd/cgroup.hpp"
 #include "runtime-containerd/seccomp.hpp"
+#include "sdk/os/text.hpp"
 
 namespace skep::containerd {
 
@@ -520,7 +521,7 @@ std::string unenforced_limits(const json& request) {
     text = "the swap limit has no effect: this node's kernel doesn't count swap";
   }
   if (wanted.contains("swappiness") && is_unified()) {
-    text += std::string(text.empty() ? "" : "; ") + "the swappiness has no effect with cgroup v2";
+    os::append_item(text, "; ", "the swappiness has no effect with cgroup v2");
   }
   return text;
 }

@@ -9,6 +9,7 @@
 #include "runtime-containerd/registry_client.hpp"
 #include "runtime-containerd/text.hpp"
 #include "sdk/os/json.hpp"
+#include "sdk/os/text.hpp"
 
 namespace skep::containerd {
 
@@ -47,7 +48,7 @@ json ask_in_order(const std::vector<RegistryHost>& hosts, const Held& held,
     } catch (const Failure& failure) {
       if (code != SKEP_E_DENIED && failure.code() != SKEP_E_UNAVAILABLE) code = failure.code();
       if (reasons.find(failure.what()) != std::string::npos) continue;
-      reasons += (reasons.empty() ? "" : "; ") + std::string(failure.what());
+      os::append_item(reasons, "; ", failure.what());
     }
   }
   throw Failure(code, reasons.empty() ? "its hosts.toml allows no server to answer" : reasons);

@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "sdk/os/byte_size.hpp"
+#include "sdk/os/text.hpp"
 
 namespace skep::volume_local {
 namespace {
@@ -99,7 +100,7 @@ void read_words(const std::string& text, MountPlan& plan) {
     } else if (const Word* propagation = find(kPropagationWords, word)) {
       plan.propagation = propagation->set;
     } else if (!word.empty()) {
-      plan.data += (plan.data.empty() ? "" : ",") + word;
+      os::append_item(plan.data, ",", word);
     }
   }
 }

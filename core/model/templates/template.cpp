@@ -172,7 +172,7 @@ class Printer {
 // The fields of the last operand that has any: "Spec.Name".
 std::string path_of(const Term& term) {
   std::string path;
-  for (const std::string& field : term.fields) path += (path.empty() ? "" : ".") + field;
+  for (const std::string& field : term.fields) model::append_item(path, ".", field);
   for (size_t i = term.arguments.size(); path.empty() && i-- > 0;) {
     path = path_of(term.arguments[i]);
   }

@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 
+#include "core/model/words.hpp"
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -24,12 +25,6 @@ constexpr size_t kExecBytesMax = 256 << 10;
 constexpr int64_t kExitMissing = 127;
 constexpr int64_t kExitNotExecutable = 126;
 constexpr int64_t kExitUnknown = 137;  // the container or runtime was lost while the process ran
-
-std::string words(const std::vector<std::string>& argv) {
-  std::string text;
-  for (const std::string& word : argv) text += (text.empty() ? "" : " ") + word;
-  return text;
-}
 
 drivers::ExecRequest exec_request(const std::string& exec_id, const ExecConfig& config) {
   drivers::ExecRequest request;
@@ -68,7 +63,8 @@ Result<std::string> NodeContainers::exec_create(ExecConfig config) {
   config.container_id = row->id;
   auto exec = std::make_shared<ExecProgress>(loop_);
   exec->state.config = std::move(config);
-  table_.publish(*row, "exec_create: " + words(exec->state.config.argv), {{"execID", id}});
+  table_.publish(*row, "exec_create: " + model::join(exec->state.config.argv, " "),
+                 {{"execID", id}});
   execs_.emplace(id, std::move(exec));
   exec_order_.push_back(id);
   return id;
@@ -152,7 +148,8 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_crea
   if (const auto row = table_.get(container)) {
     model::Labels more;
     more["execID"] = exec_id;
-    table_.publish(*row, "exec_start: " + words(exec->state.config.argv), std::move(more));
+    table_.publish(*row, "exec_start: " + model::join(exec->state.config.argv, " "),
+                   std::move(more));
   }
   co_return std::unique_ptr<ExecStreams>(std::move(streams));
 }

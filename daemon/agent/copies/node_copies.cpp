@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/agent/volumes/moved_label.hpp"
@@ -208,7 +209,7 @@ asio::awaitable<Status> NodeCopies::hold_users(const VolumeCopy& copy, CopyRecor
       co_return fail(ErrorKind::conflict, "it is in use by " + user->name + why);
     if (paused && copy.users != VolumeUsers::stop) continue;
     ids.insert(user->id);
-    names += (names.empty() ? "" : ", ") + user->name;
+    model::append_item(names, ", ", user->name);
   }
   if (ids.empty() || copy.users == VolumeUsers::refuse_plain) co_return Status();
   if (copy.users == VolumeUsers::warn) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "core/model/time_text.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/containers/prober.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -190,7 +191,7 @@ std::string ContainerController::warnings() const {
   std::string text;
   for (const auto& step : steps_) {
     const std::string more = step->warning();
-    if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
+    if (!more.empty()) model::append_item(text, "; ", more);
   }
   return text;
 }

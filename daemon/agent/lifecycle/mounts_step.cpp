@@ -11,6 +11,7 @@
 
 #include "core/model/docker_paths.hpp"
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/log.hpp"
 
@@ -77,9 +78,9 @@ class MountsStep final : public ContainerStep {
     std::string text = container_.node.volumes.ignored_options(wanted());
     const std::string binds = model::docker_paths_warning(container_.config.spec);
     for (const std::string& more : {binds, split_warning_}) {
-      if (!more.empty()) text += (text.empty() ? "" : "; ") + more;
+      if (!more.empty()) model::append_item(text, "; ", more);
     }
-    for (const std::string& more : removal_warnings_) text += (text.empty() ? "" : "; ") + more;
+    for (const std::string& more : removal_warnings_) model::append_item(text, "; ", more);
     return text;
   }
 

@@ -6,6 +6,7 @@
 
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
@@ -81,7 +82,7 @@ void DataPlane::describe_key(model::NodeDescription& node) const {
   }
   for (const auto* network : directory_.all<endpoints::NetworkEntry>()) {
     if (network->ingress && network->encrypted)
-      node.trouble += (node.trouble.empty() ? "" : "; ") + key_.obstacle;
+      model::append_item(node.trouble, "; ", key_.obstacle);
   }
 }
 

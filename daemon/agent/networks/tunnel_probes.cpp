@@ -32,7 +32,7 @@ uint32_t mtu_needed_by(const model::NetworkSpec& network) {
 
 // Both tunnels may fail for one reason, which is said once.
 void add_clause(std::string& text, const std::string& clause) {
-  if (text.find(clause) == text.npos) text += (text.empty() ? "" : "; ") + clause;
+  if (text.find(clause) == text.npos) model::append_item(text, "; ", clause);
 }
 
 }  // namespace

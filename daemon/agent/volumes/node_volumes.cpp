@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
@@ -26,7 +27,7 @@ std::string of_driver(const NamedVolumeDriver& driver) {
 
 std::string joined(const std::set<std::string>& ids) {
   std::string text;
-  for (const std::string& id : ids) text += (text.empty() ? "" : ", ") + id;
+  for (const std::string& id : ids) model::append_item(text, ", ", id);
   return text;
 }
 

@@ -9,6 +9,7 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
@@ -179,7 +180,7 @@ Status parse_links(const Json& object, model::NetworkAttachment& network, const 
     const std::string alias = last_part(link.substr(link.find(':') + 1));
     if (name.empty() || alias.empty() || (name + alias).find_first_of(":, ") != link.npos)
       return wrong_value(inner, "'" + link.substr(0, 200) + "' is not NAME or NAME:ALIAS");
-    list += (list.empty() ? "" : ",") + name + ":" + alias;
+    model::append_item(list, ",", name + ":" + alias);
   }
   network.options[model::kLinksOption] = std::move(list);
   return {};

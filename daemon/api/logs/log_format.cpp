@@ -54,7 +54,7 @@ std::string log_query_text(const agent::LogQuery& query) {
 std::string log_details(const model::Labels& attrs) {
   std::string pairs;
   for (const auto& [name, value] : attrs) {
-    pairs += (pairs.empty() ? "" : ",") + detail_escaped(name) + "=" + detail_escaped(value);
+    model::append_item(pairs, ",", detail_escaped(name) + "=" + detail_escaped(value));
   }
   return pairs;
 }

@@ -17,6 +17,7 @@
 #include <utility>
 
 #include "core/model/printable.hpp"
+#include "core/model/words.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
@@ -258,7 +259,7 @@ bool ServiceLogFeed::may_show(const TaskLine& line, bool is_live) const {
 
 void ServiceLogFeed::note_problem(const std::string& text) {
   if (problems_.size() >= kLogProblemsBytesMax) return;
-  problems_ += (problems_.empty() ? "" : "; ") + text;
+  model::append_item(problems_, "; ", text);
   if (problems_.size() < kLogProblemsBytesMax) return;
   problems_.resize(kLogProblemsBytesMax);
   problems_ += " ...";

@@ -71,7 +71,7 @@ Result<ProcessTable> select_processes(const std::string& ps_output, const std::s
 Result<ProcessTable> list_processes(const std::string& arguments, const std::set<int64_t>& pids) {
   // Without -q, `-o pid,comm` selects only the processes of skepd's own terminal and account.
   std::string list;
-  for (const int64_t pid : pids) list += (list.empty() ? "" : ",") + std::to_string(pid);
+  for (const int64_t pid : pids) model::append_item(list, ",", std::to_string(pid));
   if (const Result<std::string> printed = run_ps(arguments + " -q " + list)) {
     if (Result<ProcessTable> table = select_processes(*printed, pids)) return table;
   } else if (printed.error().kind == ErrorKind::deadline) {
