@@ -13,6 +13,7 @@
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -173,7 +174,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   listed_ = true;
   if (same) return;
   if (unwanted()) node_.networks.free_ports(id());
-  delay_ = std::chrono::milliseconds(0);
+  delay_.reset();
   if (const Status kept = context_.db.put(stored_); !kept) {
     base::log_error("agent", kept.error().message);
   }
@@ -184,7 +185,7 @@ void TaskController::unlist() {
   if (!listed_) return;
   listed_ = false;
   node_.networks.free_ports(id());
-  delay_ = std::chrono::milliseconds(0);
+  delay_.reset();
   container_.changed().notify();
 }
 
@@ -381,7 +382,7 @@ asio::awaitable<void> TaskController::starting_step() {
 asio::awaitable<std::string> TaskController::await_listening() {
   using Listens = TaskNetworks::Listens;
   const base::MonoTime begun = base::mono_time();
-  std::chrono::milliseconds pause = kListenPauseFirst;
+  Backoff backoff(kListenPauseFirst, kListenPauseMax);
   while (goes_on()) {
     const Result<Listens> listens = co_await node_.networks.listens(stored_.assigned.task);
     if (!listens) warn(listens.error());
@@ -395,8 +396,7 @@ asio::awaitable<std::string> TaskController::await_listening() {
       co_return "listened on none of its published ports within " +
           std::to_string(limit.count() / 1000) + " s";
     }
-    co_await container_.changed().changed_within(pause);
-    pause = std::min(pause * 2, kListenPauseMax);
+    co_await container_.changed().changed_within(backoff.next());
   }
   co_return "";
 }
@@ -558,7 +558,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   stored_.status.message = message;
   stored_.status.error = std::move(error);
   trouble_.clear();
-  delay_ = std::chrono::milliseconds(0);
+  delay_.reset();
   publish_status();
 }
 
@@ -585,10 +585,9 @@ void TaskController::publish_status() {
 }
 
 asio::awaitable<void> TaskController::pause() {
-  delay_ = delay_.count() == 0 ? node_.options.retry_first
-                               : std::min(delay_ * 2, node_.options.retry_max);
   // Wait until the delay passes, the runtime recovers or the desired state changes.
-  co_await (node_.runtime_recovered.changed_within(delay_) || container_.changed().changed());
+  co_await (node_.runtime_recovered.changed_within(delay_.next()) ||
+            container_.changed().changed());
 }
 
 }  // namespace skep::agent

@@ -34,6 +34,7 @@
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/task_container.hpp"
 #include "daemon/base/clock.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -124,7 +125,7 @@ class TaskController final : private ContainerOwner {
   bool awaits_volumes_ = false;
   bool drained_ = false;
   std::string trouble_;  // what trouble() last reported in the present state
-  std::chrono::milliseconds delay_{0};
+  Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;
 };
 

@@ -16,6 +16,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/dns/process_link.hpp"
+#include "sdk/os/backoff.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::dns {
@@ -224,7 +225,7 @@ class ProcessResolver final : public Resolver {
   }
 
   void on_idle() {
-    restart_delay_ = kRestartDelayMin;
+    restart_delay_.reset();
     close(predecessor_);
     if (!knows_all_) return;
     if (tasks_.empty()) return close(link_);  // lets the process exit
@@ -242,8 +243,7 @@ class ProcessResolver final : public Resolver {
   }
 
   void reopen_soon(Process process) {
-    restart_->expires_after(restart_delay_);
-    restart_delay_ = std::min(2 * restart_delay_, kRestartDelayMax);
+    restart_->expires_after(restart_delay_.next());
     restart_->async_wait([this, process, alive = std::weak_ptr(restart_)](auto error) {
       if (error || alive.expired() || link_) return;
       open(process);
@@ -263,7 +263,7 @@ class ProcessResolver final : public Resolver {
   uint64_t links_ = 0;
   uint64_t current_link_ = 0;                    // events of other links are ignored
   std::shared_ptr<asio::steady_timer> restart_;  // shared, so its handler sees if we are gone
-  std::chrono::milliseconds restart_delay_ = kRestartDelayMin;
+  Backoff restart_delay_{kRestartDelayMin, kRestartDelayMax};
 };
 
 }  // namespace

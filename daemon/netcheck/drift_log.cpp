@@ -36,14 +36,13 @@ std::set<std::string> DriftLog::take_due(std::chrono::nanoseconds now) {
     if (one.state == Finding::State::present) networks.insert(one.network);
   }
   if (networks.empty()) return networks;
-  due_ = now + delay_;
-  delay_ = std::min(2 * delay_, kRetryMax);
+  due_ = now + delay_.next();
   return networks;
 }
 
 void DriftLog::hurry() {
   due_ = {};
-  delay_ = kRetryFirst;
+  delay_.reset();
 }
 
 std::vector<Finding> DriftLog::findings(std::chrono::nanoseconds now) const {

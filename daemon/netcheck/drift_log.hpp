@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "daemon/netcheck/report.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::netcheck {
 
@@ -41,7 +42,7 @@ class DriftLog {
   std::deque<std::pair<Finding, std::chrono::nanoseconds>> repaired_;
   uint64_t repairs_ = 0;
   std::chrono::nanoseconds due_{0};
-  std::chrono::seconds delay_ = kRetryFirst;
+  Backoff delay_{kRetryFirst, kRetryMax};
 };
 
 }  // namespace skep::netcheck

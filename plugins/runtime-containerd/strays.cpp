@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "runtime-containerd/text.hpp"
+#include "sdk/os/backoff.hpp"
 #include "sdk/os/text.hpp"
 #include "skep/cpp/driver.hpp"
 
@@ -152,12 +153,11 @@ void end_strays(const Config& config, const std::set<std::string>& ids,
                 const std::function<bool(const std::string& id)>& has_task) {
   const auto deadline = std::chrono::steady_clock::now() + kPatience;
   if (ids.empty()) return;
-  auto pause = 2ms;  // usually a shim is just exiting
+  Backoff backoff(2ms, kStrayPollInterval);  // usually a shim is just exiting
   while (true) {
     const bool given_up = std::chrono::steady_clock::now() > deadline;
     if (!look_once(config, ids, has_task, given_up) || given_up) break;
-    std::this_thread::sleep_for(pause);
-    pause = std::min(pause * 2, kStrayPollInterval);
+    std::this_thread::sleep_for(backoff.next());
   }
   // A killed shim leaves its socket behind, and its bundle if containerd ran out of time.
   const auto cleaned = std::chrono::steady_clock::now() + kCleaningTime;

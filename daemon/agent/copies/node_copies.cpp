@@ -15,6 +15,7 @@
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -348,13 +349,12 @@ asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
 }
 
 asio::awaitable<void> NodeCopies::put_right_later(CopyRecord& record) {
-  std::chrono::milliseconds delay = node_.options.retry_first;
+  Backoff backoff(node_.options.retry_first, node_.options.retry_max);
   Status done = co_await put_right(record);
   // Nobody else can resume a task, so that is never given up.
   for (int attempt = 1; !done && (attempt < kPutRightAttempts || !record.paused.empty());
        ++attempt) {
-    co_await async::sleep_for(delay);
-    delay = std::min(delay * 2, node_.options.retry_max);
+    co_await async::sleep_for(backoff.next());
     done = co_await put_right(record);
   }
   if (!done) {

@@ -15,6 +15,7 @@
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
+#include "sdk/os/backoff.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::agent {
@@ -232,10 +233,10 @@ void ContainerController::begin_watch() {
 }
 
 asio::awaitable<void> ContainerController::watch() {
-  std::chrono::milliseconds delay = node_.options.retry_first;
+  Backoff backoff(node_.options.retry_first, node_.options.retry_max);
   std::optional<ProcessExit> exit = co_await watch_once();
   while (!exit) {
-    co_await background_pause(&delay);
+    co_await background_pause(backoff.next());
     exit = co_await watch_once();
   }
   note_exit(std::move(*exit));
@@ -293,10 +294,10 @@ void ContainerController::note_exit(ProcessExit exit) {
 }
 
 asio::awaitable<void> ContainerController::describe() {
-  std::chrono::milliseconds delay = node_.options.retry_first;
+  Backoff backoff(node_.options.retry_first, node_.options.retry_max);
   Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
   while (!state && state.error().kind != ErrorKind::not_found) {
-    co_await background_pause(&delay);
+    co_await background_pause(backoff.next());
     state = co_await node_.runtime.inspect(id_);
   }
   if (state) {
@@ -308,9 +309,8 @@ asio::awaitable<void> ContainerController::describe() {
   changed().notify();
 }
 
-asio::awaitable<void> ContainerController::background_pause(std::chrono::milliseconds* delay) {
-  co_await (node_.runtime_recovered.changed_within(*delay) || removed_.changed());
-  *delay = std::min(*delay * 2, node_.options.retry_max);
+asio::awaitable<void> ContainerController::background_pause(std::chrono::milliseconds delay) {
+  co_await (node_.runtime_recovered.changed_within(delay) || removed_.changed());
 }
 
 }  // namespace skep::agent

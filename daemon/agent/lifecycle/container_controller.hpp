@@ -99,7 +99,7 @@ class ContainerController {
   asio::awaitable<Result<drivers::ContainerExit>> wait_and_monitor();
   void note_exit(ProcessExit exit);
   asio::awaitable<void> describe();  // fills the row of an exited container
-  asio::awaitable<void> background_pause(std::chrono::milliseconds* delay);
+  asio::awaitable<void> background_pause(std::chrono::milliseconds delay);
 
   NodeContext& node_;
   StepContext shared_;

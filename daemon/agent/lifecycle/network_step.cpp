@@ -12,6 +12,7 @@
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 namespace {
@@ -67,14 +68,13 @@ class NetworkStep final : public ContainerStep {
   asio::awaitable<void> await_sent() {
     const ContainerConfig& config = container_.config;
     const auto limit = base::mono_time() + container_.node.options.linger_max;
-    std::chrono::milliseconds pause = kSendPauseFirst;
+    Backoff backoff(kSendPauseFirst, kSendPauseMax);
     while (container_.owner.intent() != ContainerOwner::Intent::discard &&
            base::mono_time() < limit) {
       const Result<bool> sending = co_await container_.node.networks.is_sending(config.sandbox);
       if (!sending) base::log_warning("agent", config.name + ": " + sending.error().message);
       if (!sending.value_or(false)) co_return;
-      co_await container_.changed.changed_within(pause);
-      pause = std::min(pause * 2, kSendPauseMax);
+      co_await container_.changed.changed_within(backoff.next());
     }
   }
 };

@@ -10,6 +10,7 @@
 #include "core/model/allowed_clients.hpp"
 #include "daemon/agent/networks/served_ports.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -258,7 +259,7 @@ asio::awaitable<Status> ClusterNetwork::ready() {
 }
 
 asio::awaitable<void> ClusterNetwork::run() {
-  std::chrono::milliseconds delay = context_.options.retry_first;
+  Backoff backoff(context_.options.retry_first, context_.options.retry_max);
   while (true) {
     const uint64_t wakes = wakes_;
     Status outcome = co_await reconcile();
@@ -272,15 +273,14 @@ asio::awaitable<void> ClusterNetwork::run() {
     if (wakes != wakes_) continue;
     if (feed_ == Feed::closed && holders_.empty() && !present_) break;
     if (outcome_) {
-      delay = context_.options.retry_first;
+      backoff.reset();
       if (is_ingress() && !context_.reserved.settled()) {
         co_await woken_.changed_within(ReservedPorts::kLookPeriod);
       } else {
         co_await woken_.changed();
       }
     } else {
-      co_await woken_.changed_within(delay);
-      delay = std::min(delay * 2, context_.options.retry_max);
+      co_await woken_.changed_within(backoff.next());
     }
   }
   context_.plane.resolver().remove_zone(stored_.id);

@@ -11,6 +11,7 @@
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 
@@ -336,7 +337,7 @@ void TaskNetworks::driver_started() {
 }
 
 asio::awaitable<void> TaskNetworks::keep_attached() {
-  std::chrono::milliseconds delay = options_.retry_first;
+  Backoff backoff(options_.retry_first, options_.retry_max);
   while (true) {
     while (!attach_again_ || !all_known_ || !cluster_.informed()) co_await changed_.changed();
     attach_again_ = false;
@@ -346,13 +347,12 @@ asio::awaitable<void> TaskNetworks::keep_attached() {
       attached = co_await swap_balancer();
     }
     if (attached) {
-      delay = options_.retry_first;
+      backoff.reset();
       continue;
     }
     base::log_warning("agent", attached.error().message);
     attach_again_ = true;
-    co_await changed_.changed_within(delay);
-    delay = std::min(delay * 2, options_.retry_max);
+    co_await changed_.changed_within(backoff.next());
   }
 }
 

@@ -13,6 +13,7 @@
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
 
@@ -63,7 +64,7 @@ void NodeVolumes::set_wait_reason(const std::string& why) {
 // Runs for the agent's lifetime. Retries any volumes that the driver failed to restore, at startup
 // or after a restart.
 asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
-  std::chrono::milliseconds delay = options_.retry_first;
+  Backoff backoff(options_.retry_first, options_.retry_max);
   while (true) {
     const bool first = !driver.ready;
     Status done;
@@ -83,12 +84,11 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
       if (done) background_.start(settle());  // which may take minutes
     }
     if (done && driver.withheld->volumes.empty() && !driver.outdated) {
-      delay = options_.retry_first;
+      backoff.reset();
       while (driver.withheld->volumes.empty()) co_await driver.withheld->grown.changed();
     }
     async::Signal never(loop_);
-    co_await never.changed_within(delay);
-    delay = std::min(delay * 2, options_.retry_max);
+    co_await never.changed_within(backoff.next());
   }
 }
 

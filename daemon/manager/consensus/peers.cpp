@@ -18,6 +18,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/transport/node_rpc.pb.h"
 #include "daemon/transport/rpc_client.hpp"
+#include "sdk/os/backoff.hpp"
 
 namespace skep::manager {
 namespace {
@@ -125,7 +126,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   bool asking_ = false;                               // an ack is outstanding
   std::optional<Error> lost_;                         // why the connection is unusable
   std::optional<std::chrono::nanoseconds> answered_;  // last batch's ack time; empty if none
-  milliseconds pause_ = kPauseMin;
+  Backoff pause_{kPauseMin, kPauseMax};
   bool probing_ = false;
   bool pausing_ = false;
   bool complained_ = false;
@@ -150,9 +151,8 @@ asio::awaitable<void> Peers::Lane::run() {
     asking_ = false;
     queue_.clear();
     queued_ = 0;
-    std::uniform_int_distribution<int64_t> draw(kPauseMin.count() / 2, pause_.count());
+    std::uniform_int_distribution<int64_t> draw(kPauseMin.count() / 2, pause_.next().count());
     const milliseconds time(draw(shared_->random));
-    pause_ = std::min(pause_ * 2, kPauseMax);
     const auto until = base::mono_now() + time;
     // New messages wake this loop but don't shorten the pause.
     pausing_ = true;
@@ -258,7 +258,7 @@ void Peers::Lane::note(Status outcome) {
   if (outcome) {
     answered_ = base::mono_now();
     complained_ = false;
-    pause_ = kPauseMin;
+    pause_.reset();
   } else {
     answered_.reset();
     if (!std::exchange(complained_, true)) {
