@@ -152,8 +152,7 @@ Status decode_scalar(Node& node, std::string_view type, const Scope& scope) {
           node.at.say(written + " is read as " + node.text + "; quote it to keep it"));
   }
   if (type == "flag") {
-    std::string word = node.text;
-    for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string word = model::lower_case(node.text);
     if (!is_among(word, "true yes y on false no n off")) return expected(node, "true or false");
     node.kind = Node::Kind::literal;
     node.text = is_among(word, "true yes y on") ? "true" : "false";

@@ -126,8 +126,8 @@ Status expand_ports(Node& list, Budget& budget) {
       continue;
     }
     std::string rest = entry.text;
-    std::string protocol = rest.find('/') == rest.npos ? "" : last_field(rest, '/');
-    for (char& c : protocol) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string protocol =
+        rest.find('/') == rest.npos ? "" : model::lower_case(last_field(rest, '/'));
     const auto targets = parse_port_range(last_field(rest, ':'));
     const std::string published = last_field(rest, ':');
     const auto outer = published.empty() ? targets : parse_port_range(published);

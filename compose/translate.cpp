@@ -11,6 +11,7 @@
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::compose {
 namespace {
@@ -237,10 +238,7 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
   Json spec, labels, task, container;
   ServiceDraft service{stack, node, spec, labels, task, container};
   std::string image = node.take("image").text;
-  if (image.empty()) {
-    for (const unsigned char c : stack.project.name + "-" + node.key)
-      image += static_cast<char>(std::tolower(c));
-  }
+  if (image.empty()) image = model::lower_case(stack.project.name + "-" + node.key);
   if (node["build"]) builds.push_back(build_of(service, image));
   spec["Name"] = stack.fitted(stack.scoped(node.key));
   container["Image"] = labels[kImageLabel] = image;

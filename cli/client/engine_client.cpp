@@ -47,8 +47,7 @@ struct Exchange {
 };
 
 bool same_name(std::string_view a, std::string_view b) {
-  return std::ranges::equal(
-      a, b, [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
+  return model::lower_case(a) == model::lower_case(b);
 }
 
 std::string_view trimmed(std::string_view text) {

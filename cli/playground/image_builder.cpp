@@ -20,6 +20,7 @@
 
 #include "cli/playground/layout.hpp"
 #include "cli/playground/process.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 
@@ -65,10 +66,7 @@ std::string sha256(std::string_view bytes) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned length = 0;
   EVP_Digest(bytes.data(), bytes.size(), digest, &length, EVP_sha256(), nullptr);
-  constexpr std::string_view kHex = "0123456789abcdef";
-  std::string text = "sha256:";
-  for (unsigned i = 0; i < length; ++i) text += {kHex[digest[i] >> 4], kHex[digest[i] & 15]};
-  return text;
+  return "sha256:" + model::to_hex(digest, length);
 }
 
 Blob blob_of(std::string bytes) {

@@ -157,9 +157,7 @@ std::optional<std::string> intended_option(std::string_view key) {
   const std::vector<std::string> known = {"encrypted", std::string(kMtuOption),
                                           std::string(kVxlanIdOption)};
   if (std::ranges::count(known, key) > 0) return std::nullopt;
-  std::string lower(key.substr(0, kDomainLengthMax));
-  for (char& letter : lower)
-    letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  const std::string lower = lower_case(key.substr(0, kDomainLengthMax));
   const std::string last = split(lower, '.').back();
   if (last == "secure" || nearest_word(last, {"encrypt", "encrypted", "encryption"}))
     return "encrypted";

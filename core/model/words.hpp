@@ -38,6 +38,10 @@ void append_item(std::string& list, std::string_view separator, std::string_view
 std::vector<std::string> split(std::string_view text, char separator);
 std::string join(const std::vector<std::string>& parts, std::string_view separator);
 std::string replace_all(std::string_view text, std::string_view from, std::string_view to);
+// Changes only ASCII letters.
+std::string lower_case(std::string_view text);
+// Two lower-case digits for each byte.
+std::string to_hex(const void* bytes, size_t count);
 // Whether `word` is one of `words`, which are separated by spaces.
 bool is_among(std::string_view word, std::string_view words);
 

@@ -16,16 +16,6 @@ namespace {
 
 constexpr size_t kDigestBytes = 32;
 
-std::string hex(const unsigned char* bytes, size_t count) {
-  std::string text;
-  text.reserve(count * 2);
-  for (size_t i = 0; i < count; ++i) {
-    text += "0123456789abcdef"[bytes[i] >> 4];
-    text += "0123456789abcdef"[bytes[i] & 15];
-  }
-  return text;
-}
-
 }  // namespace
 
 std::string sha256_hex(std::string_view text) {
@@ -34,7 +24,7 @@ std::string sha256_hex(std::string_view text) {
   const int done =
       EVP_Digest(text.data(), text.size(), digest.data(), &size, EVP_sha256(), nullptr);
   SKEP_ASSERT(done == 1 && size == kDigestBytes, "SHA-256 is built into the library");
-  return hex(digest.data(), kDigestBytes);
+  return model::to_hex(digest.data(), kDigestBytes);
 }
 
 std::string container_id_of(model::TaskId task) {
@@ -46,7 +36,7 @@ Result<std::string> random_hex_id() {
   if (RAND_bytes(bytes.data(), static_cast<int>(bytes.size())) != 1) {
     return fail(ErrorKind::internal, "the system's random generator gave nothing");
   }
-  return hex(bytes.data(), bytes.size());
+  return model::to_hex(bytes.data(), bytes.size());
 }
 
 Result<std::string> new_exec_id(model::NodeId node) {

@@ -5,16 +5,13 @@
 #include <algorithm>
 #include <tuple>
 
+#include "core/model/words.hpp"
+
 namespace skep::dns {
 namespace {
 
 // DNS ignores the case of ASCII letters only (RFC 4343).
-std::string lower_case(std::string text) {
-  for (char& letter : text) {
-    if (letter >= 'A' && letter <= 'Z') letter += 'a' - 'A';
-  }
-  return text;
-}
+using model::lower_case;
 
 uint64_t hash_of(const Record& record) {
   std::string text = record.key + " " + record.address.str() + " " + record.stack;

@@ -46,16 +46,6 @@ uint32_t crc_of(std::string_view bytes) {
       crc32_z(0, reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size()));
 }
 
-std::string hex(std::string_view bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string text;
-  for (const char c : bytes) {
-    text += kDigits[static_cast<unsigned char>(c) >> 4];
-    text += kDigits[static_cast<unsigned char>(c) & 15];
-  }
-  return text;
-}
-
 // --- lines of "name value" -----------------------------------------------------------------
 
 using Lines = std::map<std::string, std::string, std::less<>>;
@@ -219,7 +209,7 @@ Result<ArchiveWriter> ArchiveWriter::begin(const ArchiveManifest& manifest,
   head["key"] = passphrase ? "scrypt" : "none";
   // The salt is used even without a passphrase, because it binds the chunks to this file.
   SKEP_TRY_ASSIGN(const Secret salt, Secret::random());
-  head["salt"] = hex(salt.bytes());
+  head["salt"] = model::to_hex(salt.bytes().data(), salt.bytes().size());
   if (passphrase) {
     head["scrypt-log-n"] = std::to_string(kind == Passphrase::random ? 1 : kScryptLogN);
     head["scrypt-r"] = std::to_string(kScryptR);

@@ -8,6 +8,8 @@
 #include <array>
 #include <filesystem>
 
+#include "core/model/words.hpp"
+
 namespace skep::membership {
 namespace {
 
@@ -40,9 +42,7 @@ void BlobHash::add(std::string_view bytes) {
 std::string BlobHash::digest() {
   std::array<unsigned char, 32> bytes{};
   EVP_DigestFinal_ex(static_cast<EVP_MD_CTX*>(context_.get()), bytes.data(), nullptr);
-  std::string text(kDigestPrefix);
-  for (const size_t byte : bytes) text += {kDigestDigits[byte >> 4], kDigestDigits[byte & 15]};
-  return text;
+  return std::string(kDigestPrefix) + model::to_hex(bytes.data(), bytes.size());
 }
 
 // A blob that is being written.
