@@ -60,8 +60,9 @@ LAYERS = [
     (r"daemon/agent/session/", r"daemon/drivers/|daemon/agent/(?!session/|assignments\.)",
      "the session shares only assignments.hpp with the agent"),
     (r"cli/", r"(plugins|tests)/", "the command line must not depend on plugins or tests"),
-    (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/",
+    (r"(plugins|sdk/include|sdk/examples|sdk/net)/", r"(core|daemon|cli|tests|sdk/host|sdk/conformance)/|sdk/os/fail\.",
      "drivers may depend only on the SDK"),
+    (r"sdk/os/(?!fail\.)", r"(core|daemon|cli|tests|skep)/|sdk/(?!os/)|sdk/os/fail\.", "the toolbox is part of every driver"),
     (r"sdk/(archive|host|conformance|schema)/", r"(core/(?!model/(result|expected)\.hpp)|daemon/|cli/|tests/)",
      "driver hosts and skep-archive may depend only on the SDK and the project's error type"),
     (r"sdk/", r"plugins/", "the SDK must not depend on a driver"),
@@ -87,7 +88,17 @@ OWN_JSON = "|".join([
 EVERYWHERE = r""
 HEADERS = r".*\.(hpp|h)$"
 PURE = r"core/"
+# The C++ that must use sdk/os. The archiver and the conformance kit confine processes in ways of their own.
+TOOLBOX_USERS = r"(core|compose|cli|daemon|plugins|sdk/(host|net))/.*pp$"
 FORBIDDEN_CODE = [
+    (r"\b(posix_spawnp?|v?fork|popen)\(", TOOLBOX_USERS, None, "start processes with sdk/os/process.hpp"),
+    (r"\b(setns|unshare)\([^;|]*CLONE_NEWNET\)", TOOLBOX_USERS, None, "use sdk/os/namespaces.hpp"),
+    (r"\b(ofstream|rdbuf|istreambuf_iterator)\b", TOOLBOX_USERS, None, "read and write whole files with sdk/os/files.hpp"),
+    # The forwarder of logs connects to all families in one way.
+    (r"\bsockaddr_un \w", TOOLBOX_USERS, r".*/log_forward/link\.cpp", "use sdk/os/sockets.hpp"),
+    # The two exceptions beside words.hpp tell a number that is too large from other text.
+    (r"\bfrom_chars\(", TOOLBOX_USERS, r"core/model/(words\.hpp|(generic_resources|templates/functions)\.cpp)",
+     "use parse_number() of core/model/words.hpp, or in a driver of sdk/os/text.hpp"),
     (r"\busing namespace\b", HEADERS, None, "`using namespace` in a header"),
     (r"\bstd::w?regex\b|#include <regex>", EVERYWHERE, None, "std::regex: slow, and it overflows the stack"),
     # The SDK's names are part of the contract with authors of drivers.
