@@ -291,7 +291,7 @@ struct Node {
   NodeTrust trust;
   std::vector<OverlayGuest> guests{};  // none while it is down
   Ipv4 data_path{};                    // that of its description, if the leader has granted it
-  // For encrypted networks (core/planner/node_keys.hpp). Both are unset until it reports a key.
+  // For encrypted networks (core/planner/node_keys.cpp). Both are unset until it reports a key.
   std::string public_key{};
   Ipv4 inner_address{};
   // Of the key of its last renewal. `trust` has it too, once the node has stored that certificate.

@@ -1,12 +1,25 @@
+// Hands cluster volumes to nodes and tasks, and takes them back.
+//
+// The invariant: a volume for one node has at most one attachment with access, and no two granted
+// users conflict. It holds whatever the scheduler has placed, and whatever the tasks' states say.
+// Only mounts from before the volume was the cluster's can be several, and no grant is made beside them.
+//
+// A silent node is fenced only when something else waits for the volume, and no task that the fence
+// would hit is still wanted. So the grace of core/planner/evictions.cpp applies. A fence that covers
+// a whole node revokes all its attachments of that kind. It is lifted when all are dropped, and
+// until then the node gets no new one.
 // A pass decides from the rows alone, so a volume may be checked any number of times.
+//
+// The states: core/model/cluster_volume.hpp. The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/attachments.hpp"
-
+#include <map>
+#include <set>
 #include <utility>
 
 #include "core/model/local_volumes.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/planner/module.hpp"
 #include "core/scheduler/volume_fit.hpp"
 #include "core/store/volumes.hpp"
 
@@ -19,6 +32,9 @@ using model::UserState;
 using model::VolumeAttachment;
 using model::VolumeFence;
 using model::VolumeUser;
+
+// The volumes that have an attachment on each node.
+using ByNode = std::map<model::NodeId, std::set<model::VolumeId>>;
 
 enum class Need : uint8_t { now, later, stopping, none };
 
@@ -37,7 +53,7 @@ bool may_have_mounted(const VolumeUser& user) {
 // One pass over one volume. The references must outlive this object.
 class VolumePass {
  public:
-  VolumePass(const store::View& view, const Attachments::ByNode& by_node, ClusterVolume volume,
+  VolumePass(const store::View& view, const ByNode& by_node, ClusterVolume volume,
              model::WallTime now)
       : view_(view), by_node_(by_node), volume_(std::move(volume)), now_(now) {}
 
@@ -236,7 +252,7 @@ class VolumePass {
   }
 
   const store::View& view_;
-  const Attachments::ByNode& by_node_;
+  const ByNode& by_node_;
   ClusterVolume volume_;
   model::WallTime now_;
 };
@@ -290,90 +306,110 @@ std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
   return tasks;
 }
 
+class Attachments final : public Module {
+ public:
+  explicit Attachments(model::IdSource& ids) : ids_(ids) {}
+
+  std::string_view name() const override { return "attachments"; }
+
+  void start(const store::View& view) override {
+    view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
+  }
+
+  void load_task(const store::View& view, const store::Row<model::Task>& task) override {
+    on_task(view, {nullptr, task});
+  }
+
+  void on_volume(const store::View&, const Change<model::ClusterVolume>& change) override {
+    if (!change.before) created_.insert(change.after->id);
+    follow_volume(change);
+  }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    wake(change.row().id);
+  }
+
+  void on_hold(const store::View&, const Change<model::VolumeHold>& change) override {
+    if (!change.after) due_.insert(change.before->cluster_volume);
+  }
+
+  void on_task(const store::View& view, const Change<model::Task>& change) override {
+    const model::Task& task = change.row();
+    if (!change.after || task.ended()) {
+      driver_users_.erase(task.id);
+    } else if (task.node &&
+               std::ranges::any_of(view.spec_of(task)->task.container.mounts, &names_a_driver)) {
+      driver_users_.insert(task.id);
+    }
+    if (task.volumes.empty()) return;
+    for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
+    if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
+    if (store::is_silent(view, task.node)) wake(task.node);  // a fence may wait for its grace
+  }
+
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override {
+    const auto displace = [&](model::TaskId id) {
+      if (const store::Row<model::Task> task = store::live_task(draft, {id}))
+        orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+    };
+    for (const model::TaskId id :
+         recall_earlier_mounts(draft, driver_users_, std::exchange(created_, {}), now))
+      displace(id);
+    for (const model::TaskId id : std::exchange(returned_, {})) {
+      const store::Row<model::Task> task = store::live_task(draft, {id});
+      if (!task) continue;
+      const bool may_stay = draft.node(task->node) && !scheduler::has_lost_volume(draft, *task);
+      if (!may_stay || !scheduler::enroll(draft, *task)) displace(id);
+    }
+    for (const model::VolumeId id : std::exchange(due_, {})) {
+      controlled_.erase(id);
+      const store::Row<ClusterVolume> volume = draft.get(id);
+      if (!volume) continue;
+      VolumePass pass(draft, by_node_, *volume, now);
+      draft.put(pass.run());
+      if (pass.needs_controller) controlled_.insert(id);
+      for (const model::TaskId task : pass.displaced) displace(task);
+    }
+  }
+
+ private:
+  void wake(model::NodeId node) {
+    due_.insert(controlled_.begin(), controlled_.end());
+    const auto volumes = by_node_.find(node);
+    if (volumes != by_node_.end()) due_.insert(volumes->second.begin(), volumes->second.end());
+  }
+
+  void follow_volume(const Change<ClusterVolume>& change) {
+    const auto& [before, after] = change;
+    due_.insert(change.row().id);
+    const std::vector<VolumeAttachment> none;
+    for (const VolumeAttachment& one : before ? before->attachments : none) {
+      by_node_[one.node].erase(before->id);
+      if (by_node_[one.node].empty()) by_node_.erase(one.node);
+      if (one.state >= AttachmentState::detaching) wake(one.node);
+      if (after) continue;
+      for (const VolumeUser& user : one.users) returned_.insert(user.id);
+    }
+    if (!after) return;
+    for (const VolumeAttachment& one : after->attachments) {
+      by_node_[one.node].insert(after->id);
+      if (one.is_revoked()) wake(one.node);
+    }
+  }
+
+  model::IdSource& ids_;
+  ByNode by_node_;
+  std::set<model::VolumeId> due_;
+  std::set<model::VolumeId> created_;
+  std::set<model::TaskId> driver_users_;  // placed, not ended, and with a mount that names a driver
+  std::set<model::VolumeId> controlled_;  // those that have work for a controller
+  std::set<model::TaskId> returned_;      // wanted again, so they may be users no more
+};
+
 }  // namespace
 
-void Attachments::start(const store::View& view) {
-  view.each<ClusterVolume>([&](const auto& volume) { follow_volume({nullptr, volume}); });
-}
-
-void Attachments::load_task(const store::View& view, const store::Row<model::Task>& task) {
-  follow_task(view, {nullptr, task});
-}
-
-void Attachments::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-    follow_task(view, *task);
-  } else if (const auto* volume = std::get_if<store::Replaced<ClusterVolume>>(&change)) {
-    if (!volume->before) created_.insert(volume->after->id);
-    follow_volume(*volume);
-  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    wake((node->after ? node->after : node->before)->id);
-  } else if (const auto* hold = std::get_if<store::Replaced<model::VolumeHold>>(&change)) {
-    if (!hold->after) due_.insert(hold->before->cluster_volume);
-  }
-}
-
-void Attachments::wake(model::NodeId node) {
-  due_.insert(controlled_.begin(), controlled_.end());
-  const auto volumes = by_node_.find(node);
-  if (volumes != by_node_.end()) due_.insert(volumes->second.begin(), volumes->second.end());
-}
-
-void Attachments::follow_task(const store::View& view, const store::Replaced<model::Task>& change) {
-  const model::Task& task = change.after ? *change.after : *change.before;
-  if (!change.after || task.ended()) {
-    driver_users_.erase(task.id);
-  } else if (task.node &&
-             std::ranges::any_of(view.spec_of(task)->task.container.mounts, &names_a_driver)) {
-    driver_users_.insert(task.id);
-  }
-  if (task.volumes.empty()) return;
-  for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
-  if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-  if (store::is_silent(view, task.node)) wake(task.node);  // a fence may wait for its grace
-}
-
-void Attachments::follow_volume(const store::Replaced<ClusterVolume>& change) {
-  const auto& [before, after] = change;
-  due_.insert((after ? after : before)->id);
-  const std::vector<VolumeAttachment> none;
-  for (const VolumeAttachment& one : before ? before->attachments : none) {
-    by_node_[one.node].erase(before->id);
-    if (by_node_[one.node].empty()) by_node_.erase(one.node);
-    if (one.state >= AttachmentState::detaching) wake(one.node);
-    if (after) continue;
-    for (const VolumeUser& user : one.users) returned_.insert(user.id);
-  }
-  if (!after) return;
-  for (const VolumeAttachment& one : after->attachments) {
-    by_node_[one.node].insert(after->id);
-    if (one.is_revoked()) wake(one.node);
-  }
-}
-
-void Attachments::decide(store::Draft& draft, model::WallTime now, Turn&) {
-  const auto displace = [&](model::TaskId id) {
-    if (const store::Row<model::Task> task = store::live_task(draft, {id}))
-      orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
-  };
-  for (const model::TaskId id :
-       recall_earlier_mounts(draft, driver_users_, std::exchange(created_, {}), now))
-    displace(id);
-  for (const model::TaskId id : std::exchange(returned_, {})) {
-    const store::Row<model::Task> task = store::live_task(draft, {id});
-    if (!task) continue;
-    const bool may_stay = draft.node(task->node) && !scheduler::has_lost_volume(draft, *task);
-    if (!may_stay || !scheduler::enroll(draft, *task)) displace(id);
-  }
-  for (const model::VolumeId id : std::exchange(due_, {})) {
-    controlled_.erase(id);
-    const store::Row<ClusterVolume> volume = draft.get(id);
-    if (!volume) continue;
-    VolumePass pass(draft, by_node_, *volume, now);
-    draft.put(pass.run());
-    if (pass.needs_controller) controlled_.insert(id);
-    for (const model::TaskId task : pass.displaced) displace(task);
-  }
+std::unique_ptr<Module> make_attachments(model::IdSource& ids) {
+  return std::make_unique<Attachments>(ids);
 }
 
 }  // namespace skep::planner

@@ -1,3 +1,4 @@
+// The planner module that grants data path addresses.
 // All claimants of an address are checked together.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/data_paths.hpp"
@@ -10,6 +11,7 @@
 
 #include "core/model/networks.hpp"
 #include "core/planner/feature_level.hpp"
+#include "core/planner/module.hpp"
 
 namespace skep::planner {
 namespace {
@@ -30,7 +32,76 @@ AddressRights rights_of(const store::Row<model::Node>& node) {
           claimed};
 }
 
+class DataPaths final : public Module {
+ public:
+  std::string_view name() const override { return "data paths"; }
+
+  void start(const store::View& view) override {
+    view.each_node([this](const store::Row<model::Node>& node) { index(node, /*present=*/true); });
+  }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    if (rights_of(change.before) == rights_of(change.after)) return;
+    index(change.before, /*present=*/false);
+    index(change.after, /*present=*/true);
+  }
+
+  // Sets Node::data_path. Reads only the nodes that claim a changed address.
+  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+    std::set<model::Ipv4> taken;
+    std::vector<store::Row<model::Node>> nodes;
+    for (const model::NodeId id : std::exchange(due_, {})) {
+      const store::Row<model::Node> node = draft.node(id);
+      if (!node) continue;
+      nodes.push_back(node);
+      const auto owner = owners_.lower_bound({node->description.data_path, {}});
+      if (owner != owners_.end() && owner->first == node->description.data_path)
+        taken.insert(owner->first);
+    }
+    std::stable_partition(nodes.begin(), nodes.end(), [](const store::Row<model::Node>& node) {
+      return node->data_path == node->description.data_path;
+    });
+    for (const store::Row<model::Node>& node : nodes) {
+      const AddressRights rights = rights_of(node);
+      const bool granted =
+          std::ranges::count(rights.own, rights.claimed) > 0 ||
+          (model::is_remote_unicast(rights.claimed) && taken.insert(rights.claimed).second);
+      const model::Ipv4 address = granted ? rights.claimed : model::Ipv4();
+      if (address == node->data_path) continue;
+      model::Node updated = *node;
+      updated.data_path = address;
+      draft.put(std::move(updated));
+    }
+  }
+
+ private:
+  void index(const store::Row<model::Node>& node, bool present) {
+    if (!node) return;
+    const auto note = [&](ByAddress& nodes, model::Ipv4 address) {
+      if (!address) return;
+      if (present) nodes.emplace(address, node->id);
+      if (!present) nodes.erase({address, node->id});
+      for (auto it = claimants_.lower_bound({address, {}});
+           it != claimants_.end() && it->first == address; ++it)
+        due_.insert(it->second);
+    };
+    const AddressRights rights = rights_of(node);
+    for (const model::Ipv4 address : rights.own) note(owners_, address);
+    note(claimants_, rights.claimed);
+    if (node->data_path) due_.insert(node->id);
+  }
+
+  using ByAddress = std::set<std::pair<model::Ipv4, model::NodeId>>;
+  ByAddress owners_;
+  ByAddress claimants_;
+  std::set<model::NodeId> due_;
+};
+
 }  // namespace
+
+std::unique_ptr<Module> make_data_paths() {
+  return std::make_unique<DataPaths>();
+}
 
 Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
   store::Row<model::Node> holder;
@@ -43,60 +114,6 @@ Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
   return fail(ErrorKind::conflict, "the data path address " + claimed.str() + " belongs to " +
                                        described(*holder) +
                                        ": choose another one, or remove that node");
-}
-
-void DataPaths::start(const store::View& view) {
-  view.each_node([this](const store::Row<model::Node>& node) { index(node, /*present=*/true); });
-}
-
-void DataPaths::index(const store::Row<model::Node>& node, bool present) {
-  if (!node) return;
-  const auto note = [&](ByAddress& nodes, model::Ipv4 address) {
-    if (!address) return;
-    if (present) nodes.emplace(address, node->id);
-    if (!present) nodes.erase({address, node->id});
-    for (auto it = claimants_.lower_bound({address, {}});
-         it != claimants_.end() && it->first == address; ++it)
-      due_.insert(it->second);
-  };
-  const AddressRights rights = rights_of(node);
-  for (const model::Ipv4 address : rights.own) note(owners_, address);
-  note(claimants_, rights.claimed);
-  if (node->data_path) due_.insert(node->id);
-}
-
-void DataPaths::follow(const store::View&, const store::RowChange& change) {
-  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
-  if (node == nullptr || rights_of(node->before) == rights_of(node->after)) return;
-  index(node->before, /*present=*/false);
-  index(node->after, /*present=*/true);
-}
-
-void DataPaths::decide(store::Draft& draft, model::WallTime, Turn&) {
-  std::set<model::Ipv4> taken;
-  std::vector<store::Row<model::Node>> nodes;
-  for (const model::NodeId id : std::exchange(due_, {})) {
-    const store::Row<model::Node> node = draft.node(id);
-    if (!node) continue;
-    nodes.push_back(node);
-    const auto owner = owners_.lower_bound({node->description.data_path, {}});
-    if (owner != owners_.end() && owner->first == node->description.data_path)
-      taken.insert(owner->first);
-  }
-  std::stable_partition(nodes.begin(), nodes.end(), [](const store::Row<model::Node>& node) {
-    return node->data_path == node->description.data_path;
-  });
-  for (const store::Row<model::Node>& node : nodes) {
-    const AddressRights rights = rights_of(node);
-    const bool granted =
-        std::ranges::count(rights.own, rights.claimed) > 0 ||
-        (model::is_remote_unicast(rights.claimed) && taken.insert(rights.claimed).second);
-    const model::Ipv4 address = granted ? rights.claimed : model::Ipv4();
-    if (address == node->data_path) continue;
-    model::Node updated = *node;
-    updated.data_path = address;
-    draft.put(std::move(updated));
-  }
 }
 
 }  // namespace skep::planner

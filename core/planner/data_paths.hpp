@@ -8,26 +8,9 @@
 #pragma once
 
 #include "core/model/result.hpp"
-#include "core/planner/module.hpp"
+#include "core/store/draft.hpp"
 
 namespace skep::planner {
-
-class DataPaths final : public Module {
- public:
-  std::string_view name() const override { return "data paths"; }
-  void start(const store::View& view) override;
-  void follow(const store::View& view, const store::RowChange& change) override;
-  // Sets Node::data_path. Reads only the nodes that claim a changed address.
-  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
-
- private:
-  void index(const store::Row<model::Node>& node, bool present);
-
-  using ByAddress = std::set<std::pair<model::Ipv4, model::NodeId>>;
-  ByAddress owners_;
-  ByAddress claimants_;
-  std::set<model::NodeId> due_;
-};
 
 // Whether a new worker would be granted `claimed`, which isn't its own. Walks all nodes. Errors:
 // conflict, naming the node that has it.

@@ -1,8 +1,23 @@
+// Takes tasks off nodes that are down, drained or removed, or that no longer satisfy a service's
+// constraints or reservations.
+//
+// A task is not taken away sooner than it must be:
+//   - On a silent node, a task with data or of a job waits for a grace period. The node's row has the
+//     time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
+//   - A task that lost its node is wanted again if the node returns before a replacement has
+//     taken over. The node never learns that the task was given up.
+//   - On a node that is drained or against its constraints, a task of a start-first service serves
+//     until its replacement runs. A pinned task has no replacement, and stops at once.
+//
+// The restart rules (core/orchestrator/restart.hpp) decide what happens to the slot. The
+// constraints of a *changed service* are enforced by its rolling update, not here.
 // Each check decides from the rows alone, so a task may be checked any number of times.
+//
+// The rules: docs/semantics.md#node-availability, docs/semantics.md#node-failure
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/evictions.hpp"
-
 #include <algorithm>
+#include <set>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -11,6 +26,8 @@
 #include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/planner/deadlines.hpp"
+#include "core/planner/module.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/scheduler/sharing.hpp"
@@ -124,200 +141,221 @@ void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   draft.put(std::move(task));
 }
 
-}  // namespace
+class Evictions final : public Module {
+ public:
+  explicit Evictions(model::IdSource& ids) : ids_(ids) {}
 
-void Evictions::start(const store::View& view) {
-  view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
-}
+  std::string_view name() const override { return "evictions"; }
+  std::optional<model::WallTime> next_deadline() const override { return deadlines_.next(); }
 
-// If only the node's return was committed, its tasks must be wanted again before it hears of them.
-void Evictions::load_task(const store::View& view, const store::Row<Task>& task) {
-  if (task->lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
-}
-
-void Evictions::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    follow_node(view, *node);
-  } else if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
-    const Task& row = task->after ? *task->after : *task->before;
-    due_.merge(wake(row.service, row.slot));
-    const bool had_node = task->before && task->before->node;
-    if (!had_node && policy_of_pending_move(view, row) == model::VolumePolicy::move) watch(row);
-    if (!had_node && may_await_volumes(row)) watch(row);
-  } else if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change)) {
-    follow_claim(view, *claim);
-  } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    const model::ServiceId id = (service->after ? service->after : service->before)->id;
-    for (const model::TaskId woken : wake(id, std::nullopt)) of_changed_services_.insert(woken);
+  void start(const store::View& view) override {
+    view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
   }
-}
 
-void Evictions::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
-  const auto& [before, after] = change;
-  const model::NodeId id = after ? after->id : before->id;
-  if (!before || !after || is_down(*before) != is_down(*after) ||
-      is_drained(*before) != is_drained(*after) ||
-      before->status.down_since != after->status.down_since) {
-    view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
+  // If only the node's return was committed, its tasks must be wanted again before it hears of them.
+  void load_task(const store::View& view, const store::Row<Task>& task) override {
+    if (task->lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
   }
-  // Constraints may have changed while the node was down and its tasks weren't wanted.
-  const bool changed =
-      after && (!before || before->description != after->description ||
-                before->spec.availability != after->spec.availability || is_down(*before) ||
-                model::constraint_values_differ(*before, *after));
-  if (changed) changed_.insert(id);
-}
 
-void Evictions::follow_claim(const store::View& view,
-                             const store::Replaced<model::VolumeClaim>& change) {
-  if (!change.after) return;
-  const model::VolumeClaim& claim = *change.after;
-  if (const auto user = view.service_by_name(claim.service)) due_.merge(wake(user->id, claim.slot));
-  // On a replaced machine, a sharer or a renamed service may wait because of another slot's claim.
-  const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
-  if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
-    return;
-  view.each_task_of_node(former->id, [&](const store::Row<Task>& task) {
-    if (!scheduler::may_await_volume(*task, claim.volume)) return;
-    due_.insert(task->id);
-    left_behind_.insert(task->id);
-  });
-}
-
-std::set<model::TaskId> Evictions::wake(model::ServiceId service, std::optional<model::Slot> only) {
-  std::set<model::TaskId> tasks;
-  for (auto it = watched_.lower_bound({service, only.value_or(model::Slot()), {}});
-       it != watched_.end();) {
-    const auto [its_service, slot, task] = *it;
-    if (its_service != service || (only && slot != *only)) break;
-    tasks.insert(task);
-    it = watched_.erase(it);
+  void on_task(const store::View& view, const Change<Task>& change) override {
+    const Task& task = change.row();
+    due_.merge(wake(task.service, task.slot));
+    if (change.before && change.before->node) return;
+    if (policy_of_pending_move(view, task) == model::VolumePolicy::move || may_await_volumes(task))
+      watch(task);
   }
-  return tasks;
-}
 
-void Evictions::watch(const Task& task, model::WallTime deadline) {
-  watched_.emplace(task.service, task.slot, task.id);
-  if (deadline) deadlines_.set(task.id, deadline);
-}
-
-void Evictions::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
-  of_changed_services_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite * draft.weight_of(id));
-    due_.insert(id);
-    return true;
-  });
-  inherited_.work_off(draft, turn, [&](model::NodeId id, store::Budget& budget) {
-    if (const store::Row<model::Node> node = draft.node(id)) follow_node(draft, {nullptr, node});
-    draft.each_task_of_node(id,
-                            [&](const auto& task) { budget.charge(2 * draft.weight_of(*task)); });
-    return true;
-  });
-  due_.merge(deadlines_.due(draft, now, turn.deadlines));
-  for (const model::TaskId id : std::exchange(due_, {})) {
-    deadlines_.erase(id);
-    if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
+  void on_service(const store::View&, const Change<model::Service>& change) override {
+    for (const model::TaskId task : wake(change.row().id, std::nullopt))
+      of_changed_services_.insert(task);
   }
-  left_behind_.clear();
-  for (const model::NodeId node : std::exchange(changed_, {})) {
-    std::vector<model::TaskId> moved;
-    scheduler::enforce(draft, node, now, [&](const Task& task) {
-      if (!serves_until_replaced(draft, task, now)) return false;
-      moved.push_back(task.id);
+
+  void on_node(const store::View& view, const Change<model::Node>& change) override {
+    const auto& [before, after] = change;
+    const model::NodeId id = change.row().id;
+    if (!before || !after || is_down(*before) != is_down(*after) ||
+        is_drained(*before) != is_drained(*after) ||
+        before->status.down_since != after->status.down_since) {
+      view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
+    }
+    // Constraints may have changed while the node was down and its tasks weren't wanted.
+    const bool changed =
+        after && (!before || before->description != after->description ||
+                  before->spec.availability != after->spec.availability || is_down(*before) ||
+                  model::constraint_values_differ(*before, *after));
+    if (changed) changed_.insert(id);
+  }
+
+  void on_claim(const store::View& view, const Change<model::VolumeClaim>& change) override {
+    if (!change.after) return;
+    const model::VolumeClaim& claim = *change.after;
+    if (const auto user = view.service_by_name(claim.service))
+      due_.merge(wake(user->id, claim.slot));
+    // On a replaced machine, a sharer or a renamed service may wait because of another slot's claim.
+    const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
+    if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
+      return;
+    view.each_task_of_node(former->id, [&](const store::Row<Task>& task) {
+      if (!scheduler::may_await_volume(*task, claim.volume)) return;
+      due_.insert(task->id);
+      left_behind_.insert(task->id);
+    });
+  }
+
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+    of_changed_services_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+      budget.charge(store::kReadsPerWrite * draft.weight_of(id));
+      due_.insert(id);
       return true;
     });
-    for (const model::TaskId id : moved) check(draft, *draft.task(id), now);
+    inherited_.work_off(draft, turn, [&](model::NodeId id, store::Budget& budget) {
+      if (const store::Row<model::Node> node = draft.node(id)) on_node(draft, {nullptr, node});
+      draft.each_task_of_node(id,
+                              [&](const auto& task) { budget.charge(2 * draft.weight_of(*task)); });
+      return true;
+    });
+    due_.merge(deadlines_.due(draft, now, turn.deadlines));
+    for (const model::TaskId id : std::exchange(due_, {})) {
+      deadlines_.erase(id);
+      if (const store::Row<Task> task = draft.task(id)) check(draft, *task, now);
+    }
+    left_behind_.clear();
+    for (const model::NodeId node : std::exchange(changed_, {})) {
+      std::vector<model::TaskId> moved;
+      scheduler::enforce(draft, node, now, [&](const Task& task) {
+        if (!serves_until_replaced(draft, task, now)) return false;
+        moved.push_back(task.id);
+        return true;
+      });
+      for (const model::TaskId id : moved) check(draft, *draft.task(id), now);
+    }
   }
-}
 
-void Evictions::check(store::Draft& draft, const Task& task, model::WallTime now) {
-  const store::Row<model::Node> node = draft.node(task.node);
-  const bool live = task.wanted() && !task.ended();
-  if (task.desired == TaskState::remove) {
-    orchestrator::remove_task(draft, task);
-  } else if (!node) {
-    if (live) orchestrator::restart(draft, task, RestartCause::node_gone, now, ids_);
-    orphan(draft, task.id, now);
-  } else if (task.lost_node) {
-    check_lost(draft, task, *node);
-  } else if (live && is_down(*node)) {
-    check_on_down_node(draft, task, *node, now);
-  } else if (live && orchestrator::must_leave_node(draft, task)) {
-    check_leaving(draft, task, now);
-  } else if (may_await_volumes(task)) {
-    // The operator may give up the data, or send the slot to a copy on another node.
-    const std::optional<scheduler::Home> home = scheduler::home_of(draft, task);
-    const bool has_moved = left_behind_.contains(task.id) || (home && home->node != node);
+ private:
+  // Stops watching the tasks of one slot, or of all the service's slots, and returns them.
+  std::set<model::TaskId> wake(model::ServiceId service, std::optional<model::Slot> only) {
+    std::set<model::TaskId> tasks;
+    for (auto it = watched_.lower_bound({service, only.value_or(model::Slot()), {}});
+         it != watched_.end();) {
+      const auto [its_service, slot, task] = *it;
+      if (its_service != service || (only && slot != *only)) break;
+      tasks.insert(task);
+      it = watched_.erase(it);
+    }
+    return tasks;
+  }
+
+  // Checks `task` again when its slot or service changes, and at `deadline` if there is one.
+  void watch(const Task& task, model::WallTime deadline = {}) {
+    watched_.emplace(task.service, task.slot, task.id);
+    if (deadline) deadlines_.set(task.id, deadline);
+  }
+
+  void check(store::Draft& draft, const Task& task, model::WallTime now) {
+    const store::Row<model::Node> node = draft.node(task.node);
+    const bool live = task.wanted() && !task.ended();
+    if (task.desired == TaskState::remove) {
+      orchestrator::remove_task(draft, task);
+    } else if (!node) {
+      if (live) orchestrator::restart(draft, task, RestartCause::node_gone, now, ids_);
+      orphan(draft, task.id, now);
+    } else if (task.lost_node) {
+      check_lost(draft, task, *node);
+    } else if (live && is_down(*node)) {
+      check_on_down_node(draft, task, *node, now);
+    } else if (live && orchestrator::must_leave_node(draft, task)) {
+      check_leaving(draft, task, now);
+    } else if (may_await_volumes(task)) {
+      // The operator may give up the data, or send the slot to a copy on another node.
+      const std::optional<scheduler::Home> home = scheduler::home_of(draft, task);
+      const bool has_moved = left_behind_.contains(task.id) || (home && home->node != node);
+      const store::Row<model::Service> service = draft.service(task.service);
+      if (!service || (!has_moved &&
+                       model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))
+        return watch(task);
+      orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
+    } else if (const auto policy = policy_of_pending_move(draft, task)) {
+      // The service may go back to one replica, which must not start without its data.
+      if (*policy == model::VolumePolicy::move) return watch(task);
+      orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
+    }
+  }
+
+  void check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
+                          model::WallTime now) {
+    // A node that left, or that the operator drained, isn't expected to go on with its tasks.
+    const bool may_return = node.status.down_since && !is_drained(node);
+    const model::WallTime end = end_of_grace(draft, task, node.status);
+    if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
+    Task lost = task;
+    lost.lost_node = may_return && task.desired == TaskState::running;
+    if (lost.lost_node) watch(lost);
+    orchestrator::restart(draft, lost, RestartCause::node_gone, now, ids_);
+  }
+
+  void check_lost(store::Draft& draft, const Task& task, const model::Node& node) {
+    const std::vector<store::Row<Task>> others = others_wanted(draft, task);
+    const bool replaced = std::ranges::any_of(
+        others, [&](const store::Row<Task>& other) { return has_taken_over(draft, *other, task); });
+    const bool has_networks = std::ranges::all_of(
+        task.addresses,
+        [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
+    const bool can_run =
+        has_networks && (task.status.state == TaskState::running || has_files(draft, task));
+    const bool may_stay = !replaced && can_run && !task.ended() && !is_drained(node);
+    if (may_stay && is_down(node)) return watch(task);
+    Task settled = task;
+    settled.lost_node = false;
+    if (may_stay) {
+      settled.desired = TaskState::running;
+      settled.outgoing = false;
+      settled.gave_up = false;
+      for (const store::Row<Task>& other : others) orchestrator::remove_task(draft, *other);
+    }
+    draft.put(std::move(settled));
+    orchestrator::trim_history(draft, task.service, task.slot);
+  }
+
+  void check_leaving(store::Draft& draft, const Task& task, model::WallTime now) {
+    if (!serves_until_replaced(draft, task, now)) {
+      return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
+    }
     const store::Row<model::Service> service = draft.service(task.service);
-    if (!service ||
-        (!has_moved && model::volume_policy(*draft.spec_of(*service)) != model::VolumePolicy::move))
+    const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
+    const std::vector<store::Row<Task>> others = others_wanted(draft, task);
+    if (others.empty()) {
+      draft.put(
+          orchestrator::make_successor(draft, *service, task, model::TaskId{ids_.next()}, now));
       return watch(task);
-    orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
-  } else if (const auto policy = policy_of_pending_move(draft, task)) {
-    // The service may go back to one replica, which must not start without its data.
-    if (*policy == model::VolumePolicy::move) return watch(task);
-    orchestrator::restart(draft, task, RestartCause::volume_taken, now, ids_);
+    }
+    // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.
+    const Task& next = *others.front();
+    const model::WallTime deadline =
+        (next.meta.created_at ? next.meta.created_at : now) +
+        model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault);
+    const bool blocked = next.node ? next.desired == TaskState::ready : !next.status.error.empty();
+    if (next.status.state < TaskState::running && !blocked && now < deadline) {
+      return watch(task, deadline);
+    }
+    Task leaving = task;
+    leaving.outgoing = true;
+    orchestrator::stop(draft, leaving, now);
   }
-}
 
-void Evictions::check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
-                                   model::WallTime now) {
-  // A node that left, or that the operator drained, isn't expected to go on with its tasks.
-  const bool may_return = node.status.down_since && !is_drained(node);
-  const model::WallTime end = end_of_grace(draft, task, node.status);
-  if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
-  Task lost = task;
-  lost.lost_node = may_return && task.desired == TaskState::running;
-  if (lost.lost_node) watch(lost);
-  orchestrator::restart(draft, lost, RestartCause::node_gone, now, ids_);
-}
+  model::IdSource& ids_;
+  std::set<model::TaskId> due_;
+  std::set<model::TaskId> left_behind_;  // of due_: they wait for a volume that has just moved away
+  DueSet<model::TaskId> of_changed_services_;
+  DueSet<model::NodeId> inherited_;  // not checked since this leader began
+  std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot
+  Deadlines deadlines_;
+  std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again
+};
 
-void Evictions::check_lost(store::Draft& draft, const Task& task, const model::Node& node) {
-  const std::vector<store::Row<Task>> others = others_wanted(draft, task);
-  const bool replaced = std::ranges::any_of(
-      others, [&](const store::Row<Task>& other) { return has_taken_over(draft, *other, task); });
-  const bool has_networks = std::ranges::all_of(
-      task.addresses,
-      [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
-  const bool can_run =
-      has_networks && (task.status.state == TaskState::running || has_files(draft, task));
-  const bool may_stay = !replaced && can_run && !task.ended() && !is_drained(node);
-  if (may_stay && is_down(node)) return watch(task);
-  Task settled = task;
-  settled.lost_node = false;
-  if (may_stay) {
-    settled.desired = TaskState::running;
-    settled.outgoing = false;
-    settled.gave_up = false;
-    for (const store::Row<Task>& other : others) orchestrator::remove_task(draft, *other);
-  }
-  draft.put(std::move(settled));
-  orchestrator::trim_history(draft, task.service, task.slot);
-}
+}  // namespace
 
-void Evictions::check_leaving(store::Draft& draft, const Task& task, model::WallTime now) {
-  if (!serves_until_replaced(draft, task, now)) {
-    return orchestrator::restart(draft, task, RestartCause::node_drained, now, ids_);
-  }
-  const store::Row<model::Service> service = draft.service(task.service);
-  const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
-  const std::vector<store::Row<Task>> others = others_wanted(draft, task);
-  if (others.empty()) {
-    draft.put(orchestrator::make_successor(draft, *service, task, model::TaskId{ids_.next()}, now));
-    return watch(task);
-  }
-  // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.
-  const Task& next = *others.front();
-  const model::WallTime deadline =
-      (next.meta.created_at ? next.meta.created_at : now) +
-      model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault);
-  const bool blocked = next.node ? next.desired == TaskState::ready : !next.status.error.empty();
-  if (next.status.state < TaskState::running && !blocked && now < deadline) {
-    return watch(task, deadline);
-  }
-  Task leaving = task;
-  leaving.outgoing = true;
-  orchestrator::stop(draft, leaving, now);
+std::unique_ptr<Module> make_evictions(model::IdSource& ids) {
+  return std::make_unique<Evictions>(ids);
 }
 
 }  // namespace skep::planner

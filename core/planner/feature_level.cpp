@@ -1,8 +1,11 @@
-// Tracks the level that each manager has reported; see the header.
+// The planner module that raises the feature level, and the checks of requests against it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/feature_level.hpp"
 
 #include <algorithm>
+#include <map>
+
+#include "core/planner/module.hpp"
 
 namespace skep::planner {
 namespace {
@@ -14,33 +17,36 @@ bool counts(const model::Node& node) {
          node.role == model::NodeRole::manager;
 }
 
+class FeatureLevels final : public Module {
+ public:
+  std::string_view name() const override { return "feature levels"; }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    const model::Node& node = change.row();
+    managers_.erase(node.id);
+    if (change.after && counts(node)) managers_[node.id] = node.description.feature_level;
+  }
+
+  // Raises the cluster's level if all managers support a higher one.
+  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+    const store::Row<model::Cluster> cluster = draft.cluster();
+    if (!cluster || managers_.empty()) return;
+    FeatureLevel lowest = model::kNewestFeatureLevel;
+    for (const auto& [id, level] : managers_) lowest = std::min(lowest, level);
+    if (lowest <= cluster->feature_level) return;
+    model::Cluster updated = *cluster;
+    updated.feature_level = lowest;
+    draft.put(std::move(updated));
+  }
+
+ private:
+  std::map<model::NodeId, model::FeatureLevel> managers_;
+};
+
 }  // namespace
 
-void FeatureLevels::start(const store::View& view) {
-  view.each_node([&](const store::Row<model::Node>& node) {
-    if (counts(*node)) managers_[node->id] = node->description.feature_level;
-  });
-}
-
-void FeatureLevels::follow(const store::View&, const store::RowChange& change) {
-  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
-  if (node == nullptr) return;
-  if (node->after && counts(*node->after)) {
-    managers_[node->after->id] = node->after->description.feature_level;
-  } else {
-    managers_.erase((node->after ? node->after : node->before)->id);
-  }
-}
-
-void FeatureLevels::decide(store::Draft& draft, model::WallTime, Turn&) {
-  const store::Row<model::Cluster> cluster = draft.cluster();
-  if (!cluster || managers_.empty()) return;
-  FeatureLevel lowest = model::kNewestFeatureLevel;
-  for (const auto& [id, level] : managers_) lowest = std::min(lowest, level);
-  if (lowest <= cluster->feature_level) return;
-  model::Cluster updated = *cluster;
-  updated.feature_level = lowest;
-  draft.put(std::move(updated));
+std::unique_ptr<Module> make_feature_level() {
+  return std::make_unique<FeatureLevels>();
 }
 
 std::string described(const model::Node& node) {

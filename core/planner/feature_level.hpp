@@ -7,24 +7,10 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <map>
-
 #include "core/model/result.hpp"
-#include "core/planner/module.hpp"
+#include "core/store/draft.hpp"
 
 namespace skep::planner {
-
-class FeatureLevels final : public Module {
- public:
-  std::string_view name() const override { return "feature levels"; }
-  void start(const store::View& view) override;
-  void follow(const store::View& view, const store::RowChange& change) override;
-  // Raises the cluster's level if all managers support a higher one.
-  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
-
- private:
-  std::map<model::NodeId, model::FeatureLevel> managers_;
-};
 
 // Guards requests whose changes only managers at `level` can read. `what` names the change
 // in errors: precondition (lists the managers that are too old), unavailable (none is too old and

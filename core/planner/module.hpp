@@ -1,6 +1,6 @@
 // The interface for planner modules. Each module reconciles one aspect of the cluster.
 //
-// A module watches row changes in follow() and keeps derived state, such as which services need
+// A module watches row changes in on_task() etc. and keeps derived state, such as which services need
 // checking or which tasks have a deadline. In decide() it changes the draft to reconcile its
 // aspect. The planner calls all modules in turn until none changes anything, so a module can rely
 // on the others to continue its work and never calls them.
@@ -10,14 +10,18 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <memory>
 #include <optional>
 #include <string_view>
 
-#include "core/model/time.hpp"
+#include "core/model/id_source.hpp"
 #include "core/planner/turn.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::planner {
+
+template <class T>
+using Change = store::Replaced<T>;
 
 class Module {
  public:
@@ -27,16 +31,47 @@ class Module {
   virtual std::string_view name() const = 0;
   // Called first. Builds the state from `view`, without reading its tasks and claims. They are
   // many, so the planner reads them in steps and passes each one on. decide() then checks everything.
-  virtual void start(const store::View& /*view*/) {}
+  // By default each network, service and node is passed on as if it had just been created.
+  virtual void start(const store::View& view);
   virtual void load_task(const store::View&, const store::Row<model::Task>&) {}
   virtual void load_claim(const store::View&, const store::Row<model::VolumeClaim>&) {}
-  // One row has changed; `view` is the state after the change.
-  virtual void follow(const store::View& view, const store::RowChange& change) = 0;
+  // One row has changed. The view is the state after the change.
+  virtual void on_cluster(const store::View&, const Change<model::Cluster>&) {}
+  virtual void on_network(const store::View&, const Change<model::Network>&) {}
+  virtual void on_node(const store::View&, const Change<model::Node>&) {}
+  virtual void on_service(const store::View&, const Change<model::Service>&) {}
+  virtual void on_claim(const store::View&, const Change<model::VolumeClaim>&) {}
+  virtual void on_hold(const store::View&, const Change<model::VolumeHold>&) {}
+  virtual void on_volume(const store::View&, const Change<model::ClusterVolume>&) {}
+  virtual void on_task(const store::View&, const Change<model::Task>&) {}
   // Changes the draft until this module has nothing left to do, or its turn is used up. `now` is the
   // leader's time and is stored in the rows. Must be cheap when there is nothing to do.
   virtual void decide(store::Draft& draft, model::WallTime now, Turn& turn) = 0;
   // When decide() must run again even if no row changes; nullopt: never.
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };
+
+// How long a freed address stays unused. Any positive delay separates two decisions.
+// This value also lets nodes learn of the first one.
+inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
+// How many claims that no task uses are kept: a few megabytes. The others are dropped each time
+// that this many have been added.
+inline constexpr size_t kUnusedClaimsKept = 10'000;
+
+// Each module is explained in the file of its name. `ids` must outlive the module.
+std::unique_ptr<Module> make_addresses();
+std::unique_ptr<Module> make_attachments(model::IdSource& ids);
+std::unique_ptr<Module> make_data_paths();
+std::unique_ptr<Module> make_dependencies();
+std::unique_ptr<Module> make_evictions(model::IdSource& ids);
+std::unique_ptr<Module> make_feature_level();
+std::unique_ptr<Module> make_node_keys();
+std::unique_ptr<Module> make_placement();
+std::unique_ptr<Module> make_restarts(model::IdSource& ids);
+std::unique_ptr<Module> make_root_rotation();
+std::unique_ptr<Module> make_services(model::IdSource& ids);
+std::unique_ptr<Module> make_updates(model::IdSource& ids);
+std::unique_ptr<Module> make_volume_claims(size_t unused_kept = kUnusedClaimsKept);
+std::unique_ptr<Module> make_volume_holds(model::IdSource& ids);
 
 }  // namespace skep::planner

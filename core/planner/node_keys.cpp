@@ -1,10 +1,18 @@
+// Accepts the public keys that nodes report, and gives each such node an inner address.
+//
+// The other nodes are told the key in the row, not the one in the description. A node reports none
+// for a moment after each restart, and that must not end its traffic. A key that is malformed, or
+// that another node has, is never accepted: a worker could otherwise cut that node off. A node keeps
+// its address until it is removed.
 // A key waits while the cluster's level is too low, or another node has it.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/node_keys.hpp"
-
 #include <algorithm>
+#include <set>
+#include <string>
 
+#include "core/allocator/number_pool.hpp"
 #include "core/model/encryption.hpp"
+#include "core/planner/module.hpp"
 
 namespace skep::planner {
 namespace {
@@ -20,41 +28,51 @@ bool is_public_key(const std::string& text) {
          std::ranges::all_of(text, is_allowed);
 }
 
+class NodeKeys final : public Module {
+ public:
+  std::string_view name() const override { return "node keys"; }
+
+  void start(const store::View& view) override {
+    free_.add(model::kInnerSubnet.first().bits + 1, model::kInnerSubnet.last().bits - 1);
+    Module::start(view);
+  }
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    const auto& [before, after] = change;
+    if (before) {
+      keys_.erase(before->public_key);
+      if (before->inner_address) free_.add(before->inner_address.bits);
+      waiting_.erase(before->id);
+    }
+    if (!after) return;
+    keys_.insert(after->public_key);
+    free_.remove(after->inner_address.bits);
+    const std::string& reported = after->description.public_key;
+    if (reported != after->public_key && is_public_key(reported)) waiting_.insert(after->id);
+  }
+
+  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+    for (const model::NodeId id : waiting_) {
+      model::Node node = *draft.node(id);
+      if (!node.inner_address) node.inner_address = {free_.next_after(0).value_or(0)};
+      if (!node.inner_address) continue;
+      if (!keys_.insert(node.description.public_key).second) continue;
+      node.public_key = node.description.public_key;
+      free_.remove(node.inner_address.bits);
+      draft.put(std::move(node));
+    }
+  }
+
+ private:
+  std::set<std::string> keys_;
+  allocator::NumberPool free_;       // inner addresses
+  std::set<model::NodeId> waiting_;  // they report a key that isn't in their row
+};
+
 }  // namespace
 
-void NodeKeys::start(const store::View& view) {
-  free_.add(model::kInnerSubnet.first().bits + 1, model::kInnerSubnet.last().bits - 1);
-  view.each_node([this](const store::Row<model::Node>& node) { add(*node); });
-}
-
-void NodeKeys::add(const model::Node& node) {
-  keys_.insert(node.public_key);
-  free_.remove(node.inner_address.bits);
-  const std::string& reported = node.description.public_key;
-  if (reported != node.public_key && is_public_key(reported)) waiting_.insert(node.id);
-}
-
-void NodeKeys::follow(const store::View&, const store::RowChange& change) {
-  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
-  if (node == nullptr) return;
-  if (node->before) {
-    keys_.erase(node->before->public_key);
-    if (node->before->inner_address) free_.add(node->before->inner_address.bits);
-    waiting_.erase(node->before->id);
-  }
-  if (node->after) add(*node->after);
-}
-
-void NodeKeys::decide(store::Draft& draft, model::WallTime, Turn&) {
-  for (const model::NodeId id : waiting_) {
-    model::Node node = *draft.node(id);
-    if (!node.inner_address) node.inner_address = {free_.next_after(0).value_or(0)};
-    if (!node.inner_address) continue;
-    if (!keys_.insert(node.description.public_key).second) continue;
-    node.public_key = node.description.public_key;
-    free_.remove(node.inner_address.bits);
-    draft.put(std::move(node));
-  }
+std::unique_ptr<Module> make_node_keys() {
+  return std::make_unique<NodeKeys>();
 }
 
 }  // namespace skep::planner

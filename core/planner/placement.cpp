@@ -1,8 +1,15 @@
-// Tracks unplaced tasks and decides when to retry them.
+// Finds a node for each task that has none.
+//
+// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp). Pending
+// tasks must not slow down anything else. So when a task ends, a group that fits nowhere is tested on
+// that task's node alone. When a node changes, it is retried only until no node is left: the tasks
+// behind the first hundred keep the reason that they were given earlier.
+//
+// The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/placement.hpp"
-
 #include <algorithm>
+#include <map>
+#include <set>
 #include <utility>
 
 #include "core/model/constraint.hpp"
@@ -10,6 +17,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
+#include "core/planner/module.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
@@ -60,168 +68,203 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
   return tasks;
 }
 
-}  // namespace
+class Placement final : public Module {
+ public:
+  std::string_view name() const override { return "placement"; }
+  std::optional<model::WallTime> next_deadline() const override { return retry_at_; }
 
-void Placement::start(const store::View& view) {
-  view.each_node([&](const auto& node) {
-    follow(view, store::Replaced<model::Node>{nullptr, node});
-  });
-  view.each_service([&](const auto& service) {
-    follow(view, store::Replaced<model::Service>{nullptr, service});
-  });
-}
-
-void Placement::load_claim(const store::View& view, const store::Row<model::VolumeClaim>& claim) {
-  follow(view, store::Replaced<model::VolumeClaim>{nullptr, claim});
-}
-
-void Placement::load_task(const store::View& view, const store::Row<Task>& task) {
-  follow(view, store::Replaced<Task>{nullptr, task});
-}
-
-void Placement::follow(const store::View& view, const store::RowChange& change) {
-  const auto* task = std::get_if<store::Replaced<Task>>(&change);
-  if (task != nullptr && !counted_.empty() && counted_.front() == task->after) {
-    counted_.pop_front();
-  } else {
-    indexes_.loads.follow(view, change);
+  void load_claim(const store::View& view, const store::Row<model::VolumeClaim>& claim) override {
+    on_claim(view, {nullptr, claim});
   }
-  if (indexes_.shared.follow(view, change)) retry_all_ = true;
-  if (task != nullptr) follow_task(view, *task);
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) follow_node(*node);
-  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
+
+  void load_task(const store::View& view, const store::Row<Task>& task) override {
+    on_task(view, {nullptr, task});
+  }
+
+  void on_task(const store::View& view, const Change<Task>& change) override {
+    if (!counted_.empty() && counted_.front() == change.after) {
+      counted_.pop_front();
+    } else {
+      indexes_.loads.on_task(view, change);
+    }
+    retry_all_ |= indexes_.shared.on_task(change);
+    follow_task(view, change);
+  }
+
+  void on_service(const store::View& view, const Change<model::Service>& change) override {
+    retry_all_ |= indexes_.shared.on_service(view, change);
+    const auto& [before, after] = change;
+    if (!before || !after) return;
     // Without ports its tasks no longer need a node with a balancer.
-    const auto& [before, after] = *service;
-    if (before && after && !before->ports.empty() && after->ports.empty()) retry_all_ = true;
-    // Its labels and its number of replicas say how long a task waits for its home.
-    if (before && after &&
-        (before->spec_version != after->spec_version || before->waits_for != after->waits_for)) {
-      for (auto group = groups_.lower_bound({after->id, 0});
-           group != groups_.end() && group->first.service == after->id; ++group) {
-        group->second.full = false;
-        retry(group->first, group->second);
-      }
+    retry_all_ |= !before->ports.empty() && after->ports.empty();
+    // Its labels and its number of replicas say how long a task waits for its volume node.
+    if (before->spec_version == after->spec_version && before->waits_for == after->waits_for)
+      return;
+    for (auto group = groups_.lower_bound({after->id, 0});
+         group != groups_.end() && group->first.service == after->id; ++group) {
+      group->second.full = false;
+      retry(group->first, group->second);
     }
   }
-  const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change);
-  if (claim && claim->before) retry_all_ = true;
-  const auto* hold = std::get_if<store::Replaced<model::VolumeHold>>(&change);
-  if ((hold && !hold->after) ||
-      std::holds_alternative<store::Replaced<model::ClusterVolume>>(change))
+
+  void on_claim(const store::View&, const Change<model::VolumeClaim>& change) override {
+    retry_all_ |= indexes_.shared.on_claim(change) || change.before;
+  }
+
+  void on_hold(const store::View&, const Change<model::VolumeHold>& change) override {
+    retry_all_ |= !change.after;
+  }
+
+  void on_volume(const store::View&, const Change<model::ClusterVolume>&) override {
     retry_all_ = true;
-  if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-    const auto& [before, after] = *cluster;
-    if (before && after && before->spec.encrypt_networks != after->spec.encrypt_networks)
-      retry_all_ = true;
   }
-}
 
-void Placement::follow_node(const store::Replaced<model::Node>& change) {
-  const store::Row<model::Node>& before = change.before;
-  const store::Row<model::Node>& after = change.after;
-  const bool changed = !before || !after || before->description != after->description ||
-                       before->public_key != after->public_key || before->status != after->status ||
-                       before->spec.availability != after->spec.availability ||
-                       model::constraint_values_differ(*before, *after);
-  if (changed) retry_all_ = true;
-}
-
-void Placement::follow_task(const store::View& view, const store::Replaced<Task>& change) {
-  const auto& [before, after] = change;
-  if (before && frees_room(*before, after)) freed_.insert(before->node);
-  const bool waited = waits_for_a_node(view, before);
-  const bool waits = waits_for_a_node(view, after);
-  if (waited && waits && before->spec_version == after->spec_version) return;
-  if (waited) {
-    const auto group = groups_.find({before->service, before->spec_version});
-    group->second.tasks.erase({before->slot, before->id});
-    group->second.untried.erase({before->slot, before->id});
-    if (group->second.tasks.empty()) groups_.erase(group);
+  void on_cluster(const store::View&, const Change<model::Cluster>& change) override {
+    const auto& [before, after] = change;
+    retry_all_ |= before && after && before->spec.encrypt_networks != after->spec.encrypt_networks;
   }
-  if (!waits) return;
-  const model::SpecKey key{after->service, after->spec_version};
-  Group& group = groups_[key];
-  if (group.tasks.empty()) {
-    const std::vector<model::Mount>& mounts = view.spec(key)->task.container.mounts;
-    group.goes_anywhere = !after->slot.node && std::ranges::none_of(mounts, &model::may_be_local) &&
-                          store::slot_volumes(view, *after).empty();
-    group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
+
+  void on_node(const store::View&, const Change<model::Node>& change) override {
+    indexes_.loads.on_node(change);
+    const auto& [before, after] = change;
+    retry_all_ |= !before || !after || before->description != after->description ||
+                  before->public_key != after->public_key || before->status != after->status ||
+                  before->spec.availability != after->spec.availability ||
+                  model::constraint_values_differ(*before, *after);
   }
-  group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
-  group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
-  due_.insert({group.goes_anywhere, key});
-}
 
-void Placement::retry(const model::SpecKey& key, Group& group) {
-  group.retry = true;
-  if (group.goes_anywhere && groups_.size() > kUrgentRetriesMax) due_.defer({true, key});
-  due_.insert({group.goes_anywhere, key});
-}
-
-void Placement::offer_freed_nodes(const model::SpecKey& key, Group& group) {
-  if (!group.wants_room) return;
-  if (group.tasks.begin()->first.node && !group.has_volumes) {  // each is pinned to its slot's node
-    for (const model::NodeId node : freed_)
-      group.untried.insert(group.tasks.lower_bound({node, {}}),
-                           group.tasks.upper_bound({node, store::kAfterAllTasks}));
-    return due_.insert({group.goes_anywhere, key});
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+    SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
+    if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
+      retry_at_.reset();
+      for (auto& [key, group] : groups_) retry(key, group);
+    } else if (!freed_.empty()) {
+      for (auto& [key, group] : groups_) offer_freed_nodes(key, group);
+    }
+    freed_.clear();
+    due_.work_off(draft, turn, [&](const auto& key, store::Budget& budget) {
+      return place(draft, key.second, now, budget);
+    });
   }
-  if (!group.full || group.freed.size() + freed_.size() > kFreedNodesMax) return retry(key, group);
-  group.freed.insert(freed_.begin(), freed_.end());
-  due_.insert({group.goes_anywhere, key});
-}
 
-void Placement::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
-  SKEP_ASSERT(counted_.empty(), "every row that the scheduler put was in the journal");
-  if (std::exchange(retry_all_, false) || (retry_at_ && *retry_at_ <= now)) {
-    retry_at_.reset();
-    for (auto& [key, group] : groups_) retry(key, group);
-  } else if (!freed_.empty()) {
-    for (auto& [key, group] : groups_) offer_freed_nodes(key, group);
+ private:
+  struct Group {
+    bool goes_anywhere = true;  // its tasks are neither pinned nor have local volumes
+    bool has_volumes = false;
+    store::TasksBySlot tasks;    // low slots first, so that a partial placement fills 1..n
+    store::TasksBySlot untried;  // some of those
+    // As the scheduler has reported them.
+    bool full = false;
+    bool wants_room = false;
+    std::set<model::NodeId> freed;                           // since it was full
+    bool retry = false;                                      // all tasks are to be tried again
+    std::optional<store::TasksBySlot::key_type> retry_from;  // a retry is under way
+
+    // Returns about `count` tasks that are to be tried now.
+    store::TasksBySlot take_batch(size_t count) {
+      if (!retry_from && std::exchange(retry, false)) retry_from.emplace();
+      store::TasksBySlot batch;
+      while (!untried.empty() && batch.size() < count)
+        batch.insert(batch.end(), untried.extract(untried.begin()));
+      if (!retry_from) return batch;
+      auto next = tasks.lower_bound(*retry_from);
+      if (full) count = std::min(count, kTasksRetriedMin);
+      for (; next != tasks.end() && count > 0; --count) batch.insert(*next++);
+      retry_from = next == tasks.end() ? std::nullopt : std::optional(*next);
+      return batch;
+    }
+  };
+
+  void follow_task(const store::View& view, const Change<Task>& change) {
+    const auto& [before, after] = change;
+    if (before && frees_room(*before, after)) freed_.insert(before->node);
+    const bool waited = waits_for_a_node(view, before);
+    const bool waits = waits_for_a_node(view, after);
+    if (waited && waits && before->spec_version == after->spec_version) return;
+    if (waited) {
+      const auto group = groups_.find({before->service, before->spec_version});
+      group->second.tasks.erase({before->slot, before->id});
+      group->second.untried.erase({before->slot, before->id});
+      if (group->second.tasks.empty()) groups_.erase(group);
+    }
+    if (!waits) return;
+    const model::SpecKey key{after->service, after->spec_version};
+    Group& group = groups_[key];
+    if (group.tasks.empty()) {
+      const std::vector<model::Mount>& mounts = view.spec(key)->task.container.mounts;
+      group.goes_anywhere = !after->slot.node &&
+                            std::ranges::none_of(mounts, &model::may_be_local) &&
+                            store::slot_volumes(view, *after).empty();
+      group.has_volumes = std::ranges::any_of(mounts, &model::Mount::is_volume);
+    }
+    group.tasks.emplace_hint(group.tasks.end(), after->slot, after->id);
+    group.untried.emplace_hint(group.untried.end(), after->slot, after->id);
+    due_.insert({group.goes_anywhere, key});
   }
-  freed_.clear();
-  due_.work_off(draft, turn, [&](const auto& key, store::Budget& budget) {
-    return place(draft, key.second, now, budget);
-  });
-}
 
-store::TasksBySlot Placement::Group::take_batch(size_t count) {
-  if (!retry_from && std::exchange(retry, false)) retry_from.emplace();
-  store::TasksBySlot batch;
-  while (!untried.empty() && batch.size() < count)
-    batch.insert(batch.end(), untried.extract(untried.begin()));
-  if (!retry_from) return batch;
-  auto next = tasks.lower_bound(*retry_from);
-  if (full) count = std::min(count, kTasksRetriedMin);
-  for (; next != tasks.end() && count > 0; --count) batch.insert(*next++);
-  retry_from = next == tasks.end() ? std::nullopt : std::optional(*next);
-  return batch;
-}
-
-bool Placement::place(store::Draft& draft, const model::SpecKey& key, model::WallTime now,
-                      store::Budget& budget) {
-  const auto found = groups_.find(key);
-  const store::Row<model::Service> service = draft.service(key.service);
-  if (found == groups_.end() || !service) return true;
-  Group& group = found->second;
-  const std::set<model::NodeId> freed = std::exchange(group.freed, {});
-  if (!freed.empty() && scheduler::may_fit(draft, indexes_.loads, key, freed)) group.retry = true;
-
-  budget.set_weight(draft.weight(key));
-  const store::TasksBySlot batch = group.take_batch(budget.writes_left());
-  if (!batch.empty()) {
-    scheduler::Placed placed =
-        scheduler::place_group(draft, indexes_, free_to_place(draft, *service, batch), now, budget);
-    budget.charge(batch.size() - placed.changed.size());
-    std::ranges::move(placed.changed, std::back_inserter(counted_));
-    if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_))
-      retry_at_ = placed.retry_at;
-    group.untried.merge(placed.skipped);
-    group.wants_room |= placed.wants_room;
-    group.full = placed.full;
-    if (group.full) group.retry_from.reset();
+  void retry(const model::SpecKey& key, Group& group) {
+    group.retry = true;
+    if (group.goes_anywhere && groups_.size() > kUrgentRetriesMax) due_.defer({true, key});
+    due_.insert({group.goes_anywhere, key});
   }
-  return group.untried.empty() && !group.retry && !group.retry_from;
+
+  void offer_freed_nodes(const model::SpecKey& key, Group& group) {
+    if (!group.wants_room) return;
+    if (group.tasks.begin()->first.node &&
+        !group.has_volumes) {  // each is pinned to its slot's node
+      for (const model::NodeId node : freed_)
+        group.untried.insert(group.tasks.lower_bound({node, {}}),
+                             group.tasks.upper_bound({node, store::kAfterAllTasks}));
+      return due_.insert({group.goes_anywhere, key});
+    }
+    if (!group.full || group.freed.size() + freed_.size() > kFreedNodesMax)
+      return retry(key, group);
+    group.freed.insert(freed_.begin(), freed_.end());
+    due_.insert({group.goes_anywhere, key});
+  }
+
+  // Returns whether the group has nothing left to try.
+  bool place(store::Draft& draft, const model::SpecKey& key, model::WallTime now,
+             store::Budget& budget) {
+    const auto found = groups_.find(key);
+    const store::Row<model::Service> service = draft.service(key.service);
+    if (found == groups_.end() || !service) return true;
+    Group& group = found->second;
+    const std::set<model::NodeId> freed = std::exchange(group.freed, {});
+    if (!freed.empty() && scheduler::may_fit(draft, indexes_.loads, key, freed)) group.retry = true;
+
+    budget.set_weight(draft.weight(key));
+    const store::TasksBySlot batch = group.take_batch(budget.writes_left());
+    if (!batch.empty()) {
+      scheduler::Placed placed = scheduler::place_group(
+          draft, indexes_, free_to_place(draft, *service, batch), now, budget);
+      budget.charge(batch.size() - placed.changed.size());
+      std::ranges::move(placed.changed, std::back_inserter(counted_));
+      if (placed.retry_at && (!retry_at_ || placed.retry_at < *retry_at_))
+        retry_at_ = placed.retry_at;
+      group.untried.merge(placed.skipped);
+      group.wants_room |= placed.wants_room;
+      group.full = placed.full;
+      if (group.full) group.retry_from.reset();
+    }
+    return group.untried.empty() && !group.retry && !group.retry_from;
+  }
+
+  scheduler::Indexes indexes_;
+  std::map<model::SpecKey, Group> groups_;
+  // By `goes_anywhere` first, or such tasks might take the room of those that have no choice.
+  DueSet<std::pair<bool, model::SpecKey>> due_;
+  std::set<model::NodeId> freed_;            // a task there has ended or is about to
+  bool retry_all_ = false;                   // any node may take more than before
+  std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its home then
+  // Rows that the scheduler already counted while placing, in the order of the journal.
+  std::deque<store::Row<Task>> counted_;
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_placement() {
+  return std::make_unique<Placement>();
 }
 
 }  // namespace skep::planner

@@ -7,42 +7,46 @@
 #include <string>
 
 #include "core/model/words.hpp"
-#include "core/planner/addresses.hpp"
-#include "core/planner/attachments.hpp"
-#include "core/planner/data_paths.hpp"
-#include "core/planner/dependencies.hpp"
-#include "core/planner/evictions.hpp"
-#include "core/planner/feature_level.hpp"
-#include "core/planner/node_keys.hpp"
-#include "core/planner/placement.hpp"
-#include "core/planner/restarts.hpp"
-#include "core/planner/root_rotation.hpp"
-#include "core/planner/services.hpp"
-#include "core/planner/updates.hpp"
-#include "core/planner/volume_claims.hpp"
-#include "core/planner/volume_holds.hpp"
 
 namespace skep::planner {
+namespace {
+
+// Calls `handler` of each module, if the change is of the handler's type.
+template <class T>
+void notify(const Modules& modules, void (Module::*handler)(const store::View&, const Change<T>&),
+            const store::View& view, const store::RowChange& change) {
+  if (const auto* typed = std::get_if<Change<T>>(&change)) {
+    for (const auto& module : modules) ((*module).*handler)(view, *typed);
+  }
+}
+
+}  // namespace
+
+void Module::start(const store::View& view) {
+  view.each_network([&](const auto& row) { on_network(view, {nullptr, row}); });
+  view.each_service([&](const auto& row) { on_service(view, {nullptr, row}); });
+  view.each_node([&](const auto& row) { on_node(view, {nullptr, row}); });
+}
 
 // The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after these,
 // because an update may stop a serving task only if there is currently no room next to it. Its new
 // tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
-  modules.push_back(std::make_unique<VolumeClaims>());  // while a task that ended is still wanted
-  modules.push_back(std::make_unique<Evictions>(ids));
-  modules.push_back(std::make_unique<Restarts>(ids));
-  modules.push_back(std::make_unique<Services>(ids));
-  modules.push_back(std::make_unique<Dependencies>());  // once a job has its next slots
-  modules.push_back(std::make_unique<Addresses>());
-  modules.push_back(std::make_unique<NodeKeys>());
-  modules.push_back(std::make_unique<Placement>());
-  modules.push_back(std::make_unique<Updates>(ids));
-  modules.push_back(std::make_unique<VolumeHolds>(ids));
-  modules.push_back(std::make_unique<Attachments>(ids));
-  modules.push_back(std::make_unique<RootRotation>());
-  modules.push_back(std::make_unique<FeatureLevels>());
-  modules.push_back(std::make_unique<DataPaths>());
+  modules.push_back(make_volume_claims());  // while a task that ended is still wanted
+  modules.push_back(make_evictions(ids));
+  modules.push_back(make_restarts(ids));
+  modules.push_back(make_services(ids));
+  modules.push_back(make_dependencies());  // once a job has its next slots
+  modules.push_back(make_addresses());
+  modules.push_back(make_node_keys());
+  modules.push_back(make_placement());
+  modules.push_back(make_updates(ids));
+  modules.push_back(make_volume_holds(ids));
+  modules.push_back(make_attachments(ids));
+  modules.push_back(make_root_rotation());
+  modules.push_back(make_feature_level());
+  modules.push_back(make_data_paths());
   return modules;
 }
 
@@ -118,7 +122,14 @@ std::optional<model::WallTime> Planner::next_deadline() const {
 bool Planner::notify_modules(store::Draft& draft) {
   const std::vector<store::RowChange> journal = draft.take_journal();
   for (const store::RowChange& change : journal) {
-    for (const auto& module : modules_) module->follow(draft, change);
+    notify(modules_, &Module::on_cluster, draft, change);
+    notify(modules_, &Module::on_network, draft, change);
+    notify(modules_, &Module::on_node, draft, change);
+    notify(modules_, &Module::on_service, draft, change);
+    notify(modules_, &Module::on_claim, draft, change);
+    notify(modules_, &Module::on_hold, draft, change);
+    notify(modules_, &Module::on_volume, draft, change);
+    notify(modules_, &Module::on_task, draft, change);
   }
   return !journal.empty();
 }

@@ -6,7 +6,7 @@
 // transaction: a service with its tasks and their placements, or a node failure with all its
 // consequences. A large decision takes several such turns (core/planner/turn.hpp).
 //
-// standard_modules() lists the modules. A new module needs one file and one line there.
+// standard_modules() lists the modules. A new module needs one file, a line there and one in module.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

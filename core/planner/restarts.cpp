@@ -1,120 +1,140 @@
+// Replaces terminated tasks, and starts tasks whose delay has passed.
+//
+// A successor is created immediately but held in READY until its restart delay has passed and its
+// predecessor can no longer be running (core/orchestrator/restart.hpp). This module therefore
+// tracks the tasks that have terminated or are no longer wanted, and the deadlines of held tasks.
 // Handles due tasks first, then terminated ones.
+//
+// The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/restarts.hpp"
-
+#include <set>
 #include <utility>
 
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/planner/deadlines.hpp"
+#include "core/planner/module.hpp"
 
 namespace skep::planner {
+namespace {
 
 using model::Task;
 using model::TaskState;
 
-// History is left alone, since it may be millions of rows. The slot's next task trims it.
-void Restarts::load_task(const store::View&, const store::Row<Task>& task) {
-  follow_task({nullptr, task});
-  const bool is_history = task->desired == TaskState::shutdown && task->node;
-  if (stopped_.erase(task->id) != 0 && !is_history) inherited_.defer(task->id);
-}
+class Restarts final : public Module {
+ public:
+  explicit Restarts(model::IdSource& ids) : ids_(ids) {}
 
-void Restarts::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
-    follow_task(*task);
-  } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    follow_node(view, *node);
-  }
-}
+  std::string_view name() const override { return "restarts"; }
+  std::optional<model::WallTime> next_deadline() const override { return waiting_.next(); }
 
-// Tasks that wait for a task to stop may start once its node is down.
-void Restarts::follow_node(const store::View& view, const store::Replaced<model::Node>& change) {
-  if (change.after && change.after->status.state != model::NodeState::down) return;
-  const model::NodeId id = change.after ? change.after->id : change.before->id;
-  view.each_task_of_node(id, [&](const store::Row<Task>& task) {
-    waiting_.over(task->id);
-    // Its node can't report any more that it has removed the task's interface.
-    if (task->ended() && task->status.holds_addresses && task->addresses.empty())
-      stopped_.insert(task->id);
-  });
-}
+  // History is left alone, since it may be millions of rows. The slot's next task trims it.
+  void load_task(const store::View& view, const store::Row<Task>& task) override {
+    on_task(view, {nullptr, task});
+    const bool is_history = task->desired == TaskState::shutdown && task->node;
+    if (stopped_.erase(task->id) != 0 && !is_history) inherited_.defer(task->id);
+  }
 
-void Restarts::follow_task(const store::Replaced<Task>& change) {
-  const store::Row<Task>& before = change.before;
-  const store::Row<Task>& after = change.after;
-  const bool newly_unwanted =
-      after && !after->wanted() && !(before && before->desired == after->desired);
-  // A task waiting for this one may start now, or once this one's stop is long overdue.
-  if (newly_unwanted || (before && (!after || after->ended()))) {
-    waiting_.over((after ? after : before)->id);
+  // Tasks that wait for a task to stop may start once its node is down.
+  void on_node(const store::View& view, const Change<model::Node>& change) override {
+    if (change.after && change.after->status.state != model::NodeState::down) return;
+    const model::NodeId id = change.row().id;
+    view.each_task_of_node(id, [&](const store::Row<Task>& task) {
+      waiting_.over(task->id);
+      // Its node can't report any more that it has removed the task's interface.
+      if (task->ended() && task->status.holds_addresses && task->addresses.empty())
+        stopped_.insert(task->id);
+    });
   }
-  if (!after) {
-    waiting_.erase(before->id);
-    stopped_.erase(before->id);
-    return;
-  }
-  if (after->desired != TaskState::ready || !after->start_at) {
-    waiting_.erase(after->id);
-  } else if (!before || before->start_at != after->start_at ||
-             before->start_after != after->start_after) {
-    waiting_.set(after->id, after->start_at, after->start_after);
-  }
-  const bool newly_ended = after->ended() && !(before && before->ended());
-  const bool released = after->ended() && before &&
-                        (before->addresses != after->addresses ||
-                         before->status.holds_addresses != after->status.holds_addresses);
-  if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
-}
 
-void Restarts::decide(store::Draft& draft, model::WallTime now, Turn& turn) {
-  release_due(draft, now, turn);
-  inherited_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite * draft.weight_of(id));
-    stopped_.insert(id);
-    return true;
-  });
-  for (const model::TaskId id : std::exchange(stopped_, {})) {
-    if (const store::Row<Task> task = draft.task(id)) settle(draft, *task, now);
+  void on_task(const store::View&, const Change<Task>& change) override {
+    const auto& [before, after] = change;
+    const bool newly_unwanted =
+        after && !after->wanted() && !(before && before->desired == after->desired);
+    // A task waiting for this one may start now, or once this one's stop is long overdue.
+    if (newly_unwanted || (before && (!after || after->ended()))) {
+      waiting_.over(change.row().id);
+    }
+    if (!after) {
+      waiting_.erase(before->id);
+      stopped_.erase(before->id);
+      return;
+    }
+    if (after->desired != TaskState::ready || !after->start_at) {
+      waiting_.erase(after->id);
+    } else if (!before || before->start_at != after->start_at ||
+               before->start_after != after->start_after) {
+      waiting_.set(after->id, after->start_at, after->start_after);
+    }
+    const bool newly_ended = after->ended() && !(before && before->ended());
+    const bool released = after->ended() && before &&
+                          (before->addresses != after->addresses ||
+                           before->status.holds_addresses != after->status.holds_addresses);
+    if (newly_ended || newly_unwanted || released) stopped_.insert(after->id);
   }
-}
 
-void Restarts::release_due(store::Draft& draft, model::WallTime now, Turn& turn) {
-  for (const model::TaskId id : waiting_.due(draft, now, turn.deadlines)) {
-    const store::Row<Task> task = draft.task(id);
-    if (task && task->ended() && task->start_at > now) continue;
-    waiting_.erase(id);
-    if (!task) continue;
-    if (task->ended()) {
+  void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
+    release_due(draft, now, turn);
+    inherited_.work_off(draft, turn, [&](model::TaskId id, store::Budget& budget) {
+      budget.charge(store::kReadsPerWrite * draft.weight_of(id));
       stopped_.insert(id);
-    } else if (const auto wait = orchestrator::release_if_due(draft, *task, now)) {
-      if (wait->until) {
-        waiting_.set(id, *wait->until, wait->after);
-      } else {
-        waiting_.set_after(id, wait->after);
+      return true;
+    });
+    for (const model::TaskId id : std::exchange(stopped_, {})) {
+      if (const store::Row<Task> task = draft.task(id)) settle(draft, *task, now);
+    }
+  }
+
+ private:
+  void release_due(store::Draft& draft, model::WallTime now, Turn& turn) {
+    for (const model::TaskId id : waiting_.due(draft, now, turn.deadlines)) {
+      const store::Row<Task> task = draft.task(id);
+      if (task && task->ended() && task->start_at > now) continue;
+      waiting_.erase(id);
+      if (!task) continue;
+      if (task->ended()) {
+        stopped_.insert(id);
+      } else if (const auto wait = orchestrator::release_if_due(draft, *task, now)) {
+        if (wait->until) {
+          waiting_.set(id, *wait->until, wait->after);
+        } else {
+          waiting_.set_after(id, wait->after);
+        }
       }
     }
   }
-}
 
-void Restarts::settle(store::Draft& draft, const Task& task, model::WallTime now) {
-  if (task.wanted()) {
-    if (!task.ended()) return;
-    if (task.start_at > now) {
-      // The task failed while preparing, before its start time. Wait out the delay first, or
-      // successors would fail in a tight loop (for example on a missing image).
-      waiting_.set(task.id, task.start_at);
+  void settle(store::Draft& draft, const Task& task, model::WallTime now) {
+    if (task.wanted()) {
+      if (!task.ended()) return;
+      if (task.start_at > now) {
+        // The task failed while preparing, before its start time. Wait out the delay first, or
+        // successors would fail in a tight loop (for example on a missing image).
+        waiting_.set(task.id, task.start_at);
+      } else {
+        orchestrator::restart(draft, task, orchestrator::RestartCause::ended, now, ids_);
+      }
+    } else if (task.desired == TaskState::remove) {
+      if (orchestrator::may_erase(draft, task)) draft.erase(task.id);
+    } else if (!task.node) {
+      draft.erase(task.id);  // never ran, so keep no history
+    } else if (!draft.service(task.service)) {
+      orchestrator::remove_task(draft, task);
     } else {
-      orchestrator::restart(draft, task, orchestrator::RestartCause::ended, now, ids_);
+      orchestrator::trim_history(draft, task.service, task.slot);
     }
-  } else if (task.desired == TaskState::remove) {
-    if (orchestrator::may_erase(draft, task)) draft.erase(task.id);
-  } else if (!task.node) {
-    draft.erase(task.id);  // never ran, so keep no history
-  } else if (!draft.service(task.service)) {
-    orchestrator::remove_task(draft, task);
-  } else {
-    orchestrator::trim_history(draft, task.service, task.slot);
   }
+
+  model::IdSource& ids_;
+  std::set<model::TaskId> stopped_;  // ended, or not wanted any more
+  DueSet<model::TaskId> inherited_;  // the same, from before this leader
+  Deadlines waiting_;                // held back in READY
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_restarts(model::IdSource& ids) {
+  return std::make_unique<Restarts>(ids);
 }
 
 }  // namespace skep::planner

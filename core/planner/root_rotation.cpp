@@ -1,50 +1,61 @@
-// Tracks the nodes whose certificates are still from another root.
+// Finishes a root rotation once every node has a certificate from the new root
+// (core/identity/rotation.hpp explains why nodes that are down count).
+//
+// During a rotation the remaining nodes are kept in a set, so each renewal costs one lookup.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/root_rotation.hpp"
+#include <set>
 
 #include "core/identity/rotation.hpp"
+#include "core/planner/module.hpp"
 
 namespace skep::planner {
+namespace {
 
-void RootRotation::start(const store::View& view) {
-  remaining_nodes_.clear();
-  const store::Row<model::Cluster> cluster = view.cluster();
-  if (!cluster || !cluster->root_rotation) return;
-  view.each_node([&](const store::Row<model::Node>& node) {
-    if (!identity::has_wanted_issuer(*cluster->root_rotation, *node))
-      remaining_nodes_.insert(node->id);
-  });
-}
+class RootRotation final : public Module {
+ public:
+  std::string_view name() const override { return "root rotation"; }
 
-void RootRotation::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change)) {
-    const bool same = cluster->before && cluster->after &&
-                      cluster->before->root_rotation == cluster->after->root_rotation;
-    if (!same) start(view);
-    return;
+  void start(const store::View& view) override {
+    remaining_nodes_.clear();
+    const store::Row<model::Cluster> cluster = view.cluster();
+    if (!cluster || !cluster->root_rotation) return;
+    view.each_node([&](const store::Row<model::Node>& node) {
+      if (!identity::has_wanted_issuer(*cluster->root_rotation, *node))
+        remaining_nodes_.insert(node->id);
+    });
   }
-  const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
-  if (node == nullptr) return;
-  if (!node->after) {
-    remaining_nodes_.erase(node->before->id);
-    return;
-  }
-  const store::Row<model::Cluster> cluster = view.cluster();
-  if (!cluster || !cluster->root_rotation) return;
-  if (identity::has_wanted_issuer(*cluster->root_rotation, *node->after)) {
-    remaining_nodes_.erase(node->after->id);
-  } else {
-    remaining_nodes_.insert(node->after->id);
-  }
-}
 
-void RootRotation::decide(store::Draft& draft, model::WallTime, Turn&) {
-  if (!remaining_nodes_.empty()) return;
-  const store::Row<model::Cluster> cluster = draft.cluster();
-  if (!cluster || !cluster->root_rotation) return;
-  model::Cluster updated = *cluster;
-  identity::finish_rotation(updated);
-  draft.put(std::move(updated));
+  void on_cluster(const store::View& view, const Change<model::Cluster>& change) override {
+    const auto& [before, after] = change;
+    if (!before || !after || before->root_rotation != after->root_rotation) start(view);
+  }
+
+  void on_node(const store::View& view, const Change<model::Node>& change) override {
+    remaining_nodes_.erase(change.row().id);
+    const store::Row<model::Cluster> cluster = view.cluster();
+    if (!change.after || !cluster || !cluster->root_rotation) return;
+    if (!identity::has_wanted_issuer(*cluster->root_rotation, *change.after))
+      remaining_nodes_.insert(change.after->id);
+  }
+
+  // Replaces the old root once every node has a certificate from the new one.
+  void decide(store::Draft& draft, model::WallTime, Turn&) override {
+    if (!remaining_nodes_.empty()) return;
+    const store::Row<model::Cluster> cluster = draft.cluster();
+    if (!cluster || !cluster->root_rotation) return;
+    model::Cluster updated = *cluster;
+    identity::finish_rotation(updated);
+    draft.put(std::move(updated));
+  }
+
+ private:
+  std::set<model::NodeId> remaining_nodes_;  // empty without a rotation
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_root_rotation() {
+  return std::make_unique<RootRotation>();
 }
 
 }  // namespace skep::planner

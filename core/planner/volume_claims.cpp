@@ -1,14 +1,25 @@
+// Records on which node each slot uses its local volumes, for the scheduler (homes.hpp).
+//
+// A claim follows the slot's wanted tasks that have started. So a task that was rejected ties its
+// slot to no node, and one that was given up can't draw its slot back. While two such tasks run on
+// different nodes, as in a start-first update, the claim stays: the new one may yet fail.
+//
+// Claims outlive their service, so that `stack rm` and a new deploy find the data again. Only the
+// oldest unused ones are ever dropped (docs/decisions/0067).
 // A slot's claims are derived from its tasks' rows, so it may be checked any number of times.
+//
+// The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_claims.hpp"
-
 #include <algorithm>
 #include <map>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
+#include "core/planner/module.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::planner {
@@ -86,78 +97,98 @@ bool is_used(const store::View& view, const VolumeClaim& claim) {
   return used;
 }
 
+class VolumeClaims final : public Module {
+ public:
+  explicit VolumeClaims(size_t unused_kept) : unused_kept_(unused_kept) {}
+
+  std::string_view name() const override { return "volume claims"; }
+
+  void start(const store::View&) override {
+    added_ = unused_kept_;  // the last leader's count is lost
+  }
+
+  void load_task(const store::View& view, const store::Row<Task>& task) override {
+    if (!has_started(*task) || (task->ended() && !task->wanted())) return;
+    for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
+      const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
+      if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty())
+        budgeted_.defer({task->service, task->slot});
+    }
+  }
+
+  void on_claim(const store::View&, const Change<model::VolumeClaim>& change) override {
+    added_ += !change.before;
+  }
+
+  void on_task(const store::View& view, const Change<Task>& change) override {
+    const Task& task = change.row();
+    if (task.status.state < TaskState::starting) return;
+    const store::Row<model::ServiceSpec> spec = view.spec_of(task);
+    if (!spec) return;
+    size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
+                     model::data_binds(spec->task, spec->labels).size();
+    if (model::keeps_anonymous_volumes(spec->labels))
+      volumes += task.status.anonymous_volumes.size() + store::slot_claims(view, task).size();
+    if (volumes > kUrgentVolumesMax) {
+      budgeted_.insert({task.service, task.slot});
+    } else if (volumes > 0) {
+      due_.emplace(task.service, task.slot);
+    }
+  }
+
+  void decide(store::Draft& draft, model::WallTime, Turn& turn) override {
+    for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
+    budgeted_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
+      budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));
+      return true;
+    });
+    if (added_ >= unused_kept_ && !next_claim_) {
+      added_ = 0;
+      next_claim_.emplace();
+    }
+    if (!next_claim_) return;
+    store::Budget budget(draft, turn.backlog);
+    turn.unfinished |= !drop_unused(draft, budget);
+    turn.backlog -= std::min(turn.backlog, budget.cost());
+  }
+
+ private:
+  // Returns whether it is done.
+  bool drop_unused(store::Draft& draft, store::Budget& budget) {
+    draft.walk(*std::exchange(next_claim_, std::nullopt),
+               [&](const store::Row<VolumeClaim>& claim) {
+                 if (budget.overrun()) {
+                   next_claim_ = claim->id;
+                   return false;
+                 }
+                 budget.charge(store::kReadsPerWrite);
+                 if (!is_used(draft, *claim)) unused_.emplace(claim->meta.version, claim->id);
+                 return true;
+               });
+    while (unused_.size() > unused_kept_) {
+      // It may have been read in an earlier turn.
+      const store::Row<VolumeClaim> oldest =
+          draft.get(unused_.extract(unused_.begin()).value().second);
+      if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);
+    }
+    if (!next_claim_) unused_.clear();
+    return !next_claim_;
+  }
+
+  size_t unused_kept_;
+  size_t added_ = 0;  // claims since drop_unused()
+  std::set<std::pair<model::ServiceId, model::Slot>> due_;
+  // The slots from before this leader, and those with many volumes.
+  DueSet<std::pair<model::ServiceId, model::Slot>> budgeted_;
+  // The progress of drop_unused(): the next claim to read, and the unused ones so far, by version.
+  std::optional<model::VolumeClaimId> next_claim_;
+  std::set<std::pair<uint64_t, model::VolumeClaimId>> unused_;
+};
+
 }  // namespace
 
-void VolumeClaims::start(const store::View&) {
-  added_ = unused_kept_;  // the last leader's count is lost
-}
-
-void VolumeClaims::load_task(const store::View& view, const store::Row<Task>& task) {
-  if (!has_started(*task) || (task->ended() && !task->wanted())) return;
-  for (const std::string& volume : model::slot_volumes(*task, *view.spec_of(*task))) {
-    const store::Row<VolumeClaim> claim = view.get(model::claim_id(*task, volume));
-    if (!claim || claim->node != task->node || !task->status.nonlocal_volumes.empty())
-      budgeted_.defer({task->service, task->slot});
-  }
-}
-
-void VolumeClaims::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* task = std::get_if<store::Replaced<Task>>(&change)) {
-    follow_task(view, task->after ? *task->after : *task->before);
-  } else if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
-    added_ += !claim->before;
-  }
-}
-
-void VolumeClaims::follow_task(const store::View& view, const Task& task) {
-  if (task.status.state < TaskState::starting) return;
-  const store::Row<model::ServiceSpec> spec = view.spec_of(task);
-  if (!spec) return;
-  size_t volumes = std::ranges::count_if(spec->task.container.mounts, &model::may_be_local) +
-                   model::data_binds(spec->task, spec->labels).size();
-  if (model::keeps_anonymous_volumes(spec->labels))
-    volumes += task.status.anonymous_volumes.size() + store::slot_claims(view, task).size();
-  if (volumes > kUrgentVolumesMax) {
-    budgeted_.insert({task.service, task.slot});
-  } else if (volumes > 0) {
-    due_.emplace(task.service, task.slot);
-  }
-}
-
-void VolumeClaims::decide(store::Draft& draft, model::WallTime, Turn& turn) {
-  for (const auto& [service, slot] : std::exchange(due_, {})) update_claims(draft, service, slot);
-  budgeted_.work_off(draft, turn, [&](const auto& slot, store::Budget& budget) {
-    budget.charge(store::kReadsPerWrite + update_claims(draft, slot.first, slot.second));
-    return true;
-  });
-  if (added_ >= unused_kept_ && !next_claim_) {
-    added_ = 0;
-    next_claim_.emplace();
-  }
-  if (!next_claim_) return;
-  store::Budget budget(draft, turn.backlog);
-  turn.unfinished |= !drop_unused(draft, budget);
-  turn.backlog -= std::min(turn.backlog, budget.cost());
-}
-
-bool VolumeClaims::drop_unused(store::Draft& draft, store::Budget& budget) {
-  draft.walk(*std::exchange(next_claim_, std::nullopt), [&](const store::Row<VolumeClaim>& claim) {
-    if (budget.overrun()) {
-      next_claim_ = claim->id;
-      return false;
-    }
-    budget.charge(store::kReadsPerWrite);
-    if (!is_used(draft, *claim)) unused_.emplace(claim->meta.version, claim->id);
-    return true;
-  });
-  while (unused_.size() > unused_kept_) {
-    // It may have been read in an earlier turn.
-    const store::Row<VolumeClaim> oldest =
-        draft.get(unused_.extract(unused_.begin()).value().second);
-    if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);
-  }
-  if (!next_claim_) unused_.clear();
-  return !next_claim_;
+std::unique_ptr<Module> make_volume_claims(size_t unused_kept) {
+  return std::make_unique<VolumeClaims>(unused_kept);
 }
 
 }  // namespace skep::planner

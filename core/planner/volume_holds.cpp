@@ -1,3 +1,4 @@
+// The planner module for volume leases, and the requests that take and end one.
 // Holds are few and short, so every question walks all of them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_holds.hpp"
@@ -9,6 +10,7 @@
 #include "core/model/printable.hpp"
 #include "core/model/volume_steps.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/planner/module.hpp"
 #include "core/planner/volume_requests.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/sharing.hpp"
@@ -168,31 +170,47 @@ Status add_shared_volumes(const store::View& view,
   return {};
 }
 
-}  // namespace
+class VolumeHolds final : public Module {
+ public:
+  explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
 
-// A node that returns may bring back a task.
-void VolumeHolds::follow(const store::View&, const store::RowChange& change) {
-  due_ |= std::holds_alternative<store::Replaced<VolumeHold>>(change) ||
-          std::holds_alternative<store::Replaced<model::Node>>(change);
-}
+  std::string_view name() const override { return "volume holds"; }
+  std::optional<model::WallTime> next_deadline() const override { return first_end_; }
 
-void VolumeHolds::decide(store::Draft& draft, model::WallTime now, Turn&) {
-  if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
-  first_end_.reset();
-  std::vector<store::Row<VolumeHold>> holds;
-  draft.each<VolumeHold>([&](const store::Row<VolumeHold>& hold) { holds.push_back(hold); });
-  for (const store::Row<VolumeHold>& hold : holds) {
-    if (hold->expires_at <= now) {
-      draft.erase(hold->id);
-      continue;
-    }
-    first_end_ = std::min(first_end_.value_or(hold->expires_at), hold->expires_at);
-    if (!hold->excludes_tasks()) continue;
-    for (const store::Row<Task>& seen : held_tasks(draft, *hold)) {
-      if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
-        orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+  // A node that returns may bring back a task.
+  void on_node(const store::View&, const Change<model::Node>&) override { due_ = true; }
+
+  void on_hold(const store::View&, const Change<model::VolumeHold>&) override { due_ = true; }
+
+  void decide(store::Draft& draft, model::WallTime now, Turn&) override {
+    if (!std::exchange(due_, false) && (!first_end_ || now < *first_end_)) return;
+    first_end_.reset();
+    std::vector<store::Row<VolumeHold>> holds;
+    draft.each<VolumeHold>([&](const store::Row<VolumeHold>& hold) { holds.push_back(hold); });
+    for (const store::Row<VolumeHold>& hold : holds) {
+      if (hold->expires_at <= now) {
+        draft.erase(hold->id);
+        continue;
+      }
+      first_end_ = std::min(first_end_.value_or(hold->expires_at), hold->expires_at);
+      if (!hold->excludes_tasks()) continue;
+      for (const store::Row<Task>& seen : held_tasks(draft, *hold)) {
+        if (const store::Row<Task> task = store::live_task(draft, {seen->id}))
+          orchestrator::restart(draft, *task, orchestrator::RestartCause::volume_taken, now, ids_);
+      }
     }
   }
+
+ private:
+  model::IdSource& ids_;
+  bool due_ = true;
+  std::optional<model::WallTime> first_end_;
+};
+
+}  // namespace
+
+std::unique_ptr<Module> make_volume_holds(model::IdSource& ids) {
+  return std::make_unique<VolumeHolds>(ids);
 }
 
 Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, VolumeHold hold, model::IdSource& ids,

@@ -8,27 +8,12 @@
 
 #include "core/model/id_source.hpp"
 #include "core/model/result.hpp"
-#include "core/planner/module.hpp"
+#include "core/store/draft.hpp"
 
 namespace skep::planner {
 
 // How long a hold lasts after each request. It outlasts an election.
 inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
-
-class VolumeHolds final : public Module {
- public:
-  explicit VolumeHolds(model::IdSource& ids) : ids_(ids) {}
-
-  std::string_view name() const override { return "volume holds"; }
-  void follow(const store::View& view, const store::RowChange& change) override;
-  void decide(store::Draft& draft, model::WallTime now, Turn&) override;
-  std::optional<model::WallTime> next_deadline() const override { return first_end_; }
-
- private:
-  model::IdSource& ids_;
-  bool due_ = true;
-  std::optional<model::WallTime> first_end_;
-};
 
 // Creates `hold`, or renews it if it has an id. Without a node it must name one cluster volume, and
 // gets a node that can have that. Errors: invalid; not_found, also once it has expired; conflict with

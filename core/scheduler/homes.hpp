@@ -2,7 +2,7 @@
 //
 // The scheduler tries the home first. This file says where that is, how long a task waits if the
 // home refuses it, and what the operator reads meanwhile. It writes no claims:
-// core/planner/volume_claims.hpp does. Pure; any thread.
+// core/planner/volume_claims.cpp does. Pure; any thread.
 //
 // The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0

@@ -49,18 +49,17 @@ Presence NodeLoads::presence(model::ServiceId service, model::NodeId node) const
   return found == nodes.end() ? Presence() : found->second;
 }
 
-void NodeLoads::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    if (node->after) {
-      loads_[node->after->id].node = node->after;
-    } else if (node->before) {
-      loads_.erase(node->before->id);
-    }
-    return note_change((node->after ? node->after : node->before)->id);
+void NodeLoads::on_node(const store::Replaced<model::Node>& change) {
+  if (change.after) {
+    loads_[change.after->id].node = change.after;
+  } else {
+    loads_.erase(change.before->id);
   }
-  const auto* task = std::get_if<store::Replaced<Task>>(&change);
-  if (!task) return;
-  const auto& [before, after] = *task;
+  note_change(change.row().id);
+}
+
+void NodeLoads::on_task(const store::View& view, const store::Replaced<Task>& change) {
+  const auto& [before, after] = change;
   const auto counted = [](const Task& one) {
     return std::tuple(one.node, one.spec_version, one.ended(), is_active(one), one.outgoing);
   };

@@ -73,7 +73,8 @@ struct Footprint {
 class NodeLoads {
  public:
   // Task specs are read from `view`. A node must be followed before its tasks.
-  void follow(const store::View& view, const store::RowChange& change);
+  void on_task(const store::View& view, const store::Replaced<model::Task>& change);
+  void on_node(const store::Replaced<model::Node>& change);
 
   const std::unordered_map<model::NodeId, NodeLoad>& all() const { return loads_; }
   // Valid until the next change.

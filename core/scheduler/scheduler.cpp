@@ -286,7 +286,7 @@ class GroupPass {
     }
     draft_.put(std::move(task));
     placed_.changed.push_back(draft_.task(before->id));
-    loads_.follow(draft_, store::Replaced<Task>{before, placed_.changed.back()});
+    loads_.on_task(draft_, {before, placed_.changed.back()});
   }
 
   store::Draft& draft_;

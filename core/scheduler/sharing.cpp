@@ -55,24 +55,27 @@ SharedVolumes::SharedVolumes(const store::View& view) {
   });
 }
 
-bool SharedVolumes::follow(const store::View& view, const store::RowChange& change) {
-  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    const auto& [before, after] = *service;
-    if (before && after && before->spec_version == after->spec_version) return false;
-    return follow_service(view, (after ? after : before)->id);
-  }
-  if (const auto* claim = std::get_if<store::Replaced<VolumeClaim>>(&change)) {
-    const VolumeClaim& row = claim->after ? *claim->after : *claim->before;
-    Users& users = users_[row.volume];
-    if (claim->after)
-      return users.claims.emplace(row.slot, row.id).second && !users.sharers.empty();
-    users.claims.erase({row.slot, row.id});
-    forget_if_unused(row.volume);
-    return true;
-  }
-  const auto* task = std::get_if<store::Replaced<Task>>(&change);
-  return task && task->before && task->after && volumes_.contains(task->after->service) &&
-         task->before->status.nonlocal_volumes != task->after->status.nonlocal_volumes;
+bool SharedVolumes::on_service(const store::View& view,
+                               const store::Replaced<model::Service>& change) {
+  const auto& [before, after] = change;
+  if (before && after && before->spec_version == after->spec_version) return false;
+  return follow_service(view, change.row().id);
+}
+
+bool SharedVolumes::on_claim(const store::Replaced<VolumeClaim>& change) {
+  const VolumeClaim& claim = change.row();
+  Users& users = users_[claim.volume];
+  if (change.after)
+    return users.claims.emplace(claim.slot, claim.id).second && !users.sharers.empty();
+  users.claims.erase({claim.slot, claim.id});
+  forget_if_unused(claim.volume);
+  return true;
+}
+
+bool SharedVolumes::on_task(const store::Replaced<Task>& change) const {
+  const auto& [before, after] = change;
+  return before && after && volumes_.contains(after->service) &&
+         before->status.nonlocal_volumes != after->status.nonlocal_volumes;
 }
 
 // Returns whether the service is a sharer, or was one.

@@ -37,8 +37,10 @@ class SharedVolumes {
   // Walks all services and claims.
   explicit SharedVolumes(const store::View& view);
 
-  // Returns whether the change may let a waiting sharer run.
-  bool follow(const store::View& view, const store::RowChange& change);
+  // Each returns whether the change may let a waiting sharer run.
+  bool on_service(const store::View& view, const store::Replaced<model::Service>& change);
+  bool on_claim(const store::Replaced<model::VolumeClaim>& change);
+  bool on_task(const store::Replaced<model::Task>& change) const;
 
   // The group around these volumes. Leaves out those that aren't local. Linear in its size.
   VolumeGroup group_of(const store::View& view, std::vector<std::string> volumes) const;

@@ -16,6 +16,9 @@ template <class T>
 struct Replaced {
   Row<T> before;
   Row<T> after;
+
+  // The row after the change, or before it if it was deleted.
+  const T& row() const { return after ? *after : *before; }
 };
 
 using RowChange = OfEachNoun<std::variant, Replaced>;

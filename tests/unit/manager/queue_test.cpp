@@ -168,7 +168,6 @@ class Bench {
 class Restless final : public planner::Module {
  public:
   std::string_view name() const override { return "restless"; }
-  void follow(const store::View&, const store::RowChange&) override {}
   void decide(store::Draft& draft, model::WallTime, planner::Turn&) override {
     const store::Row<model::Service> service = draft.service_by_name("restless");
     if (!service) return;

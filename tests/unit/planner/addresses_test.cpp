@@ -1,6 +1,7 @@
 // Tests allocating and releasing addresses and virtual IPs, by example and in random histories.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/addresses.hpp"
+#include "core/allocator/number_pool.hpp"
+#include "core/planner/module.hpp"
 
 #include <catch2/catch.hpp>
 #include <random>

@@ -1,7 +1,7 @@
 // Claims across removed services and nodes that join again. tests/script/volumes has the
 // rules for one service.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/planner/volume_claims.hpp"
+#include "core/planner/module.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -107,10 +107,10 @@ TEST_CASE_METHOD(ClaimsWorld, "only the oldest unused claims are dropped") {
   run("used");
   for (const char* name : {"a", "b", "c"}) remove(run(name));
   store::Draft draft(store());
-  planner::VolumeClaims module(2);
-  module.start(draft);
+  const auto claims_module = planner::make_volume_claims(2);
+  claims_module->start(draft);
   planner::Turn turn;
-  module.decide(draft, now(), turn);
+  claims_module->decide(draft, now(), turn);
   CHECK(claims(draft) == Names{"used@node2", "b@node2", "c@node2"});
 }
 
