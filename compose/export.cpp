@@ -8,8 +8,8 @@
 #include "compose/variables.hpp"
 #include "compose/yaml.hpp"
 #include "core/model/base64.hpp"
-#include "core/model/dependencies.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/label_settings.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::compose {

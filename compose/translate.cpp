@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "compose/translator.hpp"
-#include "core/model/dependencies.hpp"
+#include "core/model/label_settings.hpp"
 #include "core/model/limits.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/stack.hpp"

@@ -43,17 +43,9 @@ std::string slot_volume_name(const std::string& source, const Task& task, const 
 
 }  // namespace
 
-Result<VolumePolicy> volume_policy(const ServiceSpec& spec) {
-  const auto label = spec.labels.find(std::string(kVolumesLabel));
-  if (label == spec.labels.end())
-    return spec.mode == Mode(Replicated{1}) ? VolumePolicy::pin : VolumePolicy::move;
-  if (label->second == "pin") return VolumePolicy::pin;
-  if (label->second == "share" && !is_global(spec.mode)) return VolumePolicy::pin;
-  if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;
-  const char* const why =
-      is_global(spec.mode) ? "a global service's tasks never move" : "expected pin, share or move";
-  return fail(ErrorKind::invalid,
-              "Labels: label '" + label->first + "' is '" + label->second + "'; " + why);
+VolumePolicy volume_policy(const ServiceSpec& spec) {
+  const bool is_single = spec.mode == Mode(Replicated{1});
+  return spec.settings.volume_policy.value_or(is_single ? VolumePolicy::pin : VolumePolicy::move);
 }
 
 bool shares_volumes(const ServiceSpec& spec) {

@@ -17,17 +17,8 @@
 
 namespace skep::model {
 
-// Service label: what a slot does when it can't run on the node that has its local volumes.
-inline constexpr std::string_view kVolumesLabel = "skep.volumes";
-
-enum class VolumePolicy : uint8_t {
-  pin,   // it waits
-  move,  // it starts elsewhere, without its data
-};
-
-// The label's value. Without it, a service of one replica has `pin`, and any other `move`. Errors:
-// invalid, for another value and for `move` in a global mode.
-Result<VolumePolicy> volume_policy(const ServiceSpec& spec);
+// The label's value. Without it, a service of one replica has `pin`, and any other `move`.
+VolumePolicy volume_policy(const ServiceSpec& spec);
 
 // Whether a named volume that was created with these settings is local.
 bool is_local(const VolumeDriverConfig& driver);

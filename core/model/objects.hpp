@@ -25,6 +25,7 @@
 #include "core/model/address.hpp"
 #include "core/model/feature_level.hpp"
 #include "core/model/ids.hpp"
+#include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
 #include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
@@ -514,6 +515,7 @@ struct ServiceSpec {
   // Fields that the client's JSON set to an empty value or omitted ("null"), keyed by JSON pointer:
   // {"/UpdateConfig/Delay", "0"}. The API echoes them back in that form; nothing else reads them.
   std::map<std::string, std::string> as_given;
+  LabelSettings settings{};  // parsed from `labels`; not yet set in a client's request
   bool operator==(const ServiceSpec&) const = default;
 };
 

@@ -8,7 +8,6 @@
 
 #include "core/model/allowed_clients.hpp"
 #include "core/model/anonymous_volumes.hpp"
-#include "core/model/dependencies.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"

@@ -21,6 +21,13 @@ inline constexpr std::string_view kWaitsForPromotion = "waiting for promote or a
 inline constexpr std::string_view kUpdateInProgress = "update in progress";
 inline constexpr std::string_view kRebalanceInProgress = "rebalance in progress";
 
+// "waiting for service db to be healthy"
+inline std::string waiting_text(const Dependency& dependency) {
+  constexpr const char* kConditions[] = {" to start", " to be healthy", " to complete"};
+  return std::string(kWaitsForService) + dependency.service +
+         kConditions[static_cast<size_t>(dependency.condition)];
+}
+
 // Whether a dependency holds back the current spec.
 inline bool is_waiting(const Service& service) {
   return !service.waits_for.empty();

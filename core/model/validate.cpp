@@ -13,7 +13,6 @@
 #include "core/model/anonymous_volumes.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
-#include "core/model/dependencies.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/generic_resources.hpp"
@@ -365,15 +364,6 @@ bool is_health_command(const std::vector<std::string>& test) {
          test[1].find_first_not_of(" \t\n") != std::string::npos;
 }
 
-Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
-  const auto label = service_labels.find(std::string(kProgressDeadlineLabel));
-  if (label == service_labels.end()) return kProgressDeadlineDefault;
-  const Result<Nanoseconds> length = parse_duration(label->second);
-  if (length && length->count() > 0 && *length <= kLongestDuration) return *length;
-  return refuse("Labels", "label '" + label->first + "' is '" + label->second +
-                              "'; expected a duration above zero, at most 87600h, such as 15m");
-}
-
 namespace {
 
 Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::string_view name) {
@@ -383,6 +373,51 @@ Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::str
   if (length && validate_duration("Labels", *length)) return *length;
   return refuse("Labels", "label '" + label->first + "' is '" + label->second +
                               "'; expected a duration from 0s to 87600h, such as 2s");
+}
+
+Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
+  const auto label = service_labels.find(std::string(kProgressDeadlineLabel));
+  if (label == service_labels.end()) return kProgressDeadlineDefault;
+  const Result<Nanoseconds> length = parse_duration(label->second);
+  if (length && length->count() > 0 && *length <= kLongestDuration) return *length;
+  return refuse("Labels", "label '" + label->first + "' is '" + label->second +
+                              "'; expected a duration above zero, at most 87600h, such as 15m");
+}
+
+Result<std::optional<VolumePolicy>> parse_volume_policy(const ServiceSpec& spec) {
+  const auto label = spec.labels.find(std::string(kVolumesLabel));
+  if (label == spec.labels.end()) return std::nullopt;
+  if (label->second == "pin") return VolumePolicy::pin;
+  if (label->second == "share" && !is_global(spec.mode)) return VolumePolicy::pin;
+  if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;
+  const char* const why =
+      is_global(spec.mode) ? "a global service's tasks never move" : "expected pin, share or move";
+  return refuse("Labels", "label '" + label->first + "' is '" + label->second + "'; " + why);
+}
+
+Result<std::vector<Dependency>> parse_dependencies(const Labels& labels) {
+  constexpr size_t kDependenciesMax = 256;  // as many as a stack has services
+  // In the order of Dependency::Condition.
+  constexpr std::string_view kConditionWords[] = {"started", "healthy", "completed"};
+  std::vector<Dependency> all;
+  const auto label = labels.find(kDependsOnLabel);
+  if (label == labels.end() || label->second.empty()) return all;
+  const auto wrong = [&](const std::string& what) {
+    return refuse("Labels", "label '" + label->first + "' has " + what);
+  };
+  for (const std::string& item : split(label->second, ',')) {
+    const std::string name = item.substr(0, item.find(':'));
+    const std::string word = name == item ? "started" : item.substr(name.size() + 1);
+    const auto* words = std::ranges::find(kConditionWords, word);
+    if (words == std::end(kConditionWords) || !validate_name("", name)) {
+      return wrong(
+          "'" + item +
+          "'; expected SERVICE:started, SERVICE:healthy or SERVICE:completed, with commas");
+    }
+    if (all.size() == kDependenciesMax) return wrong("more than 256 services; name fewer");
+    all.push_back({name, static_cast<Dependency::Condition>(words - kConditionWords)});
+  }
+  return all;
 }
 
 Status validate_mode(const ServiceSpec& spec) {
@@ -426,8 +461,14 @@ Result<Nanoseconds> drain_time(const Labels& service_labels) {
                                                                : kDrainDefault);
 }
 
-Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels) {
-  return duration_label(service_labels, kNodeLossGraceLabel);
+Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
+  LabelSettings settings;
+  SKEP_TRY_ASSIGN(settings.progress_deadline, progress_deadline(spec.labels));
+  SKEP_TRY_ASSIGN(settings.drain_time, drain_time(spec.labels));
+  SKEP_TRY_ASSIGN(settings.node_loss_grace, duration_label(spec.labels, kNodeLossGraceLabel));
+  SKEP_TRY_ASSIGN(settings.volume_policy, parse_volume_policy(spec));
+  SKEP_TRY_ASSIGN(settings.dependencies, parse_dependencies(spec.labels));
+  return settings;
 }
 
 Status validate_container_spec(const ContainerSpec& container) {
@@ -480,11 +521,7 @@ Status validate_service_spec(const ServiceSpec& spec) {
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
   if (stack_name(spec.labels).size() > 255)  // it is sent to the nodes once for each network
     return refuse("Labels", "a stack's name must be at most 255 bytes");
-  SKEP_TRY(progress_deadline(spec.labels));
-  SKEP_TRY(drain_time(spec.labels));
-  SKEP_TRY(node_loss_grace(spec.labels));
-  SKEP_TRY(volume_policy(spec));
-  SKEP_TRY(parse_dependencies(spec.labels));
+  SKEP_TRY(parse_label_settings(spec));
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));
   for (const auto& [name, one, other] : kChoiceLabels) {
     const auto label = spec.labels.find(std::string(name));

@@ -23,21 +23,9 @@ inline constexpr int64_t kMemoryBytesMin = 4 * 1024 * 1024;  // the kernel refus
 inline constexpr uint64_t kReplicasMax = 1'000'000;          // of one service
 inline constexpr size_t kLabelsMax = 1024;
 inline constexpr Nanoseconds kHealthTimeMin = std::chrono::milliseconds(1);  // as in Docker
-// Service label: how long a rolling update's new task may take to start running.
-inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
-inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
-// Service label: how long before its stop signal a task stops getting new connections.
-inline constexpr std::string_view kDrainLabel = "skep.drain";
-inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
-// Traefik asks for the tasks every 15 s, and may take 2 s more to apply what it has learnt.
-inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
 // Service label: with "host", binds of Docker's paths are the machine's own. With "read", its
 // socket is skep's with the role `read`.
 inline constexpr std::string_view kApiLabel = "skep.api";
-// Service label: how long after its node is declared down a task is replaced. The default applies
-// to tasks that keep data on the node; others are replaced at once.
-inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
-inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
 // The labels by which a container is known as a task's.
 inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 
@@ -56,14 +44,12 @@ Status validate_container_spec(const ContainerSpec& container);
 Status validate_plain_task(const TaskSpec& task);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
-// The label's value ("15m"), or the default. `invalid` unless it is a positive duration.
-Result<Nanoseconds> progress_deadline(const Labels& service_labels);
+// The settings that the spec's labels and mode stand for.
+Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 // Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
 bool traefik_routes_to_tasks(const Labels& service_labels);
 // The label's value ("2s"), or the default for these labels. `invalid` unless it is a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
-// The label's value ("5m"), or nullopt without it. `invalid` unless it is a non-negative duration.
-Result<std::optional<Nanoseconds>> node_loss_grace(const Labels& service_labels);
 
 // Whether the driver exists is not checked here.
 Status validate_network_spec(const NetworkSpec& spec);

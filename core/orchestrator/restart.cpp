@@ -8,7 +8,6 @@
 #include "core/model/networks.hpp"
 #include "core/model/restart_attempts.hpp"
 #include "core/model/rollout.hpp"
-#include "core/model/validate.hpp"
 #include "core/store/files.hpp"
 
 namespace skep::orchestrator {
@@ -88,8 +87,7 @@ model::Nanoseconds longest_stop(const store::View& view, const Task& task) {
   const model::Nanoseconds grace =
       spec ? spec->task.container.stop_grace_period.value_or(model::Nanoseconds(0))
            : model::Nanoseconds(0);
-  const model::Nanoseconds drain =
-      spec ? model::drain_time(spec->labels).value_or(model::kDrainDefault) : model::kDrainDefault;
+  const model::Nanoseconds drain = spec ? spec->settings.drain_time : model::kDrainDefault;
   // The margin covers the default drain time.
   return std::max(kOldTaskWaitMax, drain - model::kDrainDefault + grace + kOldTaskWaitMax / 2);
 }

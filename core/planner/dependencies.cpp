@@ -12,7 +12,6 @@
 #include <string>
 #include <utility>
 
-#include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/rollout.hpp"
 #include "core/planner/module.hpp"
@@ -50,7 +49,7 @@ class Dependencies final : public Module {
       awaited_.erase(before->id);
     if (!model::is_waiting(*before) || (same_spec && model::is_waiting(*after))) return;
     // Its wait is over. Those that still wait for the same services enter them again.
-    for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(*before))) {
+    for (const model::Dependency& dependency : view.spec_of(*before)->settings.dependencies) {
       wake(dependency.service);
       if (const auto other = view.service_by_name(dependency.service)) awaited_.erase(other->id);
     }
@@ -68,7 +67,7 @@ class Dependencies final : public Module {
       std::optional<model::UpdateStatus>& status = service.update_status;
       if (model::is_waiting(service)) {
         if (status) status->message = service.waits_for;
-        for (const model::Dependency& dependency : model::dependencies_of(*draft.spec_of(service)))
+        for (const model::Dependency& dependency : draft.spec_of(service)->settings.dependencies)
           waiting_[store::lower_case(dependency.service)].insert(id);
       } else if (status) {
         status->message = model::kUpdateInProgress;

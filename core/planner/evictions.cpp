@@ -23,7 +23,6 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/rollout.hpp"
-#include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/planner/deadlines.hpp"
@@ -64,7 +63,7 @@ model::WallTime end_of_grace(const store::View& view, const Task& task,
                              const model::NodeStatus& node) {
   const store::Row<model::Service> service = view.service(task.service);
   if (!service) return {};
-  const auto label = model::node_loss_grace(view.spec_of(*service)->labels).value_or(std::nullopt);
+  const auto label = view.spec_of(*service)->settings.node_loss_grace;
   // A job's task waits as long as one with data: work such as a migration must not run twice.
   return scheduler::end_of_grace(node, label,
                                  service->job || keeps_data(task, *view.spec_of(task)));
@@ -331,8 +330,7 @@ class Evictions final : public Module {
     // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.
     const Task& next = *others.front();
     const model::WallTime deadline =
-        (next.meta.created_at ? next.meta.created_at : now) +
-        model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault);
+        (next.meta.created_at ? next.meta.created_at : now) + spec->settings.progress_deadline;
     const bool blocked = next.node ? next.desired == TaskState::ready : !next.status.error.empty();
     if (next.status.state < TaskState::running && !blocked && now < deadline) {
       return watch(task, deadline);

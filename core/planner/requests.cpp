@@ -14,7 +14,6 @@
 #include "core/model/allowed_clients.hpp"
 #include "core/model/anonymous_volumes.hpp"
 #include "core/model/codec/required_level.hpp"
-#include "core/model/dependencies.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
@@ -70,8 +69,15 @@ Status fits_an_entry(store::Change change, std::string_view what) {
                                         std::to_string(kRowBytesMax));
 }
 
-Status acceptable(const model::ServiceSpec& spec) {
+// Validates a client's spec, and fills in the members that follow from the others.
+Status accept_spec(model::ServiceSpec& spec) {
+  // A task's node serves its host-mode ports from the template alone. A wrong label is refused below.
+  spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
+  spec.task.allowed_clients.clear();
+  if (!spec.task.host_ports.empty())
+    spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
   SKEP_TRY(model::validate_service_spec(spec));
+  SKEP_TRY_ASSIGN(spec.settings, model::parse_label_settings(spec));
   return fits_an_entry(store::SpecRow{{}, std::make_shared<const model::ServiceSpec>(spec)},
                        "a service spec");
 }
@@ -138,23 +144,15 @@ void block_certificate(store::Draft& draft, const model::Node& node, model::Wall
   draft.put(model::RemovedNode{id, {}, node.certificate_expires_at});
 }
 
-// A task's node serves its host-mode ports from the template alone. A wrong label is refused next.
-void copy_host_ports(model::ServiceSpec& spec) {
-  spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
-  spec.task.allowed_clients.clear();
-  if (!spec.task.host_ports.empty())
-    spec.task.allowed_clients = model::stored_allowed_clients(spec.labels);
-}
-
 std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   std::set<std::string> names;
-  for (const model::Dependency& one : model::dependencies_of(spec)) names.insert(one.service);
+  for (const model::Dependency& one : spec.settings.dependencies) names.insert(one.service);
   return names;
 }
 
 // Holds back a new version. The planner ends the wait in the same decision if it is needless.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
-  const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
+  const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (!dependencies.empty()) service.waits_for = model::waiting_text(dependencies.front());
 }
 
@@ -250,8 +248,7 @@ void bootstrap_cluster(store::Draft& draft, model::Cluster cluster, model::Node 
 Result<model::ServiceId> create_service(store::Draft& draft, model::ServiceSpec spec,
                                         model::IdSource& ids) {
   if (spec.name.empty()) spec.name = made_up_name(draft, ids);
-  copy_host_ports(spec);
-  SKEP_TRY(acceptable(spec));
+  SKEP_TRY(accept_spec(spec));
   if (draft.service_by_name(spec.name)) {
     return fail(ErrorKind::conflict,
                 "name conflicts with an existing object: service " + spec.name + " already exists");
@@ -330,8 +327,7 @@ void begin_run(model::Service& job, const model::ServiceSpec& before, model::Ser
 Status update_service(store::Draft& draft, model::ServiceId id, uint64_t version,
                       model::ServiceSpec spec) {
   SKEP_TRY_ASSIGN(const store::Row<model::Service> service, service_of_version(draft, id, version));
-  copy_host_ports(spec);
-  SKEP_TRY(acceptable(spec));
+  SKEP_TRY(accept_spec(spec));
   const store::Row<model::ServiceSpec> present = draft.spec_of(*service);
   if (spec.name != present->name) {
     return fail(ErrorKind::unimplemented, "renaming services is not supported");

@@ -50,8 +50,8 @@ std::optional<Home> completed(const store::View& view, const model::Task& task, 
   if (!service) return std::nullopt;
   const store::Row<model::ServiceSpec> spec = view.spec_of(*service);
   home.node = node_of(view, *home.claim);
-  home.policy = model::volume_policy(*spec).value_or(model::VolumePolicy::pin);
-  home.grace_label = model::node_loss_grace(spec->labels).value_or(std::nullopt);
+  home.policy = model::volume_policy(*spec);
+  home.grace_label = spec->settings.node_loss_grace;
   return home;
 }
 

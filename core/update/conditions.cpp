@@ -69,7 +69,7 @@ Status check_dependencies(const store::View& view, const model::ServiceSpec& spe
   size_t links = 0;
   for (std::deque<const model::ServiceSpec*> queue{&spec}; !queue.empty(); queue.pop_front()) {
     const std::string from = store::lower_case(queue.front()->name);
-    for (const model::Dependency& dependency : model::dependencies_of(*queue.front())) {
+    for (const model::Dependency& dependency : queue.front()->settings.dependencies) {
       const std::string name = store::lower_case(dependency.service);
       if (++links > kLinksMax) {
         return fail(ErrorKind::invalid,
@@ -126,7 +126,7 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
 std::optional<std::string> unmet_dependency(const store::View& view, const model::Service& service,
                                             AwaitedServices& awaited, model::WallTime now,
                                             store::Budget& budget) {
-  for (const model::Dependency& dependency : model::dependencies_of(*view.spec_of(service))) {
+  for (const model::Dependency& dependency : view.spec_of(service)->settings.dependencies) {
     const std::string text = model::waiting_text(dependency);
     const store::Row<model::Service> other = view.service_by_name(dependency.service);
     if (!other) return text + " (there is no such service)";

@@ -13,7 +13,6 @@
 #include <optional>
 #include <string>
 
-#include "core/model/dependencies.hpp"
 #include "core/model/result.hpp"
 #include "core/orchestrator/slot_scan.hpp"
 

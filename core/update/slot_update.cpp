@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "core/model/rollout.hpp"
-#include "core/model/validate.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/homes.hpp"
@@ -53,7 +52,7 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
       ids(source),
       match(on, *service),
       status(service->update_status),
-      deadline(model::progress_deadline(spec->labels).value_or(model::kProgressDeadlineDefault)) {
+      deadline(spec->settings.progress_deadline) {
   // A rollback may complete while slots keep their old task. Its settings still apply to those.
   config = (is_rollback() ? spec->rollback : spec->update).value_or(model::UpdateConfig{});
 }

@@ -13,6 +13,7 @@
 #include "core/model/codec/required_level.hpp"
 #include "core/model/codec/stack.pb.h"
 #include "core/model/codec/volume.pb.h"
+#include "core/model/validate.hpp"
 
 namespace skep::codec {
 
@@ -465,6 +466,11 @@ void mode_fields(auto& visit, Is<model::Mode> auto& mode) {
   }
 }
 
+void fields(auto& visit, Is<model::Dependency> auto& value) {
+  SKEP_FIELD(service);
+  SKEP_FIELD(condition);
+}
+
 void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(labels);
@@ -474,6 +480,12 @@ void fields(auto& visit, Is<model::ServiceSpec> auto& value) {
   SKEP_FIELD(rollback);
   SKEP_FIELD(endpoint);
   SKEP_FIELD(as_given);
+  if constexpr (kReads<decltype(visit)>) {
+    // Only a forwarded request can have an invalid label, and the leader then refuses it.
+    value.settings = model::parse_label_settings(value).value_or(model::LabelSettings());
+  } else if constexpr (std::is_same_v<decltype(visit), HeapCounter&>) {
+    visit.add(value.settings.dependencies);
+  }
 }
 
 RequiredLevel level_of_fields(const model::ServiceSpec& spec) {

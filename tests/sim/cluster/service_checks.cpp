@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "core/model/dependencies.hpp"
 #include "core/model/duration.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/shared_volumes.hpp"
@@ -132,7 +131,7 @@ bool is_begun(const Decision& decision, model::Slot slot, const SlotTasks& tasks
 Status check_parallelism(const Decision& decision, const Slots& slots) {
   const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
   const model::UpdateConfig config = config_in_force(decision.service, spec);
-  const model::Nanoseconds deadline = model::progress_deadline(spec.labels).value();
+  const model::Nanoseconds deadline = spec.settings.progress_deadline;
   uint64_t changing = 0;  // slots whose new task hasn't run for the delay, and isn't overdue
   uint64_t down = 0;      // slots that gave up their old task for one that is about to run
   std::multiset<model::NodeId>
@@ -291,7 +290,7 @@ Status ServiceChecks::check(const Decision& decision) {
 Status ServiceChecks::check_rollout(const Decision& decision, const Slots& slots) {
   const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
   const model::UpdateStatus status = decision.service.update_status.value_or(model::UpdateStatus());
-  const std::vector<model::Dependency> dependencies = model::dependencies_of(spec);
+  const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (dependencies.empty() || status.state >= UpdateState::rollback_started ||
       has_run(decision.before, decision.before, dependencies[0]) ||
       has_run(decision.before, decision.after, dependencies[0]))

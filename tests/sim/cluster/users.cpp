@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
-#include "core/model/dependencies.hpp"
 #include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
@@ -51,7 +50,7 @@ bool waits_in_vain(const store::View& view, const model::Service& service) {
   if (!model::is_waiting(service)) return false;
   if (service.waits_for.ends_with(")")) return true;
   const auto other =
-      view.service_by_name(model::dependencies_of(*view.spec_of(service)).at(0).service);
+      view.service_by_name(view.spec_of(service)->settings.dependencies.at(0).service);
   const model::ServiceSpec& spec = *view.spec_of(*other);
   return (model::is_global(spec.mode) && slots_wanted(view, spec) == 0) ||
          (!other->job && service.waits_for.ends_with("complete"));

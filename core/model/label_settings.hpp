@@ -1,0 +1,57 @@
+// The settings of a service that Docker's spec has no field for. Users write them as `skep.*` labels,
+// which Docker's clients keep.
+//
+// They are parsed once, when a spec is accepted or decoded (parse_label_settings() in validate.hpp).
+// Only the labels are stored.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/model/time.hpp"
+
+namespace skep::model {
+
+// Service label: how long a rolling update's new task may take to start running.
+inline constexpr std::string_view kProgressDeadlineLabel = "skep.progress-deadline";
+inline constexpr Nanoseconds kProgressDeadlineDefault = std::chrono::minutes(10);
+// Service label: how long before its stop signal a task stops getting new connections.
+inline constexpr std::string_view kDrainLabel = "skep.drain";
+inline constexpr Nanoseconds kDrainDefault = std::chrono::milliseconds(250);
+// Traefik asks for the tasks every 15 s, and may take 2 s more to apply what it has learnt.
+inline constexpr Nanoseconds kDrainBehindTraefik = std::chrono::seconds(20);
+// Service label: how long after its node is declared down a task is replaced. The default applies
+// to tasks that keep data on the node; others are replaced at once.
+inline constexpr std::string_view kNodeLossGraceLabel = "skep.node-loss-grace";
+inline constexpr Nanoseconds kNodeLossGraceDefault = std::chrono::seconds(30);
+// Service label: the services that must be up before a new version starts, as in
+// "db:healthy,migrate:completed". core/update/conditions.hpp says when a condition is met.
+inline constexpr const char* kDependsOnLabel = "skep.depends-on";
+// Service label: what a slot does when it can't run on the node that has its local volumes.
+inline constexpr std::string_view kVolumesLabel = "skep.volumes";
+
+enum class VolumePolicy : uint8_t {
+  pin,   // it waits
+  move,  // it starts elsewhere, without its data
+};
+
+struct Dependency {
+  enum class Condition : uint8_t { started, healthy, completed };
+  std::string service;  // its name; it need not exist
+  Condition condition = Condition::started;
+  bool operator==(const Dependency&) const = default;
+};
+
+struct LabelSettings {
+  Nanoseconds progress_deadline = kProgressDeadlineDefault;
+  Nanoseconds drain_time = kDrainDefault;
+  std::optional<Nanoseconds> node_loss_grace;  // absent: the default depends on the task
+  std::optional<VolumePolicy> volume_policy;   // absent: the default depends on the mode
+  std::vector<Dependency> dependencies;        // in the label's order
+  bool operator==(const LabelSettings&) const = default;
+};
+
+}  // namespace skep::model
