@@ -654,6 +654,29 @@ struct Slot {
   std::string str() const { return node ? node.str() : std::to_string(number); }
 };
 
+// Why a task was made. Neither is set for the first task of a new slot. Both are set for a move of a
+// rebalance, and for a restart that a rollout has adopted.
+struct MadeFor {
+  // A rollout created or adopted it, so its failure counts against that rollout.
+  bool rollout = false;
+  // It runs a spec that has started before. So it waits for no dependency, and starts from an image
+  // that the node already has, without asking the registry.
+  bool restart = false;
+  bool operator==(const MadeFor&) const = default;
+};
+
+// Why the managers stop a task, or are about to. Each reason can be withdrawn while the others stay.
+struct StopsFor {
+  // A rebalance chose it, so it counts as outdated. Withdrawn if the rebalance ends first.
+  bool rebalance = false;
+  // It stops once its successor is far enough. It keeps its reservation until it terminates, but
+  // doesn't count towards its node's load. Withdrawn if the service returns to its spec.
+  bool successor = false;
+  // Its node is down. If the node returns before a replacement has taken over, it is wanted again.
+  bool lost_node = false;
+  bool operator==(const StopsFor&) const = default;
+};
+
 struct Task {
   TaskId id;
   Meta meta;
@@ -669,24 +692,13 @@ struct Task {
   // ... and not before this task has terminated or is long overdue (its grace period, at least a
   // minute). None: nothing to wait for. There is no time limit while that task is still wanted.
   TaskId start_after;
-  // Created by a rolling update, not by scaling or a restart, so its failure counts against the
-  // update.
-  bool by_update = false;
-  // A rolling update will stop this task once its successor is prepared, or has already done so.
-  // The task keeps its reservation until it terminates, but doesn't count towards its node's load.
-  bool outgoing = false;
-  // Replaces a task of the same spec that ended or had to leave its node. It starts from an image
-  // that the node already has, without asking the registry.
-  bool is_restart = false;
-  // Was told to stop only because its node was down. If the node returns before a replacement has
-  // taken over, the task is wanted again.
-  bool lost_node = false;
+  MadeFor made_for;
+  StopsFor stops_for;
   // One per overlay, in spec order. Set before placement and kept until they are freed.
   std::vector<NetworkAddress> addresses;
   std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
-  bool must_move = false;  // a rebalance chose it, so the rolling update replaces it
-  bool gave_up = false;    // its restart policy allowed no successor
+  bool gave_up = false;                              // its restart policy allowed no successor
   // Its local volumes whose current data the managers expect on its node; set at placement.
   std::vector<std::string> expected_volumes{};
   // Its node has only the host name of the one that had them, so the task waits if one is missing.

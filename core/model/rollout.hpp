@@ -35,7 +35,7 @@ inline bool is_waiting(const Service& service) {
 
 // Whether a task without a node must stay so. While a service waits, only its restarts are placed.
 inline bool is_held(const Service& service, const Task& task) {
-  return is_waiting(service) && !task.node && !task.is_restart;
+  return is_waiting(service) && !task.node && !task.made_for.restart;
 }
 
 // Whether its update is limited to a few slots.
@@ -55,7 +55,7 @@ inline bool keeps_old_version(const Service& service) {
 
 // Whether a task without a node may change to the current spec.
 inline bool may_adopt_spec(const Service& service, const Task& task) {
-  if (service.job || (is_waiting(service) && task.is_restart)) return false;
+  if (service.job || (is_waiting(service) && task.made_for.restart)) return false;
   return !has_canary(service) || is_canary(service, task);
 }
 

@@ -38,7 +38,7 @@ SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Sl
   Task task = make_task(service, slot, id, now);
   if (gets_previous_spec(draft, service, slot)) {
     task.spec_version = service.previous_spec_version;
-    task.is_restart = true;
+    task.made_for.restart = true;
   }
   draft.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& before) {
     if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);

@@ -53,7 +53,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   const model::WallTime end = newest.ended() ? newest.status.applied_at : now;
   for (const store::Row<Task>& task : tasks_of_slot(view, newest.service, newest.slot)) {
     if (task->spec_version != newest.spec_version) continue;
-    if (task->id != newest.id && (was_interrupted(*task) || task->must_move)) continue;
+    if (task->id != newest.id && (was_interrupted(*task) || task->stops_for.rebalance)) continue;
     ++made;
     const model::WallTime born = task->meta.created_at ? task->meta.created_at : now;
     if (end - born < policy.window) ++young;
@@ -134,12 +134,12 @@ Task make_successor(const store::View& view, const model::Service& service, cons
         stays ? version_to_keep(view, service, before.spec_version) : service.spec_version;
     if (!version) return next;
     next.spec_version = *version;
-    next.is_restart = !model::is_held(service, before);
+    next.made_for.restart = !model::is_held(service, before);
     return next;
   }
   // Until a task of this spec had its image, the slot is still being created or updated.
-  const bool had_image = before.is_restart || before.status.container.has_value();
-  next.is_restart = had_image && view.spec_of(before)->task == view.spec_of(service)->task;
+  const bool had_image = before.made_for.restart || before.status.container.has_value();
+  next.made_for.restart = had_image && view.spec_of(before)->task == view.spec_of(service)->task;
   return next;
 }
 
@@ -194,7 +194,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
 // A task that an update stopped did not terminate on its own.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
-    return std::tuple(!task->outgoing, task->gave_up, task->status.applied_at, task->id);
+    return std::tuple(!task->stops_for.successor, task->gave_up, task->status.applied_at, task->id);
   });
 }
 
@@ -207,13 +207,18 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   for (const store::Row<Task>& other : tasks_of_slot(draft, task.service, task.slot)) {
     const bool waits = other->start_after == task.id && other->start_at < now;
     // An update has given the slot another task since it gave up.
-    const bool is_superseded = other->gave_up && !task.outgoing;
+    const bool is_superseded = other->gave_up && !task.stops_for.successor;
     if (!waits && !is_superseded) continue;
     Task changed = *other;
     if (waits) changed.start_at = now;
     changed.gave_up = false;
     draft.put(std::move(changed));
   }
+}
+
+void stop_for_successor(store::Draft& draft, Task task, model::WallTime now) {
+  task.stops_for.successor = true;
+  stop(draft, task, now);
 }
 
 void restart(store::Draft& draft, const Task& task, RestartCause cause, model::WallTime now,
@@ -232,8 +237,8 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in
   // the update.
-  next.by_update = task.by_update && task.spec_version == next.spec_version &&
-                   cause != RestartCause::ended && task.status.state < TaskState::running;
+  next.made_for.rollout = task.made_for.rollout && task.spec_version == next.spec_version &&
+                          cause != RestartCause::ended && task.status.state < TaskState::running;
   model::Nanoseconds delay{0};
   if (cause == RestartCause::ended) {
     delay = policy_of(draft, task).delay.value_or(kRestartDelayDefault);
@@ -279,7 +284,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   for (const store::Row<Task>& task : tasks_of_slot(draft, service, slot)) {
     if (task->wanted()) {
       wanted_version = std::max(wanted_version, task->spec_version);
-    } else if (presumed_stopped(draft, *task) && !task->lost_node) {
+    } else if (presumed_stopped(draft, *task) && !task->stops_for.lost_node) {
       over.push_back(task);
     }
   }

@@ -56,6 +56,9 @@ const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 // Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
+// The same for a task that its successor replaces, so that it doesn't count as having ended by itself.
+void stop_for_successor(store::Draft& draft, model::Task task, model::WallTime now);
+
 // True if the policy allows a successor for `newest`, which has ended or must end.
 bool may_restart(const store::View& view, const model::Task& newest, model::WallTime now);
 

@@ -27,8 +27,8 @@ class Dependencies final : public Module {
   void on_task(const store::View&, const Change<model::Task>& change) override {
     const auto& [before, after] = change;
     follow_task(change.row());
-    skips_round_ |=
-        before && after && before->lost_node && after->wanted() && !after->volumes.empty();
+    skips_round_ |= before && after && before->stops_for.lost_node && after->wanted() &&
+                    !after->volumes.empty();
   }
 
   void on_node(const store::View& view, const Change<model::Node>& change) override {

@@ -132,7 +132,7 @@ void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   const store::Row<Task> row = draft.task(id);
   if (!row || row->ended()) return;
   Task task = *row;
-  task.lost_node = false;
+  task.stops_for.lost_node = false;
   task.status.state = TaskState::orphaned;
   task.status.message = "node was removed";
   task.status.timestamp = now;
@@ -153,7 +153,7 @@ class Evictions final : public Module {
 
   // If only the node's return was committed, its tasks must be wanted again before it hears of them.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
-    if (task->lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
+    if (task->stops_for.lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
   }
 
   void on_task(const store::View& view, const Change<Task>& change) override {
@@ -258,7 +258,7 @@ class Evictions final : public Module {
     } else if (!node) {
       if (live) orchestrator::restart(draft, task, RestartCause::node_gone, now, ids_);
       orphan(draft, task.id, now);
-    } else if (task.lost_node) {
+    } else if (task.stops_for.lost_node) {
       check_lost(draft, task, *node);
     } else if (live && is_down(*node)) {
       check_on_down_node(draft, task, *node, now);
@@ -287,8 +287,8 @@ class Evictions final : public Module {
     const model::WallTime end = end_of_grace(draft, task, node.status);
     if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
     Task lost = task;
-    lost.lost_node = may_return && task.desired == TaskState::running;
-    if (lost.lost_node) watch(lost);
+    lost.stops_for.lost_node = may_return && task.desired == TaskState::running;
+    if (lost.stops_for.lost_node) watch(lost);
     orchestrator::restart(draft, lost, RestartCause::node_gone, now, ids_);
   }
 
@@ -304,10 +304,10 @@ class Evictions final : public Module {
     const bool may_stay = !replaced && can_run && !task.ended() && !is_drained(node);
     if (may_stay && is_down(node)) return watch(task);
     Task settled = task;
-    settled.lost_node = false;
+    settled.stops_for.lost_node = false;
     if (may_stay) {
       settled.desired = TaskState::running;
-      settled.outgoing = false;
+      settled.stops_for.successor = false;
       settled.gave_up = false;
       for (const store::Row<Task>& other : others) orchestrator::remove_task(draft, *other);
     }
@@ -335,9 +335,7 @@ class Evictions final : public Module {
     if (next.status.state < TaskState::running && !blocked && now < deadline) {
       return watch(task, deadline);
     }
-    Task leaving = task;
-    leaving.outgoing = true;
-    orchestrator::stop(draft, leaving, now);
+    orchestrator::stop_for_successor(draft, task, now);
   }
 
   model::IdSource& ids_;

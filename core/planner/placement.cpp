@@ -45,7 +45,8 @@ bool waits_for_a_node(const store::View& view, const store::Row<Task>& task) {
 bool frees_room(const Task& before, const store::Row<Task>& after) {
   if (!before.node) return false;
   const bool newly_unwanted = after && !after->wanted() && after->desired != before.desired;
-  return !after || after->ended() || newly_unwanted || (after->outgoing && !before.outgoing);
+  return !after || after->ended() || newly_unwanted ||
+         (after->stops_for.successor && !before.stops_for.successor);
 }
 
 // Leaves out the tasks that a dependency holds back, and gives them that reason. Also leaves out

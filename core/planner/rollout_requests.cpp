@@ -79,7 +79,7 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
   if (moves.empty()) return 0;
   for (const model::TaskId chosen : moves) {
     model::Task task = *draft.task(chosen);
-    task.must_move = true;
+    task.stops_for.rebalance = true;
     draft.put(std::move(task));
   }
   // The new status won't say that the previous spec was rejected, so nothing may fall back to it.

@@ -79,7 +79,7 @@ class Updates final : public Module {
     update::Updater& updater = wake(service);
     updater.slot_changed(change.row().slot);
     const bool ended_by_itself = before && after && !before->ended() && after->ended() &&
-                                 after->by_update && after->wanted() &&
+                                 after->made_for.rollout && after->wanted() &&
                                  after->status.state != TaskState::orphaned;
     if (!ended_by_itself) return;
     update::Failure failure{after->id, std::nullopt};

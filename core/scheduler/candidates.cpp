@@ -40,7 +40,7 @@ size_t copies_on(const store::View& view, const Demand& demand, model::NodeId no
   std::map<model::Slot, std::pair<size_t, size_t>> slots;  // staying and leaving tasks
   view.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
     if (task->service != demand.key.service || task->ended() || task->id == without) return;
-    ++(task->outgoing ? slots[task->slot].second : slots[task->slot].first);
+    ++(task->stops_for.successor ? slots[task->slot].second : slots[task->slot].first);
   });
   size_t copies = 0;
   for (const auto& [slot, tasks] : slots) copies += std::max(tasks.first, tasks.second);

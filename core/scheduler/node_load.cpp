@@ -61,7 +61,8 @@ void NodeLoads::on_node(const store::Replaced<model::Node>& change) {
 void NodeLoads::on_task(const store::View& view, const store::Replaced<Task>& change) {
   const auto& [before, after] = change;
   const auto counted = [](const Task& one) {
-    return std::tuple(one.node, one.spec_version, one.ended(), is_active(one), one.outgoing);
+    return std::tuple(one.node, one.spec_version, one.ended(), is_active(one),
+                      one.stops_for.successor);
   };
   if (before && after && counted(*before) == counted(*after) &&
       before->status.host_ports == after->status.host_ports)
@@ -82,7 +83,7 @@ void NodeLoads::count(const store::View& view, const Task& task, int32_t by) {
     if (presence.active > 0 && --by_active[presence.active] == 0) by_active.erase(presence.active);
     if ((presence.active += by) > 0) ++by_active[presence.active];
   }
-  presence.outgoing += task.outgoing ? by : 0;
+  presence.outgoing += task.stops_for.successor ? by : 0;
   if ((presence.tasks += by) == 0) nodes.erase(task.node);
   if (nodes.empty()) footprints_.erase(task.service);
 }

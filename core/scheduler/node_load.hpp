@@ -53,7 +53,7 @@ struct NodeLoad {
 
 // Whether the task counts towards its node's load.
 inline bool is_active(const model::Task& task) {
-  return !task.ended() && task.wanted() && !task.outgoing && !task.must_move;
+  return !task.ended() && task.wanted() && !task.stops_for.successor && !task.stops_for.rebalance;
 }
 
 // One service's tasks on one node, until they have ended.

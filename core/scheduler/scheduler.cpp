@@ -357,7 +357,7 @@ bool share_place(store::Draft& draft, const Task& old, const Task& next, model::
   enroll(draft, placed);
   draft.put(std::move(placed));
   Task leaving = old;
-  leaving.outgoing = true;
+  leaving.stops_for.successor = true;
   draft.put(std::move(leaving));
   return true;
 }

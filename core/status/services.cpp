@@ -59,8 +59,8 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
     if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
       story.runs = true;
     } else if (!task->ended()) {
-      if (task->wanted() ||
-          (task->lost_node && !story.waiting && slot.state != orchestrator::SlotState::active))
+      if (task->wanted() || (task->stops_for.lost_node && !story.waiting &&
+                             slot.state != orchestrator::SlotState::active))
         story.waiting = task.get();
     } else {
       const bool has_failed = (state == TaskState::failed || state == TaskState::rejected ||
@@ -159,7 +159,7 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
   // The cluster may keep no history.
-  if (task->start_at > now && !task->by_update && !task->start_after)
+  if (task->start_at > now && !task->made_for.rollout && !task->start_after)
     return Reason{"a task has ended, and waits for its restart"};
   if (!node || now - std::max(changed_at(*task), task->start_at) < kStepPatience)
     return std::nullopt;

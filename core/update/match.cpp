@@ -75,13 +75,14 @@ Match::Difference Match::difference(uint64_t spec_version) {
 
 Match::Verdict Match::judge(const model::Task& task) {
   // A task that ended by itself before its move is left to the restart policy.
-  if (task.must_move && (task.wanted() || task.outgoing) && model::is_rebalancing(service_))
+  if (task.stops_for.rebalance && (task.wanted() || task.stops_for.successor) &&
+      model::is_rebalancing(service_))
     return Verdict::outdated;
   switch (difference(task.spec_version)) {
     case Difference::none:
       return Verdict::current;
     case Difference::ports:
-      if ((!task.ended() || task.outgoing) && must_move_for_ports(view_, service_, task))
+      if ((!task.ended() || task.stops_for.successor) && must_move_for_ports(view_, service_, task))
         return Verdict::outdated;
       return task.ended() ? Verdict::current : Verdict::takes_over;
     case Difference::constraints_or_credentials: {

@@ -207,7 +207,7 @@ bool Updater::Pass::failed_too_often(const std::vector<Failure>& failures) {
   if (pass_.config.failure_action == UpdateFailureAction::proceed && !moves) return false;
   for (const Failure& failure : failures) {
     const store::Row<model::Task> task = pass_.draft.task(failure.task);
-    if (!moves && (!task || !task->by_update || pass_.match.outdated(*task))) continue;
+    if (!moves && (!task || !task->made_for.rollout || pass_.match.outdated(*task))) continue;
     if (failure.ran_for && *failure.ran_for > pass_.config.monitor) continue;
     const bool may_end = pass_.spec->task.restart &&
                          pass_.spec->task.restart->condition != model::RestartCondition::any;
@@ -378,9 +378,9 @@ bool needs_updater(const store::View& view, const model::Service& service, model
   size_t wanted = 0;
   bool outdated = false;
   view.each_task_of_slot(service.id, slot, [&](const store::Row<model::Task>& task) {
-    if (!task->wanted() && !task->lost_node) return;  // the latter may be about to return
+    if (!task->wanted() && !task->stops_for.lost_node) return;  // the latter may be about to return
     ++wanted;
-    outdated |= task->outgoing || match.judge(*task) != Match::Verdict::current;
+    outdated |= task->stops_for.successor || match.judge(*task) != Match::Verdict::current;
   });
   return outdated || wanted > 1 || (wanted == 0 && view.specs_of(service.id).size() > 1);
 }

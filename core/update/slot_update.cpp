@@ -100,19 +100,20 @@ void SlotUpdate::add(const TaskRow& row) {
     // It may wait for its volumes until after the update, and still be the first to try the spec.
     if (follows && pass_.is_active() && is_alone_in_slot(draft_, changed) &&
         scheduler::home_of(draft_, changed))
-      changed.by_update = true;
+      changed.made_for.rollout = true;
     draft_.put(std::move(changed));
     task = draft_.task(row->id);
   }
-  if (task->must_move && task->wanted() && !model::is_rebalancing(*pass_.service)) {
+  if (task->stops_for.rebalance && task->wanted() && !model::is_rebalancing(*pass_.service)) {
     Task stays = *task;
-    stays.must_move = false;
+    stays.stops_for.rebalance = false;
     draft_.put(std::move(stays));
     task = draft_.task(row->id);
   }
   all_.push_back(task);
   const bool outdated = pass_.match.outdated(*task);
-  if (!outdated && task->by_update && pass_.status && !orchestrator::was_interrupted(*task) &&
+  if (!outdated && task->made_for.rollout && pass_.status &&
+      !orchestrator::was_interrupted(*task) &&
       (!task->meta.created_at || task->meta.created_at >= pass_.status->started_at)) {
     tried_ = true;
   }
@@ -168,9 +169,7 @@ void SlotUpdate::dismiss(const Task& old) {
   if (old.desired == TaskState::ready) {
     orchestrator::remove_task(draft_, old);
   } else {
-    Task leaving = old;
-    leaving.outgoing = true;
-    orchestrator::stop(draft_, leaving, pass_.now);
+    orchestrator::stop_for_successor(draft_, old, pass_.now);
   }
 }
 
@@ -211,9 +210,9 @@ SwapObstacle SlotUpdate::swap(bool may_go_down) {
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
   if (!next_) return SwapObstacle::none;
-  if (next_->outgoing) {  // the spec reverted to this task's
+  if (next_->stops_for.successor) {  // the spec reverted to this task's
     Task stays = *next_;
-    stays.outgoing = false;
+    stays.stops_for.successor = false;
     draft_.put(std::move(stays));
     next_ = draft_.task(next_->id);
   }
@@ -290,7 +289,7 @@ void SlotUpdate::mark_down() {
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
   // A newer update may have replaced the task for which the old one was stopped. If another slot
   // took the room of this one, that slot's old task is about to free its own.
-  if (pass_.is_active() && (next_->by_update || adopted) && !is_overdue(*next_))
+  if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
 
@@ -325,7 +324,7 @@ SlotFacts SlotUpdate::facts() {
   mark_down();
   for (const TaskRow& task : all_) {
     if (!pass_.status || pass_.match.outdated(*task)) continue;
-    if (pass_.is_active() && task->by_update) mark_progress(*task);
+    if (pass_.is_active() && task->made_for.rollout) mark_progress(*task);
     facts_.set(Mark::proven, serves(*task)
                                  ? has_passed(task->status.applied_at + pass_.config.monitor)
                                  : task->status.state == TaskState::complete && !next_);
@@ -345,7 +344,7 @@ void SlotUpdate::adopt() {
     return dismiss(*next_);
   Task next = *next_;
   next.spec_version = pass_.service->spec_version;
-  next.by_update = true;
+  next.made_for.rollout = true;
   next.start_at = std::min(next.start_at, pass_.now);
   draft_.put(std::move(next));
 }
@@ -355,8 +354,8 @@ void SlotUpdate::begin() {
     pass_.status->message = model::kUpdateInProgress;  // it may have stood still
   Task next = orchestrator::make_task(*pass_.service, all_.front()->slot,
                                       model::TaskId{pass_.ids.next()}, pass_.now);
-  next.by_update = true;
-  next.is_restart = model::is_rebalancing(*pass_.service);
+  next.made_for.rollout = true;
+  next.made_for.restart = model::is_rebalancing(*pass_.service);
   // Among this slot's tasks that may still be running, prefer to wait for the wanted one.
   TaskRow runs;
   for (const TaskRow& seen : all_) {
@@ -371,9 +370,9 @@ void SlotUpdate::begin() {
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
   // The previous update may have used a different order.
-  if (runs && runs->wanted() && runs->outgoing == both_count) {
+  if (runs && runs->wanted() && runs->stops_for.successor == both_count) {
     Task old = *runs;
-    old.outgoing = !both_count;
+    old.stops_for.successor = !both_count;
     draft_.put(std::move(old));
   }
   draft_.put(std::move(next));

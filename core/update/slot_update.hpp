@@ -78,7 +78,9 @@ class SlotUpdate {
 
   SlotFacts facts();
   // Whether swap() may have anything to do.
-  bool may_swap() const { return old_.size() > 1 || (next_ && (!old_.empty() || next_->outgoing)); }
+  bool may_swap() const {
+    return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
+  }
   // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop serving.
   SwapObstacle swap(bool may_go_down);
   // Continues what an earlier update began. The new task is tried immediately, and its failure counts

@@ -205,7 +205,7 @@ ImageNeed TaskController::image_need() const {
   return {.image = assigned.spec->container.image,
           .auth = registry_auth(assigned.spec->registry_auth),
           .deploy = assigned.task.service.str() + "/" + std::to_string(assigned.task.spec_version),
-          .is_restart = assigned.task.is_restart};
+          .is_restart = assigned.task.made_for.restart};
 }
 
 Result<std::vector<SecretFile>> TaskController::secret_files() const {
@@ -388,7 +388,7 @@ asio::awaitable<std::string> TaskController::await_listening() {
     if (!listens) warn(listens.error());
     if (listens.value_or(Listens::enough) == Listens::enough) break;
     const bool deaf = *listens == Listens::on_none;
-    const auto limit = deaf && stored_.assigned.task.by_update
+    const auto limit = deaf && stored_.assigned.task.made_for.rollout
                            ? node_.options.update_listen_wait_max
                            : node_.options.listen_wait_max;
     if (base::mono_time() - begun >= limit) {

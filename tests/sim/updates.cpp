@@ -205,10 +205,10 @@ class Run {
       const auto node = world_.store().node(task->node);
       if (node && node->status.state != model::NodeState::down) desired = task->desired;
       const bool is_new = seen_.insert(task->id).second;
-      const bool fresh = task->by_update && task->spec_version == service()->spec_version;
+      const bool fresh = task->made_for.rollout && task->spec_version == service()->spec_version;
       const bool same_image =
           world_.store().spec_of(*task)->task.container.image == spec()->task.container.image;
-      if (task->by_update && same_image) ++made[task->slot];
+      if (task->made_for.rollout && same_image) ++made[task->slot];
       if (task->desired > TaskState::running || task->ended()) continue;
       ++wanted[task->slot];
       if (fresh && task->status.state < TaskState::running) changing.insert(task->slot);
@@ -409,7 +409,7 @@ class Run {
       text += "; " + task->slot.str() + " v" + std::to_string(task->spec_version) + " " +
               std::string(model::task_state_name(task->status.state)) + "/" +
               std::string(model::task_state_name(task->desired)) +
-              (task->by_update ? " by update " : " ") + task->status.error;
+              (task->made_for.rollout ? " by update " : " ") + task->status.error;
     }
     return text;
   }

@@ -568,11 +568,11 @@ void fields(auto& visit, Is<model::Task> auto& value) {
   SKEP_FIELD(status);
   SKEP_FIELD_AS(start_at, start_at_unix_ns);
   visit(OrNone{value.start_after}, SKEP_WIRE(start_after));
-  SKEP_FIELD(by_update);
-  SKEP_FIELD(outgoing);
-  SKEP_FIELD(is_restart);
-  SKEP_FIELD(lost_node);
-  SKEP_FIELD(must_move);
+  SKEP_FIELD_AS(made_for.rollout, made_for_rollout);
+  SKEP_FIELD_AS(stops_for.successor, stops_for_successor);
+  SKEP_FIELD_AS(made_for.restart, made_for_restart);
+  SKEP_FIELD_AS(stops_for.lost_node, stops_for_lost_node);
+  SKEP_FIELD_AS(stops_for.rebalance, stops_for_rebalance);
   SKEP_FIELD(gave_up);
   SKEP_FIELD(expected_volumes);
   SKEP_FIELD(awaits_expected_volumes);

@@ -20,8 +20,9 @@ std::string task_text(const model::Task& task) {
          std::string(model::task_state_name(task.status.state)) + "/" +
          std::string(model::task_state_name(task.desired)) +
          (task.node ? " on " + host_name(host_of(task.node)) : " " + task.status.error) +
-         (task.by_update ? " by_update" : "") + (task.outgoing ? " outgoing" : "") +
-         (task.lost_node ? " lost_node" : "");
+         (task.made_for.rollout ? " by_update" : "") +
+         (task.stops_for.successor ? " outgoing" : "") +
+         (task.stops_for.lost_node ? " lost_node" : "");
 }
 
 std::string service_text(const store::View& view, const model::Service& service) {

@@ -51,7 +51,7 @@ bool may_stay(const store::View& view, const model::Task& task) {
 }
 
 bool is_current(const store::View& view, const model::Service& service, const model::Task& task) {
-  const bool moves = task.must_move && (task.wanted() || model::is_rebalancing(service));
+  const bool moves = task.stops_for.rebalance && (task.wanted() || model::is_rebalancing(service));
   return !moves && view.spec_of(task)->task == view.spec_of(service)->task;
 }
 
@@ -123,7 +123,7 @@ bool is_begun(const Decision& decision, model::Slot slot, const SlotTasks& tasks
                 (!task || task->ended() || !may_stay(decision.after, *task));
   });
   return !replaces && std::ranges::any_of(tasks, [&](const TaskRow& task) {
-    return task->by_update && !decision.before.task(task->id);
+    return task->made_for.rollout && !decision.before.task(task->id);
   });
 }
 
@@ -154,7 +154,7 @@ Status check_parallelism(const Decision& decision, const Slots& slots) {
         freed.insert((*std::ranges::find_if(tasks, serves))->node);
     }
     changing += has([&](const TaskRow& task) {
-      if (!is_live(task) || !task->by_update || is_old(task)) return false;
+      if (!is_live(task) || !task->made_for.rollout || is_old(task)) return false;
       if (serves(task)) return task->status.applied_at + config.delay > decision.time;
       if (task->meta.created_at + deadline <= decision.time) return false;
       const TaskRow before = decision.before.task(task->id);
@@ -191,7 +191,7 @@ bool is_left_behind(const Decision& decision, const SlotTasks& tasks) {
   return std::ranges::none_of(tasks, serves) &&
          std::ranges::any_of(tasks, [&](const TaskRow& task) {
            const bool retries =
-               is_live(task) && !task->by_update && !decision.before.task(task->id);
+               is_live(task) && !task->made_for.rollout && !decision.before.task(task->id);
            return retries || (is_live(task) && !task->node && closed);
          });
 }
@@ -302,7 +302,7 @@ Status ServiceChecks::check_rollout(const Decision& decision, const Slots& slots
       const model::ContainerSpec& container = decision.after.spec_of(*task)->task.container;
       if (task->node && !dependencies.empty() && !released_.contains(container.image))
         return broken(short_name(*task) + " didn't wait for its dependency");
-      if (task->must_move && !container.mounts.empty())
+      if (task->stops_for.rebalance && !container.mounts.empty())
         return broken(short_name(*task) + " is moved away from its data");
       current += container.image == spec.task.container.image;
     }

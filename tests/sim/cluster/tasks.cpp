@@ -77,7 +77,7 @@ std::optional<Tasks::Step> Tasks::next_step(const Container& container) {
   if (state < TaskState::preparing) return Step{TaskState::preparing, 10ms};
   if (state == TaskState::preparing) {
     if (image.starts_with(kHangingImage)) return std::nullopt;
-    const bool no_registry = machines_.now() < registry_back_ && !task.is_restart;
+    const bool no_registry = machines_.now() < registry_back_ && !task.made_for.restart;
     const bool no_image = no_registry || image.starts_with(kMissingImage);
     return Step{no_image ? TaskState::rejected : TaskState::ready, work};
   }

@@ -21,10 +21,10 @@ TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a res
   World world;
   world.start_agent();
   AssignedTask task = World::task(1);
-  task.task.is_restart = GENERATE(false, true);
+  task.task.made_for.restart = GENERATE(false, true);
   world.assign({task});
   REQUIRE(world.is(task, TaskState::running));
-  CHECK(world.runtime.pulls == (task.task.is_restart ? 0 : 1));
+  CHECK(world.runtime.pulls == (task.task.made_for.restart ? 0 : 1));
   CHECK(world.last(task).error.empty());
 }
 

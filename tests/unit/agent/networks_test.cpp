@@ -255,11 +255,11 @@ TEST_CASE_METHOD(NetworkedNode,
                  "a task that doesn't listen is reported, and an update waits longer for it") {
   skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
-  task.task.by_update = GENERATE(false, true);
+  task.task.made_for.rollout = GENERATE(false, true);
   publish(8080);
   world.start_agent();
   connect();
-  if (task.task.by_update) {
+  if (task.task.made_for.rollout) {
     REQUIRE(world.is(task, TaskState::starting));
     world.loop.restart();
     world.loop.run_for(std::chrono::milliseconds(200));

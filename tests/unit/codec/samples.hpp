@@ -205,11 +205,11 @@ inline model::Task task() {
               model::ContainerStatus{std::string(64, 'a'), 4711, 137}};
   t.start_at = {12};
   t.start_after = {{13, 14}};
-  t.by_update = true;
-  t.outgoing = true;
-  t.is_restart = true;
-  t.lost_node = true;
-  t.must_move = true;
+  t.made_for.rollout = true;
+  t.stops_for.successor = true;
+  t.made_for.restart = true;
+  t.stops_for.lost_node = true;
+  t.stops_for.rebalance = true;
   t.gave_up = true;
   t.expected_volumes = {"data"};
   t.awaits_expected_volumes = true;
