@@ -33,30 +33,14 @@ inline bool is_waiting(const Service& service) {
   return !service.waits_for.empty();
 }
 
-// Whether a task without a node must stay so. While a service waits, only its restarts are placed.
-inline bool is_held(const Service& service, const Task& task) {
-  return is_waiting(service) && !task.node && !task.made_for.restart;
-}
-
 // Whether its update is limited to a few slots.
 inline bool has_canary(const Service& service) {
   return service.update_status && service.update_status->canary != 0;
 }
 
-// Whether the task has a spec that awaits promotion: any after the one that an abort returns to.
-inline bool is_canary(const Service& service, const Task& task) {
-  return has_canary(service) && task.spec_version > service.previous_spec_version;
-}
-
 // Whether new tasks may get an old spec.
 inline bool keeps_old_version(const Service& service) {
   return is_waiting(service) || has_canary(service);
-}
-
-// Whether a task without a node may change to the current spec.
-inline bool may_adopt_spec(const Service& service, const Task& task) {
-  if (service.job || (is_waiting(service) && task.made_for.restart)) return false;
-  return !has_canary(service) || is_canary(service, task);
 }
 
 // A rebalance is the only update whose spec is reached before it ends.

@@ -25,21 +25,10 @@ void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot sl
   for (const store::Row<Task>& task : stale) remove_task(draft, *task);
 }
 
-// Whether a vacant slot gets the previous spec. A node's slot doesn't wait for a dependency, because
-// the node may be returning from a failure.
-bool gets_previous_spec(const store::View& view, const model::Service& service, model::Slot slot) {
-  return (model::has_canary(service) || (model::is_waiting(service) && slot.node)) &&
-         version_to_keep(view, service, service.previous_spec_version);
-}
-
 SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Slot slot,
                    model::WallTime now, model::IdSource& ids) {
   const model::TaskId id{ids.next()};
-  Task task = make_task(service, slot, id, now);
-  if (gets_previous_spec(draft, service, slot)) {
-    task.spec_version = service.previous_spec_version;
-    task.made_for.restart = true;
-  }
+  Task task = make_next_task(draft, service, slot, nullptr, id, now);
   draft.each_task_of_slot(service.id, slot, [&](const store::Row<Task>& before) {
     if (!presumed_stopped(draft, *before)) wait_for(&task, *before, now);
   });

@@ -5,10 +5,9 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
-#include "core/model/networks.hpp"
 #include "core/model/restart_attempts.hpp"
 #include "core/model/rollout.hpp"
-#include "core/store/files.hpp"
+#include "core/orchestrator/versions.hpp"
 
 namespace skep::orchestrator {
 namespace {
@@ -110,36 +109,16 @@ Task make_task(const model::Service& service, model::Slot slot, model::TaskId id
   return task;
 }
 
-std::optional<uint64_t> version_to_keep(const store::View& view, const model::Service& service,
-                                        uint64_t preferred) {
-  const auto can_start = [&](uint64_t version) {
-    const store::Row<model::ServiceSpec> spec = view.spec({service.id, version});
-    return spec && store::files_exist(view, spec->task.container) &&
-           std::ranges::all_of(model::overlays_of(spec->task),
-                               [&](model::NetworkId id) { return view.network(id) != nullptr; });
-  };
-  if (can_start(preferred)) return preferred;
-  // The current version would be one canary too many.
-  if (model::has_canary(service) || can_start(service.previous_spec_version))
-    return service.previous_spec_version;
-  return std::nullopt;
-}
-
-Task make_successor(const store::View& view, const model::Service& service, const Task& before,
-                    model::TaskId id, model::WallTime now) {
-  Task next = make_task(service, before.slot, id, now);
-  if (model::keeps_old_version(service)) {
-    const bool stays = model::is_waiting(service) || !model::is_canary(service, before);
-    const std::optional<uint64_t> version =
-        stays ? version_to_keep(view, service, before.spec_version) : service.spec_version;
-    if (!version) return next;
-    next.spec_version = *version;
-    next.made_for.restart = !model::is_held(service, before);
-    return next;
-  }
+Task make_next_task(const store::View& view, const model::Service& service, model::Slot slot,
+                    const Task* before, model::TaskId id, model::WallTime now) {
+  Task next = make_task(service, slot, id, now);
+  const std::optional<uint64_t> version = version_for(view, service, slot, before);
+  if (!version) return next;
+  next.spec_version = *version;
   // Until a task of this spec had its image, the slot is still being created or updated.
-  const bool had_image = before.made_for.restart || before.status.container.has_value();
-  next.made_for.restart = had_image && view.spec_of(before)->task == view.spec_of(service)->task;
+  const bool had_image = before && (before->made_for.restart || before->status.container);
+  next.made_for.restart = model::keeps_old_version(service) ||
+                          (had_image && view.spec_of(*before)->task == view.spec_of(service)->task);
   return next;
 }
 
@@ -234,7 +213,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
     return;
   }
 
-  Task next = make_successor(draft, *service, task, model::TaskId{ids.next()}, now);
+  Task next = make_next_task(draft, *service, task.slot, &task, model::TaskId{ids.next()}, now);
   // If an update's new task is lost with its node before it runs, the successor takes its place in
   // the update.
   next.made_for.rollout = task.made_for.rollout && task.spec_version == next.spec_version &&

@@ -33,19 +33,14 @@ enum class RestartCause : uint8_t {
   volume_taken,  // the task gets a successor whatever its restart policy says
 };
 
-// A new task for a slot, not yet placed.
+// A new task of the current version for a slot, not yet placed.
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
-// The spec version for a new task while the service keeps an old one (core/model/rollout.hpp):
-// `preferred`, or else the previous one. A version may have lost a secret, a config or a network
-// while none of its tasks was wanted. Nullopt: both have, so the task waits for the current version.
-std::optional<uint64_t> version_to_keep(const store::View& view, const model::Service& service,
-                                        uint64_t preferred);
-
-// A new task that replaces `before` in its slot. Both specs must be in `view`.
-model::Task make_successor(const store::View& view, const model::Service& service,
-                           const model::Task& before, model::TaskId id, model::WallTime now);
+// The same with the version that version_for() chooses, or blocked if that chooses none. It replaces
+// `before`, or fills a vacant slot if that is null. Both specs must be in `view`.
+model::Task make_next_task(const store::View& view, const model::Service& service, model::Slot slot,
+                           const model::Task* before, model::TaskId id, model::WallTime now);
 
 // Holds a new task of the same slot back until `before` has ended.
 void wait_for(model::Task* next, const model::Task& before, model::WallTime now);

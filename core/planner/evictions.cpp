@@ -25,6 +25,7 @@
 #include "core/model/rollout.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/orchestrator/versions.hpp"
 #include "core/planner/deadlines.hpp"
 #include "core/planner/module.hpp"
 #include "core/scheduler/homes.hpp"
@@ -103,11 +104,10 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
   // A second task beside a canary would exceed their number.
   const bool starts_first = spec->update &&
                             spec->update->order == model::UpdateOrder::start_first &&
-                            !model::is_canary(*service, task);
+                            !orchestrator::is_canary(*service, task);
   // A replacement that waits for a dependency can't start first.
-  const bool is_held = model::is_waiting(*service) &&
-                       !orchestrator::version_to_keep(view, *service, task.spec_version);
-  return starts_first && !is_held && orchestrator::may_restart(view, task, now);
+  return starts_first && orchestrator::version_for(view, *service, task.slot, &task) &&
+         orchestrator::may_restart(view, task, now);
 }
 
 // The present policy of a task that was placed away from its local volumes and has yet to start there.
@@ -323,8 +323,8 @@ class Evictions final : public Module {
     const store::Row<model::ServiceSpec> spec = draft.spec_of(*service);
     const std::vector<store::Row<Task>> others = others_wanted(draft, task);
     if (others.empty()) {
-      draft.put(
-          orchestrator::make_successor(draft, *service, task, model::TaskId{ids_.next()}, now));
+      draft.put(orchestrator::make_next_task(draft, *service, task.slot, &task,
+                                             model::TaskId{ids_.next()}, now));
       return watch(task);
     }
     // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.

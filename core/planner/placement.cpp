@@ -17,6 +17,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/rollout.hpp"
+#include "core/orchestrator/versions.hpp"
 #include "core/planner/module.hpp"
 #include "core/scheduler/scheduler.hpp"
 #include "core/store/volumes.hpp"
@@ -58,11 +59,11 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
   for (const auto& [slot, id] : batch) {
     store::Row<Task> task = draft.task(id);
     if (task->node || !model::of_current_run(service, *task)) continue;
-    if (model::is_held(service, *task)) {
+    if (orchestrator::is_blocked(service, *task)) {
       Task held = *task;
       held.status.error = service.waits_for;
       draft.put(std::move(held));
-    } else if (!model::may_adopt_spec(service, *task) || !match.outdated(*task)) {
+    } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
       tasks.push_back(std::move(task));
     }
   }

@@ -8,6 +8,7 @@
 #include "core/model/rollout.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/orchestrator/versions.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/scheduler.hpp"
 
@@ -75,7 +76,7 @@ SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft
   std::vector<TaskRow> tasks;
   draft_.each_task_of_slot(pass_.service->id, slot, [&](const TaskRow& task) {
     if (task->desired != TaskState::remove) tasks.push_back(task);
-    facts_.set(Mark::canary, model::is_canary(*pass_.service, *task));
+    facts_.set(Mark::canary, orchestrator::is_canary(*pass_.service, *task));
     facts_.set(Mark::stopping, !task->wanted() && !orchestrator::presumed_stopped(draft_, *task));
   });
   for (const TaskRow& task : tasks) add(task);
@@ -90,7 +91,7 @@ void SlotUpdate::add(const TaskRow& row) {
   const bool other_version = task->spec_version != pass_.service->spec_version;
   // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
   // spec may be why it found no node.
-  const bool follows = nowhere && model::may_adopt_spec(*pass_.service, *task) &&
+  const bool follows = nowhere && orchestrator::may_adopt_spec(*pass_.service, *task) &&
                        pass_.match.judge(*task) != Match::Verdict::current;
   const bool takes_over = other_version && pass_.match.judge(*task) == Match::Verdict::takes_over;
   if (task->wanted() && (follows || takes_over)) {
@@ -206,7 +207,7 @@ void SlotUpdate::hold_back() {
 
 SwapObstacle SlotUpdate::swap(bool may_go_down) {
   // Beside a held task, the old one would get no restart.
-  if (next_ && !old_.empty() && model::is_held(*pass_.service, *next_))
+  if (next_ && !old_.empty() && orchestrator::is_blocked(*pass_.service, *next_))
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
   if (!next_) return SwapObstacle::none;
@@ -317,7 +318,7 @@ SlotFacts SlotUpdate::facts() {
     facts_.set(Mark::idle, !old_serves());
   }
   facts_.set(Mark::canary_serves,
-             next_ && serves(*next_) && model::is_canary(*pass_.service, *next_));
+             next_ && serves(*next_) && orchestrator::is_canary(*pass_.service, *next_));
   facts_.set(Mark::has_old, !old_.empty());
   facts_.set(Mark::swapping, next_ && !old_.empty());
   facts_.set(Mark::unfinished, is_unfinished());

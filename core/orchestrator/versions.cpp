@@ -1,0 +1,53 @@
+// The rules that choose a task's version. In each function, the first rule that applies decides.
+// SPDX-License-Identifier: Apache-2.0
+#include "core/orchestrator/versions.hpp"
+
+#include <algorithm>
+
+#include "core/model/networks.hpp"
+#include "core/model/rollout.hpp"
+#include "core/store/files.hpp"
+
+namespace skep::orchestrator {
+namespace {
+
+// An old version may have lost a secret, a config or a network while none of its tasks was wanted.
+bool can_start(const store::View& view, const model::SpecKey& version) {
+  const store::Row<model::ServiceSpec> spec = view.spec(version);
+  return spec && store::files_exist(view, spec->task.container) &&
+         std::ranges::all_of(model::overlays_of(spec->task),
+                             [&](model::NetworkId id) { return view.network(id) != nullptr; });
+}
+
+}  // namespace
+
+std::optional<uint64_t> version_for(const store::View& view, const model::Service& service,
+                                    model::Slot slot, const model::Task* before) {
+  if (!model::keeps_old_version(service)) return service.spec_version;
+  if (before) {
+    if (is_blocked(service, *before)) return std::nullopt;
+    if (is_canary(service, *before) && !model::is_waiting(service)) return service.spec_version;
+    if (can_start(view, {service.id, before->spec_version})) return before->spec_version;
+  }
+  const uint64_t previous = service.previous_spec_version;
+  if (model::has_canary(service)) return previous;  // the current one would be a canary too many
+  // A new replica waits for the dependency. A node's slot doesn't: the node may be back from a failure.
+  if ((before || slot.node) && can_start(view, {service.id, previous})) return previous;
+  return std::nullopt;
+}
+
+bool is_blocked(const model::Service& service, const model::Task& task) {
+  return model::is_waiting(service) && !task.node && !task.made_for.restart;
+}
+
+bool is_canary(const model::Service& service, const model::Task& task) {
+  return model::has_canary(service) && task.spec_version > service.previous_spec_version;
+}
+
+bool may_adopt_spec(const model::Service& service, const model::Task& task) {
+  if (service.job) return false;  // a changed job runs again instead
+  if (model::is_waiting(service) && task.made_for.restart) return false;  // nothing would block it
+  return !model::has_canary(service) || is_canary(service, task);
+}
+
+}  // namespace skep::orchestrator
