@@ -155,8 +155,8 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
     if (service) {
       ids.push_back(text_at(*service, "/ID"));
       const std::string update = text_at(*service, "/UpdateStatus/Message");
-      if (update.starts_with(model::kWaitsForService) ||
-          update.starts_with(model::kWaitsForPromotion))
+      const std::string stage = text_at(*service, "/UpdateStatus/Stage");
+      if (stage == model::kAwaitsService || stage == model::kAwaitsPromotion)
         on_hold += "\nThe update of " + name + " is " + update + ".\n";
       continue;
     }

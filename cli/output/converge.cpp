@@ -132,6 +132,8 @@ Result<ProgressView> fetch_view(const Daemon& daemon, const std::string& name) {
   const int64_t monitor_ns = integer_at(service, "/Spec/UpdateConfig/Monitor");
   view.monitor = monitor_ns > 0 ? model::Nanoseconds(monitor_ns) : kMonitorDefault;
   view.update_state = text_at(service, "/UpdateStatus/State");
+  view.update_stage = text_at(service, "/UpdateStatus/Stage");
+  view.update_is_incomplete = flag_at(service, "/UpdateStatus/Incomplete");
   view.update_message = text_at(service, "/UpdateStatus/Message");
 
   const Json question = {{"service", {{text_at(service, "/ID"), true}}},

@@ -126,16 +126,15 @@ bool Progress::finished_by_update(const ProgressView& view, ProgressStep& step) 
                    view.update_message;
     return true;
   }
-  if (view.update_message.starts_with(model::kWaitsForPromotion)) {
-    const bool all_run = view.update_message.find(", but ") == std::string::npos;
+  if (view.update_stage == model::kAwaitsPromotion) {
+    const bool all_run = !view.update_is_incomplete;
     if (all_run) step.lines.push_back({.name = "canary", .text = view.update_message});
     if (!all_run) step.failure = view.update_message;
     step.end = all_run ? ProgressEnd::succeeded : ProgressEnd::failed;
     return true;
   }
   // The update gave up: some slots keep their old task, and the message says why.
-  const bool ended = state == "completed" || state == "rollback_completed";
-  if (ended && view.update_message.find(", but ") != std::string::npos) {
+  if (view.update_is_incomplete) {
     step.end = ProgressEnd::failed;
     step.failure = "service " + view.update_message;
     return true;
@@ -198,8 +197,7 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   ProgressStep step;
   if (finished_by_update(view, step)) return step;
   // The tasks tell nothing here: there are no new ones yet, or they look like the old ones.
-  if (view.update_message.starts_with(model::kWaitsForService) ||
-      view.update_message == model::kRebalanceInProgress)
+  if (view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing)
     return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   draw_tasks(view, step.lines);
   if (complete_ && converged_at_ && now - *converged_at_ >= view.monitor) {

@@ -37,7 +37,9 @@ struct ProgressView {
   std::optional<uint64_t> replicas;  // or completions; none: a global mode, one per eligible node
   uint64_t eligible_nodes = 0;       // of a global service
   model::Nanoseconds monitor{0};
-  std::string update_state;  // "updating", "paused", ... or empty
+  std::string update_state;           // "updating", "paused", ... or empty
+  std::string update_stage;           // see model::rollout_stage()
+  bool update_is_incomplete = false;  // some slots lack their new task
   std::string update_message;
   std::vector<ProgressTask> tasks;
   std::set<std::string> live_nodes;

@@ -92,7 +92,8 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
       kind_ == Kind::deploy && watched.changed && update.starts_with("rollback");
   if (update.ends_with("paused") || was_undone)
     return {ProgressEnd::failed, error.empty() ? message : error};
-  if (message.starts_with(model::kWaitsForService)) return {ProgressEnd::waiting, message};
+  if (text_at(service, "/UpdateStatus/Stage") == model::kAwaitsService)
+    return {ProgressEnd::waiting, message};
 
   const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
   const int64_t desired = total.is_number()
@@ -147,10 +148,10 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
     }
     step.end = ProgressEnd::waiting;
     // At the deadline, one that only waits for another isn't to blame.
-    const int blame = verdict.end == ProgressEnd::failed                                ? 3
-                      : now < deadline_                                                 ? 0
-                      : verdict.text.find(model::kWaitsForService) == std::string::npos ? 2
-                                                                                        : 1;
+    const int blame = verdict.end == ProgressEnd::failed    ? 3
+                      : now < deadline_                     ? 0
+                      : !by_name[name].contains("WaitsFor") ? 2
+                                                            : 1;
     if (blame <= worst) continue;
     worst = blame;
     culprit_ = name;

@@ -4,7 +4,7 @@ skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constrain
   templates/template.cpp templates/value.cpp templates/functions.cpp templates/syntax.cpp task_templates.cpp
   local_volumes.cpp volume_steps.cpp log_drivers.cpp
   allowed_clients.cpp generic_resources.cpp host_grants.cpp
-  docker_paths.cpp roles.cpp service_warnings.cpp)
+  docker_paths.cpp roles.cpp rollout.cpp service_warnings.cpp)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/codec/CMakeLists.txt)
   add_subdirectory(codec)
 endif()

@@ -39,7 +39,7 @@ enum class VolumePolicy : uint8_t {
 };
 
 struct Dependency {
-  enum class Condition : uint8_t { started, healthy, completed };
+  enum class Condition : uint32_t { started, healthy, completed };
   std::string service;  // its name; it need not exist
   Condition condition = Condition::started;
   bool operator==(const Dependency&) const = default;

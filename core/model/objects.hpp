@@ -30,6 +30,7 @@
 #include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
 #include "core/model/privileges.hpp"
+#include "core/model/rollout.hpp"
 #include "core/model/time.hpp"
 #include "core/model/tunnel_state.hpp"
 
@@ -519,33 +520,6 @@ struct ServiceSpec {
   bool operator==(const ServiceSpec&) const = default;
 };
 
-// The states of Docker's API.
-enum class UpdateState : uint8_t {
-  updating,
-  paused,
-  completed,
-  rollback_started,
-  rollback_paused,
-  rollback_completed,
-};
-
-// Progress of a service's last rolling update or rollback.
-struct UpdateStatus {
-  UpdateState state = UpdateState::updating;
-  WallTime started_at;
-  WallTime completed_at;  // zero until it is completed
-  std::string message;
-  // The denominator of the failure ratio: the slots that had to change when the update began, or
-  // all slots if it continues an earlier update's work. 0: not counted yet.
-  uint64_t slots = 0;
-  uint64_t failures = 0;  // tasks made by this update that failed
-  // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
-  // left, or a rollback restored it and it had run before.
-  bool reached = false;
-  uint64_t canary = 0;  // it stops after this many slots, until it is promoted; 0: no limit
-  bool operator==(const UpdateStatus&) const = default;
-};
-
 // A job's current run.
 struct JobStatus {
   uint64_t iteration = 0;   // the spec version that began it; older tasks belong to earlier runs
@@ -560,15 +534,14 @@ struct Service {
   std::string name;                    // copied from the spec, so name lookups need no spec row
   uint64_t spec_version = 1;           // incremented on each spec change
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
-  // Absent if the last spec change replaced no task and there was no update to continue.
-  std::optional<UpdateStatus> update_status;
+  // The last one. Absent if the last spec change replaced no task and had no rollout to continue.
+  std::optional<Rollout> rollout;
   // Allocated for the spec: a number for each ingress port, and a virtual IP on each overlay unless
   // the mode is dnsrr.
   std::vector<PortConfig> ports;
   std::vector<NetworkAddress> virtual_ips;
-  std::optional<JobStatus> job;  // present if and only if the mode is one of the two jobs
-  // The dependency that holds back the tasks of the current spec, in words. Empty: none does.
-  std::string waits_for{};
+  std::optional<JobStatus> job;          // present if and only if the mode is one of the two jobs
+  std::optional<DependencyWait> wait{};  // blocks the tasks of the current spec
   bool operator==(const Service&) const = default;
 };
 

@@ -1,52 +1,92 @@
-// What a service's row says about the rollout of its current spec.
+// The state of a service's rollout: the replacement of its tasks, a few slots at a time.
 //
-// Two things limit which slots get that spec. While the service *waits* for a dependency, none does.
-// While it has a *canary*, only a few do. The other slots keep the old version, even through
-// restarts. A *rebalance* is a rolling update without a new spec. Pure; any thread.
+//   rolling --> completed
+//      |------> paused             too many new tasks failed; any change of the service starts anew
+//      |------> abandoned          the same for a rebalance
+//      '<-----> awaits_promotion   its canaries have been watched for the monitoring period
 //
-// The rules: docs/semantics.md#dependencies, docs/semantics.md#canaries, docs/semantics.md#rebalancing
+// A wait for a dependency is no phase: a new service and a job wait without a rollout. Docker's state
+// and message are printed from these structs, and no rule reads them. Pure; any thread.
+//
+// The rules: docs/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <string>
 #include <string_view>
 
-#include "core/model/objects.hpp"
+#include "core/model/label_settings.hpp"
+#include "core/model/time.hpp"
 
 namespace skep::model {
 
-// How the message of an update begins while it stands still. Clients match these.
-inline constexpr std::string_view kWaitsForService = "waiting for service ";
-inline constexpr std::string_view kWaitsForPromotion = "waiting for promote or abort";
-// Its message otherwise, and that of a rebalance.
-inline constexpr std::string_view kUpdateInProgress = "update in progress";
-inline constexpr std::string_view kRebalanceInProgress = "rebalance in progress";
+struct Service;
 
-// "waiting for service db to be healthy"
-inline std::string waiting_text(const Dependency& dependency) {
-  constexpr const char* kConditions[] = {" to start", " to be healthy", " to complete"};
-  return std::string(kWaitsForService) + dependency.service +
-         kConditions[static_cast<size_t>(dependency.condition)];
-}
+struct Rollout {
+  // A rebalance moves tasks without a new spec.
+  enum class Kind : uint32_t { update, rollback, rebalance };
+  enum class Phase : uint32_t { rolling, awaits_promotion, paused, completed, abandoned };
 
-// Whether a dependency holds back the current spec.
-inline bool is_waiting(const Service& service) {
-  return !service.waits_for.empty();
-}
+  Kind kind = Kind::update;
+  Phase phase = Phase::rolling;
+  WallTime started_at;
+  WallTime completed_at;  // zero unless it is completed or abandoned
+  // The denominator of the failure ratio: the slots that had to change when the rollout began, or
+  // all slots if it continues an earlier one's work. 0: not counted yet.
+  uint64_t slots = 0;
+  uint64_t failures = 0;  // tasks made for this rollout that failed
+  // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
+  // left, or it had run before this rollback or rebalance.
+  bool reached = false;
+  uint64_t canary = 0;  // it stops after this many slots, until it is promoted; 0: no limit
+  // Once it is completed or awaits promotion: the slots that should run a new task, and how many don't.
+  uint64_t slots_expected = 0;
+  uint64_t slots_missing = 0;
+  std::string note;  // shown instead of the phase's usual message, for example to name a failure
+  bool operator==(const Rollout&) const = default;
 
+  bool is_active() const { return phase == Phase::rolling || phase == Phase::awaits_promotion; }
+  // Whether it has stopped with slots that lack their new task, although it isn't paused.
+  bool is_incomplete() const { return slots_missing > 0 || phase == Phase::abandoned; }
+  // Changes the phase, and forgets what described the last one.
+  void enter(Phase next, std::string next_note = {});
+};
+
+// The first unmet dependency of a service's current spec.
+struct DependencyWait {
+  // The state of the other service. Only `not_ready` passes without a user's help.
+  enum class Reason : uint32_t { not_ready, missing, failed, rolled_back };
+
+  Dependency dependency;
+  Reason reason = Reason::not_ready;
+  bool operator==(const DependencyWait&) const = default;
+};
+
+// Whether the service's last rollout is a rollback, in any phase.
+bool is_rollback(const Service& service);
+// Whether that rollback was the failure action of an update.
+bool is_automatic_rollback(const Service& service);
+// Whether a rebalance is in progress.
+bool is_rebalancing(const Service& service);
+// Whether its rollout is paused or, for a job, its run has failed.
+bool is_paused(const Service& service);
 // Whether its update is limited to a few slots.
-inline bool has_canary(const Service& service) {
-  return service.update_status && service.update_status->canary != 0;
-}
+bool has_canary(const Service& service);
+// Whether new tasks may get an old spec (core/orchestrator/versions.hpp).
+bool keeps_old_version(const Service& service);
+// Whether the current spec is a valid rollback target for the next update (docs/decisions/0017).
+bool has_reached_spec(const Service& service);
 
-// Whether new tasks may get an old spec.
-inline bool keeps_old_version(const Service& service) {
-  return is_waiting(service) || has_canary(service);
-}
-
-// A rebalance is the only update whose spec is reached before it ends.
-inline bool is_rebalancing(const Service& service) {
-  const std::optional<UpdateStatus>& status = service.update_status;
-  return status && status->state == UpdateState::updating && status->reached;
-}
+// Docker's name for the state: "updating", "rollback_paused", ...
+std::string_view update_state_name(const Rollout& rollout);
+// What Docker's "updating" doesn't tell clients: one of the three names below, or empty.
+std::string_view rollout_stage(const Service& service);
+inline constexpr std::string_view kAwaitsService = "awaits_service";
+inline constexpr std::string_view kAwaitsPromotion = "awaits_promotion";
+inline constexpr std::string_view kRebalancing = "rebalancing";
+// "update in progress". Empty if the service has no rollout.
+std::string rollout_message(const Service& service);
+// "waiting for service db to be healthy"
+std::string wait_message(const DependencyWait& wait);
 
 }  // namespace skep::model

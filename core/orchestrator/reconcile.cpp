@@ -5,7 +5,6 @@
 #include <string>
 
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 
@@ -81,11 +80,11 @@ std::string job_failure(const store::View& view, const model::Service& job, cons
 void record_job(store::Draft& draft, model::Service service, std::string failure,
                 model::WallTime now) {
   if (!service.job->last_execution) service.job->last_execution = now;
-  service.update_status.reset();
+  service.rollout.reset();
   if (!failure.empty()) {
-    service.update_status = model::UpdateStatus{.state = model::UpdateState::paused,
-                                                .started_at = service.job->last_execution,
-                                                .message = std::move(failure)};
+    service.rollout = model::Rollout{.phase = model::Rollout::Phase::paused,
+                                     .started_at = service.job->last_execution,
+                                     .note = std::move(failure)};
   }
   draft.put(std::move(service));
 }

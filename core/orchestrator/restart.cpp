@@ -6,7 +6,6 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/restart_attempts.hpp"
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/versions.hpp"
 
 namespace skep::orchestrator {

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "core/model/networks.hpp"
-#include "core/model/rollout.hpp"
 #include "core/store/files.hpp"
 
 namespace skep::orchestrator {
@@ -26,7 +25,7 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
   if (!model::keeps_old_version(service)) return service.spec_version;
   if (before) {
     if (is_blocked(service, *before)) return std::nullopt;
-    if (is_canary(service, *before) && !model::is_waiting(service)) return service.spec_version;
+    if (is_canary(service, *before) && !service.wait) return service.spec_version;
     if (can_start(view, {service.id, before->spec_version})) return before->spec_version;
   }
   const uint64_t previous = service.previous_spec_version;
@@ -37,7 +36,7 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
 }
 
 bool is_blocked(const model::Service& service, const model::Task& task) {
-  return model::is_waiting(service) && !task.node && !task.made_for.restart;
+  return service.wait && !task.node && !task.made_for.restart;
 }
 
 bool is_canary(const model::Service& service, const model::Task& task) {
@@ -45,8 +44,8 @@ bool is_canary(const model::Service& service, const model::Task& task) {
 }
 
 bool may_adopt_spec(const model::Service& service, const model::Task& task) {
-  if (service.job) return false;  // a changed job runs again instead
-  if (model::is_waiting(service) && task.made_for.restart) return false;  // nothing would block it
+  if (service.job) return false;                            // a changed job runs again instead
+  if (service.wait && task.made_for.restart) return false;  // nothing would block it
   return !model::has_canary(service) || is_canary(service, task);
 }
 

@@ -1,7 +1,7 @@
 // Ends the waits of services whose dependencies are met (core/update/conditions.hpp).
 //
-// The request that stores a new version sets Service::waits_for. This module keeps those words true
-// and finally clears them. It never sets them again: a dependency that fails later holds nothing
+// The request that stores a new version sets Service::wait. This module keeps it current
+// and finally clears it. It never sets it again: a dependency that fails later holds nothing
 // back. A waiting service is checked when it, a dependency, a task of one or a node changes.
 // A service that is woken leaves the index, and its check enters it again if it still waits.
 //
@@ -13,7 +13,6 @@
 #include <utility>
 
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/planner/module.hpp"
 #include "core/update/conditions.hpp"
 
@@ -42,12 +41,12 @@ class Dependencies final : public Module {
   void on_service(const store::View& view, const Change<model::Service>& change) override {
     const auto& [before, after] = change;
     wake(change.row().name);
-    if (after && model::is_waiting(*after)) due_.insert(after->id);
+    if (after && after->wait) due_.insert(after->id);
     if (!before) return;
     const bool same_spec = after && before->spec_version == after->spec_version;
     if (!same_spec || model::is_rebalancing(*before) != model::is_rebalancing(*after))
       awaited_.erase(before->id);
-    if (!model::is_waiting(*before) || (same_spec && model::is_waiting(*after))) return;
+    if (!before->wait || (same_spec && after->wait)) return;
     // Its wait is over. Those that still wait for the same services enter them again.
     for (const model::Dependency& dependency : view.spec_of(*before)->settings.dependencies) {
       wake(dependency.service);
@@ -59,19 +58,12 @@ class Dependencies final : public Module {
     if (std::exchange(skips_round_, false)) return;
     due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
       const store::Row<model::Service> row = draft.service(id);
-      if (!row || !model::is_waiting(*row)) return true;
-      const auto unmet = update::unmet_dependency(draft, *row, awaited_, now, budget);
-      if (!unmet) return false;
+      if (!row || !row->wait) return true;
       model::Service service = *row;
-      service.waits_for = *unmet;
-      std::optional<model::UpdateStatus>& status = service.update_status;
-      if (model::is_waiting(service)) {
-        if (status) status->message = service.waits_for;
+      if (!update::recheck_wait(draft, service, awaited_, now, budget)) return false;
+      if (service.wait) {
         for (const model::Dependency& dependency : draft.spec_of(service)->settings.dependencies)
           waiting_[store::lower_case(dependency.service)].insert(id);
-      } else if (status) {
-        status->message = model::kUpdateInProgress;
-        status->started_at = now;  // progress deadlines count from here
       }
       draft.put(std::move(service));
       return true;

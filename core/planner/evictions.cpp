@@ -22,7 +22,6 @@
 #include <vector>
 
 #include "core/model/constraint.hpp"
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"

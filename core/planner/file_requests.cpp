@@ -7,7 +7,6 @@
 #include "core/allocator/capacity.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/store/transaction_codec.hpp"
 
 namespace skep::planner {
@@ -52,13 +51,13 @@ bool uses_file(const store::View& view, const model::Service& service, const mod
   };
   if (named_in(service.spec_version)) return true;
   if (std::ranges::none_of(view.specs_of(service.id), has_file)) return false;
-  const bool is_changing = service.update_status && !service.update_status->completed_at;
+  const bool is_changing = service.rollout && !service.rollout->completed_at;
   // A global service's update completes without the tasks of paused and silent nodes.
   if (!is_changing && !model::is_global(view.spec_of(service)->mode)) return false;
   const std::optional<model::UpdateConfig>& update = view.spec_of(service)->update;
-  const bool may_roll_back =
-      is_changing && service.update_status->state == model::UpdateState::updating && update &&
-      update->failure_action == model::UpdateFailureAction::rollback;
+  const bool may_roll_back = is_changing && service.rollout->is_active() &&
+                             !model::is_rollback(service) && update &&
+                             update->failure_action == model::UpdateFailureAction::rollback;
   const bool keeps_old = model::keeps_old_version(service);
   bool used = (may_roll_back || keeps_old) && named_in(service.previous_spec_version);
   view.each_task_of_service(service.id, [&](const store::Row<model::Task>& task) {

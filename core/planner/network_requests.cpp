@@ -7,7 +7,6 @@
 #include "core/allocator/networks.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
@@ -58,8 +57,7 @@ bool uses_network(const store::View& view, const model::Service& service, model:
   const auto names_it = [id](const store::Row<model::ServiceSpec>& one) {
     return std::ranges::count(model::overlays_of(one->task), id) > 0;
   };
-  if (!service.update_status || std::ranges::none_of(view.specs_of(service.id), names_it))
-    return false;
+  if (!service.rollout || std::ranges::none_of(view.specs_of(service.id), names_it)) return false;
   const store::Row<model::ServiceSpec> previous =
       view.spec({service.id, service.previous_spec_version});
   bool used = model::keeps_old_version(service) && previous && names_it(previous);

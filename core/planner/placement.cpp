@@ -16,7 +16,6 @@
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/versions.hpp"
 #include "core/planner/module.hpp"
 #include "core/scheduler/scheduler.hpp"
@@ -50,7 +49,7 @@ bool frees_room(const Task& before, const store::Row<Task>& after) {
          (after->stops_for.successor && !before.stops_for.successor);
 }
 
-// Leaves out the tasks that a dependency holds back, and gives them that reason. Also leaves out
+// Leaves out the tasks that a dependency blocks, and gives them that reason. Also leaves out
 // those that are about to adopt a newer spec: their own may never have been allowed to start.
 std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Service& service,
                                             const store::TasksBySlot& batch) {
@@ -60,9 +59,9 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
     store::Row<Task> task = draft.task(id);
     if (task->node || !model::of_current_run(service, *task)) continue;
     if (orchestrator::is_blocked(service, *task)) {
-      Task held = *task;
-      held.status.error = service.waits_for;
-      draft.put(std::move(held));
+      Task blocked = *task;
+      blocked.status.error = model::wait_message(*service.wait);
+      draft.put(std::move(blocked));
     } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
       tasks.push_back(std::move(task));
     }
@@ -100,8 +99,7 @@ class Placement final : public Module {
     // Without ports its tasks no longer need a node with a balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
     // Its labels and its number of replicas say how long a task waits for its volume node.
-    if (before->spec_version == after->spec_version && before->waits_for == after->waits_for)
-      return;
+    if (before->spec_version == after->spec_version && before->wait == after->wait) return;
     for (auto group = groups_.lower_bound({after->id, 0});
          group != groups_.end() && group->first.service == after->id; ++group) {
       group->second.full = false;

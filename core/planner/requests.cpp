@@ -18,7 +18,6 @@
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/port_addresses.hpp"
-#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/network_requests.hpp"
@@ -153,7 +152,7 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
 // Holds back a new version. The planner ends the wait in the same decision if it is needless.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
-  if (!dependencies.empty()) service.waits_for = model::waiting_text(dependencies.front());
+  if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
 }
 
 // A node may name only volumes of the task's own slot, and only once. `reported` is hostile input.
@@ -284,19 +283,17 @@ Result<store::Row<model::Service>> service_of_version(const store::Draft& draft,
 // Begins a rolling update to `after`, if it needs one. `service` still has the version of `before`.
 void begin_update(model::Service& service, const model::ServiceSpec& before,
                   const model::ServiceSpec& after) {
-  if (model::is_rebalancing(service)) service.update_status.reset();  // its plan is out of date
+  if (model::is_rebalancing(service)) service.rollout.reset();  // its plan is out of date
   // A spec that never ran is not a rollback target, so keep the previous one (decisions/0017).
-  const auto status = std::exchange(service.update_status, std::nullopt);
-  if (status ? status->reached : !model::is_waiting(service))
-    service.previous_spec_version = service.spec_version;
+  if (model::has_reached_spec(service)) service.previous_spec_version = service.spec_version;
+  const auto last = std::exchange(service.rollout, std::nullopt);
   // An update that has not succeeded continues under the new settings, whatever was changed.
-  const bool goes_on = status && !(status->reached && status->completed_at);
-  const bool is_new_version = update::replaces_tasks(before.task, after.task);
-  if (is_new_version) begin_wait(service, after);
-  if (goes_on || is_new_version) {
-    service.update_status = model::UpdateStatus{};
-    service.update_status->message = model::kUpdateInProgress;
-    if (status && !is_new_version) service.update_status->canary = status->canary;
+  const bool goes_on = last && !(last->reached && last->completed_at);
+  if (update::replaces_tasks(before.task, after.task)) {
+    begin_wait(service, after);
+    service.rollout = model::Rollout{};
+  } else if (goes_on) {
+    service.rollout = model::Rollout{.canary = last->canary};
   }
 }
 
@@ -316,7 +313,7 @@ Status canary_allows(const store::View& view, const model::Service& service,
 void begin_run(model::Service& job, const model::ServiceSpec& before, model::ServiceSpec after) {
   after.as_given = before.as_given;
   after.task.registry_auth = before.task.registry_auth;
-  const bool failed = std::exchange(job.update_status, std::nullopt).has_value();
+  const bool failed = std::exchange(job.rollout, std::nullopt).has_value();
   if (!failed && after == before) return;
   job.job = model::JobStatus{job.spec_version + 1, {}};
   begin_wait(job, after);

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/rollout_requests.hpp"
 
-#include "core/model/rollout.hpp"
 #include "core/planner/requests.hpp"
 #include "core/scheduler/spread.hpp"
 
@@ -21,10 +20,9 @@ tl::unexpected<Error> not_now(const model::Service& service, const std::string& 
 
 // Canaries and moves begin with one version in all slots.
 Status check_settled(const model::Service& service) {
-  if (model::is_waiting(service)) return not_now(service, "is still " + service.waits_for);
-  const std::optional<model::UpdateStatus>& status = service.update_status;
-  if (!status || (status->completed_at && status->reached)) return {};
-  return not_now(service, "isn't stable since its last change (" + status->message +
+  if (service.wait) return not_now(service, "is still " + model::wait_message(*service.wait));
+  if (!service.rollout || (service.rollout->completed_at && service.rollout->reached)) return {};
+  return not_now(service, "isn't stable since its last change (" + model::rollout_message(service) +
                               "); try again when it is");
 }
 
@@ -41,17 +39,17 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
     SKEP_TRY(check_settled(service));
     store::Draft scratch(static_cast<const store::View&>(draft));  // an update completes the spec
     SKEP_TRY(update_service(scratch, id, version, spec));
-    if (!scratch.service(id)->update_status)
+    if (!scratch.service(id)->rollout)
       return not_now(service, "would keep all its tasks, so leave out --canary");
-  } else if (slots < service.update_status->canary) {
-    return not_now(service, "has " + std::to_string(service.update_status->canary) +
+  } else if (slots < service.rollout->canary) {
+    return not_now(service, "has " + std::to_string(service.rollout->canary) +
                                 " canaries; to have fewer, abort the update first");
   }
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));
   service = *draft.service(id);
   if (had_canary && !model::has_canary(service)) return {};  // it returns to the old template
-  service.update_status->canary = slots;
+  service.rollout->canary = slots;
   draft.put(std::move(service));
   return {};
 }
@@ -59,11 +57,10 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
 Status promote_canary(store::Draft& draft, model::ServiceId id) {
   SKEP_TRY_ASSIGN(model::Service service, service_to_steer(draft, id));
   if (!model::has_canary(service)) return not_now(service, "has no canary");
-  model::UpdateStatus& status = *service.update_status;
-  if (status.state == model::UpdateState::paused)
+  if (model::is_paused(service))
     return not_now(service, "has a canary that failed; abort the update, or repeat it");
   // The slots and failures are counted again.
-  status = {.started_at = status.started_at, .message = std::string(model::kUpdateInProgress)};
+  service.rollout = model::Rollout{.started_at = service.rollout->started_at};
   draft.put(std::move(service));
   return {};
 }
@@ -82,14 +79,12 @@ Result<size_t> rebalance_service(store::Draft& draft, model::ServiceId id, model
     task.stops_for.rebalance = true;
     draft.put(std::move(task));
   }
-  // The new status won't say that the previous spec was rejected, so nothing may fall back to it.
-  if (service.update_status &&
-      service.update_status->state == model::UpdateState::rollback_completed)
-    service.previous_spec_version = service.spec_version;
-  service.update_status = model::UpdateStatus{.started_at = now,
-                                              .message = std::string(model::kRebalanceInProgress),
-                                              .slots = moves.size(),
-                                              .reached = true};
+  // The new rollout won't say that the previous spec was rejected, so nothing may fall back to it.
+  if (model::is_rollback(service)) service.previous_spec_version = service.spec_version;
+  service.rollout = model::Rollout{.kind = model::Rollout::Kind::rebalance,
+                                   .started_at = now,
+                                   .slots = moves.size(),
+                                   .reached = true};
   draft.put(std::move(service));
   return moves.size();
 }

@@ -135,9 +135,7 @@ size_t bytes_as_rows(const std::vector<Spec>& specs) {
 bool was_edited(const store::View& view, const Stack& stack) {
   const std::vector<model::ServiceSpec>& recorded = stack.revisions.back()->services;
   return !std::ranges::equal(stack.services, recorded, [&](const auto& entry, const auto& spec) {
-    const std::optional<model::UpdateStatus>& update = entry.second->update_status;
-    return *view.spec_of(*entry.second) == spec ||
-           (update && update->state >= model::UpdateState::rollback_started);
+    return *view.spec_of(*entry.second) == spec || model::is_rollback(*entry.second);
   });
 }
 

@@ -8,7 +8,6 @@
 
 #include "core/allocator/capacity.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/rollout.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
@@ -167,10 +166,10 @@ class StackSwitch {
     const bool skipped =
         change_.skips_jobs && changed.job && changed.job->iteration == changed.spec_version;
     if (skipped) changed.job->skipped = true;
-    if (skipped || change_.rollback_to != 0) changed.waits_for.clear();
-    if (change_.rollback_to != 0 && changed.update_status) {
-      changed.update_status->state = model::UpdateState::rollback_started;
-      changed.update_status->message = "rollback of the stack";
+    if (skipped || change_.rollback_to != 0) changed.wait.reset();
+    if (change_.rollback_to != 0 && changed.rollout) {
+      changed.rollout->kind = model::Rollout::Kind::rollback;
+      changed.rollout->note = "rollback of the stack";
     }
     draft_.put(std::move(changed));
     return {};
@@ -194,10 +193,7 @@ class StackSwitch {
   }
 
   Result<bool> needs_update(const model::Service& service, const model::ServiceSpec& spec) const {
-    const std::optional<model::UpdateStatus>& update = service.update_status;
-    const bool failed = update && (update->state == model::UpdateState::paused ||
-                                   update->state == model::UpdateState::rollback_paused);
-    if (failed && !(service.job && change_.skips_jobs)) return true;
+    if (model::is_paused(service) && !(service.job && change_.skips_jobs)) return true;
     store::Draft scratch = scratch_on(draft_);  // an update completes the spec
     SKEP_TRY(update_service(scratch, service.id, service.meta.version, spec));
     return *scratch.spec_of(*scratch.service(service.id)) != *draft_.spec_of(service);

@@ -44,7 +44,7 @@ class Updates final : public Module {
       if (stack != model::stack_name(view.spec_of(*after)->labels)) left_stacks_.insert(stack);
     }
     if (!after || before->spec_version != after->spec_version ||
-        before->update_status != after->update_status || before->waits_for != after->waits_for)
+        before->rollout != after->rollout || before->wait != after->wait)
       wake(before->id);
   }
 

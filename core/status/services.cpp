@@ -3,10 +3,11 @@
 #include "core/status/services.hpp"
 
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
+#include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/orchestrator/versions.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -136,21 +137,23 @@ Reason failure_of(const store::View& view, const Task& task) {
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
-// Most deploys wait a little for a dependency. A remark in parentheses says that it has failed or
-// is missing, which is a problem at once.
-bool is_brief_wait(const std::string& message, model::WallTime since, model::WallTime now) {
-  return message.starts_with(model::kWaitsForService) && !message.ends_with(')') &&
+// Most deploys wait a little for a dependency. One that has failed or is missing is a problem at once.
+bool is_brief_wait(const model::Service& service, model::WallTime since, model::WallTime now) {
+  return service.wait && service.wait->reason == model::DependencyWait::Reason::not_ready &&
          now - since < kStepPatience;
 }
 
 // Nullopt while the slot is only starting, or is done.
-std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
-                                model::WallTime now) {
+std::optional<Reason> reason_of(const store::View& view, const model::Service& service,
+                                const SlotStory& story, model::WallTime now) {
   const Task* const task = story.waiting;
   const store::Row<model::Node> node = task ? view.node(task->node) : nullptr;
   if (node && store::is_silent(view, node->id))
     return Reason{node->description.hostname + " is down"};
-  if (task && is_brief_wait(task->status.error, task->meta.created_at, now)) return std::nullopt;
+  if (task && orchestrator::is_blocked(service, *task) &&
+      model::has_addresses_for(*task, view.spec_of(*task)->task) &&
+      is_brief_wait(service, task->meta.created_at, now))
+    return std::nullopt;
   if (task && !task->status.error.empty())
     return Reason{with_settings(task->status.error, view.spec_of(*task)->task)};
   // A failure from long before the task was made explains nothing.
@@ -171,7 +174,7 @@ std::optional<Reason> reason_of(const store::View& view, const SlotStory& story,
                 " on " + node->description.hostname};
 }
 
-// The last failure under the present spec or the one before it. Requires: it has an update status.
+// The last failure under the present spec or the one before it. Requires: it has a rollout.
 Reason failure_of_update(const store::View& view, const model::Service& service) {
   const Task* last = nullptr;
   view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
@@ -181,7 +184,7 @@ Reason failure_of_update(const store::View& view, const model::Service& service)
     if (has_failed && is_recent && (!last || changed_at(*last) <= changed_at(*task)))
       last = task.get();
   });
-  return last ? failure_of(view, *last) : Reason{service.update_status->message};
+  return last ? failure_of(view, *last) : Reason{model::rollout_message(service)};
 }
 
 bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
@@ -290,8 +293,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
       continue;
     const SlotStory story = story_of(view, *spec, rows, now);
     if (slot.node && store::is_silent(view, slot.node)) continue;  // that is the node's problem
-    if (!missing && !story.runs) missing = reason_of(view, story, now);
-    if (!stuck && story.runs && story.waiting) stuck = reason_of(view, story, now);
+    if (!missing && !story.runs) missing = reason_of(view, service, story, now);
+    if (!stuck && story.runs && story.waiting) stuck = reason_of(view, service, story, now);
     if (story.failed && story.recent_failures >= kFailuresOfALoop)
       failure = failure_of(view, *story.failed);
   }
@@ -321,21 +324,21 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
         {with_settings("no node that is up and active meets its constraints", spec->task)});
   }
   if (service.job) return problems;
-  const model::UpdateStatus update = service.update_status.value_or(model::UpdateStatus());
-  const bool rolls_back = update.state >= model::UpdateState::rollback_started;
-  const std::string change = (rolls_back ? "the rollback of " : "the update of ") + service.name;
-  if (update.state == model::UpdateState::paused ||
-      update.state == model::UpdateState::rollback_paused) {
+  const model::Rollout update = service.rollout.value_or(model::Rollout());
+  const std::string change =
+      (model::is_rollback(service) ? "the rollback of " : "the update of ") + service.name;
+  if (model::is_paused(service)) {
     add(Level::warning, Check::updates, change + " is paused",
         missing ? Reason{"correct the service, or roll it back"}
                 : failure_of_update(view, service));
-  } else if (update.message.starts_with(model::kWaitsForService) ||
-             update.message.starts_with(model::kWaitsForPromotion)) {
-    if (!is_brief_wait(update.message, update.started_at, now))
-      add(Level::warning, Check::updates, change + " is on hold", {update.message});
+  } else if ((service.rollout && service.wait) ||
+             update.phase == model::Rollout::Phase::awaits_promotion) {
+    if (!is_brief_wait(service, update.started_at, now))
+      add(Level::warning, Check::updates, change + " is on hold",
+          {model::rollout_message(service)});
   } else if (stuck) {
     add(Level::warning, Check::updates, change + " is stuck", *stuck);
-  } else if (rolls_back && service.previous_spec_version == 0 &&  // a rollback by hand keeps one
+  } else if (model::is_automatic_rollback(service) &&
              (!update.completed_at || now - update.completed_at < kFailureMemory)) {
     add(Level::warning, Check::updates,
         "the update of " + service.name + " failed, and was taken back",

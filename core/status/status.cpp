@@ -147,9 +147,7 @@ class Assessment {
   std::string updates() const {
     size_t rolling = 0;
     view_.each_service([&](const store::Row<model::Service>& service) {
-      const std::optional<model::UpdateStatus>& update = service->update_status;
-      rolling += update && (update->state == model::UpdateState::updating ||
-                            update->state == model::UpdateState::rollback_started);
+      rolling += service->rollout && service->rollout->is_active();
     });
     const auto troubled = std::ranges::count(report_.problems, Check::updates, &Problem::check);
     return (rolling ? std::to_string(rolling) : "none") + " in progress" +

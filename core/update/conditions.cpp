@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/store/volumes.hpp"
@@ -50,14 +49,12 @@ uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec
 // Whether an update of `other` failed and was taken back while `service` waited. The current version
 // of `other` is then not the one that was awaited.
 bool fell_back_meanwhile(const model::Service& other, const model::Service& service) {
-  const std::optional<model::UpdateStatus>& status = other.update_status;
-  if (!status || status->state < model::UpdateState::rollback_started) return false;
-  if (other.previous_spec_version != 0) return false;  // a rollback by hand keeps one
+  if (!model::is_automatic_rollback(other)) return false;
   model::WallTime since = service.meta.created_at;
-  if (service.update_status) since = service.update_status->started_at;
+  if (service.rollout) since = service.rollout->started_at;
   if (service.job) since = service.job->last_execution;
   // A time that is still unset will be that of this decision.
-  return !status->started_at || (since && status->started_at > since);
+  return !other.rollout->started_at || (since && other.rollout->started_at > since);
 }
 
 }  // namespace
@@ -93,7 +90,7 @@ Status check_dependencies(const store::View& view, const model::ServiceSpec& spe
 std::optional<bool> Readiness::meets(const store::View& view, const model::Service& service,
                                      Condition condition, model::WallTime now,
                                      store::Budget& budget) {
-  if (model::is_waiting(service)) return false;
+  if (service.wait) return false;
   if (service.job && service.job->skipped) return true;
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   if (!model::is_global(spec->mode) && slots_asked_for(view, *spec) == 0) return true;
@@ -123,23 +120,29 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
          (slots_with_[owed] == 0 && slots_with_[open] >= slots_asked_for(view, *spec));
 }
 
-std::optional<std::string> unmet_dependency(const store::View& view, const model::Service& service,
-                                            AwaitedServices& awaited, model::WallTime now,
-                                            store::Budget& budget) {
+bool recheck_wait(const store::View& view, model::Service& service, AwaitedServices& awaited,
+                  model::WallTime now, store::Budget& budget) {
+  using Reason = model::DependencyWait::Reason;
   for (const model::Dependency& dependency : view.spec_of(service)->settings.dependencies) {
-    const std::string text = model::waiting_text(dependency);
     const store::Row<model::Service> other = view.service_by_name(dependency.service);
-    if (!other) return text + " (there is no such service)";
-    if (fell_back_meanwhile(*other, service)) return text + " (its update was rolled back)";
-    const std::optional<bool> met =
-        awaited[other->id].meets(view, *other, dependency.condition, now, budget);
-    if (!met) return std::nullopt;
-    if (*met) continue;
-    const bool failed =
-        other->update_status && other->update_status->state == model::UpdateState::paused;
-    return text + (failed ? " (it has failed)" : "");
+    Reason reason = Reason::not_ready;
+    if (!other) {
+      reason = Reason::missing;
+    } else if (fell_back_meanwhile(*other, service)) {
+      reason = Reason::rolled_back;
+    } else {
+      const std::optional<bool> met =
+          awaited[other->id].meets(view, *other, dependency.condition, now, budget);
+      if (!met) return false;
+      if (*met) continue;
+      if (model::is_paused(*other) && !model::is_rollback(*other)) reason = Reason::failed;
+    }
+    service.wait = model::DependencyWait{dependency, reason};
+    return true;
   }
-  return std::string();
+  service.wait.reset();
+  if (service.rollout) service.rollout->started_at = now;  // progress deadlines count from here
+  return true;
 }
 
 }  // namespace skep::update

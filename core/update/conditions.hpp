@@ -43,10 +43,9 @@ class Readiness {
 };
 using AwaitedServices = std::map<model::ServiceId, Readiness>;
 
-// The first unmet dependency, in words; empty if all are met; nullopt if the budget ran out. Adds the
-// services that it reads to `awaited`, which the caller keeps current.
-std::optional<std::string> unmet_dependency(const store::View& view, const model::Service& service,
-                                            AwaitedServices& awaited, model::WallTime now,
-                                            store::Budget& budget);
+// Sets the wait of `service` to its first unmet dependency, or ends it. Returns false if the budget ran
+// out first. Adds the services that it reads to `awaited`, which the caller keeps current.
+bool recheck_wait(const store::View& view, model::Service& service, AwaitedServices& awaited,
+                  model::WallTime now, store::Budget& budget);
 
 }  // namespace skep::update

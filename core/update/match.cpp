@@ -6,7 +6,6 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/local_volumes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/scheduler/tunnels.hpp"
 
 namespace skep::update {

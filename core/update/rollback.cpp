@@ -34,13 +34,11 @@ Status roll_back(store::Draft& draft, const model::Service& service, Afterwards 
   changed.spec_version = service.spec_version + 1;
   changed.previous_spec_version =
       afterwards == Afterwards::swapped ? service.spec_version : uint64_t{0};
-  changed.waits_for.clear();
-  changed.update_status = model::UpdateStatus{};
-  changed.update_status->state = model::UpdateState::rollback_started;
-  changed.update_status->message = std::move(message);
+  changed.wait.reset();
   // The spec before an update had already run. The spec before a rollback may not have.
-  changed.update_status->reached =
-      !service.update_status || service.update_status->state < model::UpdateState::rollback_started;
+  changed.rollout = model::Rollout{.kind = model::Rollout::Kind::rollback,
+                                   .reached = !model::is_rollback(service),
+                                   .note = std::move(message)};
   draft.put_spec({service.id, changed.spec_version}, *previous);
   draft.put(std::move(changed));
   return {};

@@ -8,17 +8,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/rollout.hpp"
 #include "core/update/rollback.hpp"
 
 namespace skep::update {
 namespace {
 
+using model::Rollout;
 using model::UpdateFailureAction;
-using model::UpdateState;
-
-constexpr std::string_view kCompleted = "update completed";
-constexpr std::string_view kRollbackCompleted = "rollback completed";
+using Phase = Rollout::Phase;
 
 // Looking for room beside an old task reads all tasks of its node.
 constexpr size_t kReadsForRoom = 64;
@@ -39,7 +36,7 @@ class Updater::Pass {
   Pass(Updater& updater, PassContext& pass, store::Budget& budget)
       : updater_(updater), slots_(updater.slots_), pass_(pass), budget_(budget) {}
 
-  // Leaves the new status in the context.
+  // Leaves the changed rollout in the context.
   Outcome run();
 
  private:
@@ -64,13 +61,15 @@ class Updater::Pass {
 
   bool read(model::Slot slot);
   const SlotSet& due_slots();
-  bool failed_too_often(const std::vector<Failure>& failures);
+  bool counts_as_failure(const Failure& failure);
+  bool failed_too_often();
   void apply_failure_action();
-  void finish(size_t stuck);
+  bool has_watched_for(model::Nanoseconds period);
+  void finish();
   void await_promotion();
-  void end_rebalance(std::string message);
-  void recheck_reached();
   void resume();
+  Outcome roll();
+  void watch();
 
   Updater& updater_;
   Summary& slots_;
@@ -100,13 +99,13 @@ bool Updater::Pass::read(model::Slot slot) {
 }
 
 bool Updater::Pass::read_slots() {
-  Phase phase{pass_.service->spec_version, model::is_waiting(*pass_.service),
-              pass_.draft.cluster()->spec.task_history_limit != 0, pass_.status};
-  if (phase.status) {
-    phase.status->message.clear();
-    phase.status->failures = 0;
+  Basis basis{pass_.service->spec_version, pass_.service->wait.has_value(),
+              pass_.draft.cluster()->spec.task_history_limit != 0, pass_.rollout};
+  if (basis.rollout) {
+    basis.rollout->enter(pass_.is_active() ? Phase::rolling : pass_.rollout->phase);
+    basis.rollout->failures = 0;
   }
-  if (std::exchange(updater_.phase_, phase) != phase) slots_ = {};
+  if (std::exchange(updater_.basis_, basis) != basis) slots_ = {};
   const auto reread = [this](model::Slot slot) {
     if (read(slot)) slots_.to_swap.insert(slot);
   };
@@ -148,7 +147,7 @@ const Updater::SlotSet& Updater::Pass::due_slots() {
     if (due.contains(slot)) due_canaries_.insert(slot);
   }
   size_t taken = with(Mark::canary).size();
-  for (auto slot = due.begin(); slot != due.end() && taken < pass_.status->canary; ++slot)
+  for (auto slot = due.begin(); slot != due.end() && taken < pass_.rollout->canary; ++slot)
     taken += due_canaries_.insert(*slot).second;
   return due_canaries_;
 }
@@ -168,10 +167,10 @@ bool Updater::Pass::adopt_slots() {
   }
   // When continuing an earlier update, measure failures against all slots, since the others are
   // already updated.
-  model::UpdateStatus& status = *pass_.status;
-  status.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
-  if (status.canary != 0) status.slots = std::min(status.slots, status.canary);
-  if (!last) updater_.phase_.status->slots = status.slots;  // then no mark has depended on it
+  Rollout& rollout = *pass_.rollout;
+  rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
+  if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
+  if (!last) updater_.basis_.rollout->slots = rollout.slots;  // then no mark has depended on it
   return true;
 }
 
@@ -202,156 +201,144 @@ bool Updater::Pass::begin_slots() {
   return chosen.size() >= free;
 }
 
-bool Updater::Pass::failed_too_often(const std::vector<Failure>& failures) {
+bool Updater::Pass::counts_as_failure(const Failure& failure) {
+  const store::Row<model::Task> task = pass_.draft.task(failure.task);
+  const bool is_ours = model::is_rebalancing(*pass_.service) ||
+                       (task && task->made_for.rollout && !pass_.match.outdated(*task));
+  const bool ran_long_enough = failure.ran_for && *failure.ran_for > pass_.config.monitor;
+  const std::optional<model::RestartPolicy>& restart = pass_.spec->task.restart;
+  const bool did_its_work = restart && restart->condition != model::RestartCondition::any && task &&
+                            task->status.state == model::TaskState::complete;
+  return is_ours && !ran_long_enough && !did_its_work;
+}
+
+// Counts the failures since the last pass. A task that is overdue counts for as long as it is.
+bool Updater::Pass::failed_too_often() {
+  const std::vector<Failure> failures = std::exchange(updater_.failures_, {});
   const bool moves = model::is_rebalancing(*pass_.service);  // an even spread is worth no failure
   if (pass_.config.failure_action == UpdateFailureAction::proceed && !moves) return false;
   for (const Failure& failure : failures) {
-    const store::Row<model::Task> task = pass_.draft.task(failure.task);
-    if (!moves && (!task || !task->made_for.rollout || pass_.match.outdated(*task))) continue;
-    if (failure.ran_for && *failure.ran_for > pass_.config.monitor) continue;
-    const bool may_end = pass_.spec->task.restart &&
-                         pass_.spec->task.restart->condition != model::RestartCondition::any;
-    if (may_end && task && task->status.state == model::TaskState::complete)
-      continue;  // its work is done
-    ++pass_.status->failures;
+    if (!counts_as_failure(failure)) continue;
+    ++pass_.rollout->failures;
     last_failed_ = failure.task;
   }
   const SlotSet& overdue = with(Mark::overdue);
   if (!overdue.empty()) last_failed_ = slots_.facts.at(*overdue.rbegin()).overdue_task;
   if (!last_failed_) return false;
-  const double failed = static_cast<double>(pass_.status->failures + overdue.size());
-  const double slots = static_cast<double>(std::max<uint64_t>(pass_.status->slots, 1));
+  const double failed = static_cast<double>(pass_.rollout->failures + overdue.size());
+  const double slots = static_cast<double>(std::max<uint64_t>(pass_.rollout->slots, 1));
   return moves || failed / slots > pass_.config.max_failure_ratio;
 }
 
 void Updater::Pass::apply_failure_action() {
+  Rollout& rollout = *pass_.rollout;
   std::string cause = " due to failure or early termination of task " + last_failed_->str();
-  if (model::is_rebalancing(*pass_.service)) {
-    return end_rebalance("rebalance began, but was given up" + cause);
+  switch (rollout.kind) {
+    case Rollout::Kind::update:
+      if (pass_.config.failure_action == UpdateFailureAction::rollback) {
+        const Status begun = roll_back(pass_.draft, *pass_.service, Afterwards::nothing,
+                                       "update rolled back" + cause);
+        if (begun) return;
+        if (pass_.service->previous_spec_version != 0)
+          cause += "; can't roll back: " + begun.error().message;
+      }
+      return rollout.enter(Phase::paused, "update paused" + cause);
+    case Rollout::Kind::rollback:
+      return rollout.enter(Phase::paused, "rollback paused" + cause);
+    case Rollout::Kind::rebalance:  // the next pass lets the tasks stay that have not moved
+      rollout.enter(Phase::abandoned, "rebalance began, but was given up" + cause);
+      rollout.completed_at = pass_.now;
   }
-  const bool rolling_back = pass_.is_rollback();
-  if (!rolling_back && pass_.config.failure_action == UpdateFailureAction::rollback) {
-    model::Service service = *pass_.service;
-    service.update_status = pass_.status;
-    const Status begun =
-        roll_back(pass_.draft, service, Afterwards::nothing, "update rolled back" + cause);
-    if (begun) return;
-    if (service.previous_spec_version != 0) cause += "; can't roll back: " + begun.error().message;
-  }
-  pass_.status->state = rolling_back ? UpdateState::rollback_paused : UpdateState::paused;
-  pass_.status->message = (rolling_back ? "rollback paused" : "update paused") + cause;
 }
 
-// `stuck` slots keep their old task because the new one keeps failing. After the progress deadline,
-// the update completes and reports them.
-void Updater::Pass::finish(size_t stuck) {
-  const bool long_delay = pass_.config.delay >= pass_.config.monitor;
-  const model::Nanoseconds watched =
-      stuck + slots_down() > 0
-          ? pass_.deadline
-          : (long_delay ? pass_.config.delay + std::chrono::seconds(1) : pass_.config.monitor);
-  // Wait even if no task had to change: clients that follow a rollback must see it begin, or they
-  // report a failure (moby 35312).
-  const model::WallTime end = std::max(slots_.last_settled, pass_.status->started_at) + watched;
-  if (end > pass_.now) {
-    updater_.ends_at_ = end;
-    return;
-  }
-  if (model::is_rebalancing(*pass_.service))
-    return end_rebalance(stuck == 0 ? "rebalance completed"
-                                    : "rebalance ended, but not all tasks moved");
-  const bool rolled_back = pass_.is_rollback();
-  pass_.status->state = rolled_back ? UpdateState::rollback_completed : UpdateState::completed;
-  pass_.status->message = rolled_back ? kRollbackCompleted : kCompleted;
-  if (stuck > 0) {
-    pass_.status->message += ", but " + std::to_string(stuck) + " of " +
-                             std::to_string(slots_.count) +
-                             " slots keep their old task: the new one does not start";
-  }
-  pass_.status->completed_at = pass_.now;
+// Whether `period` has passed since the last new task ran or failed. If not, the next pass is then.
+// It also waits if no task had to change: clients that follow a rollback must see it begin, or they
+// report a failure (moby 35312).
+bool Updater::Pass::has_watched_for(model::Nanoseconds period) {
+  const model::WallTime end = std::max(slots_.last_settled, pass_.rollout->started_at) + period;
+  if (end > pass_.now) updater_.ends_at_ = end;
+  return end <= pass_.now;
+}
+
+// Completes the rollout after the monitoring period. If slots keep their old task because the new one
+// keeps failing, it completes after the progress deadline, and reports them.
+void Updater::Pass::finish() {
+  const size_t stuck = with(Mark::has_old).size();
+  model::Nanoseconds period = pass_.config.monitor;
+  if (pass_.config.delay >= period) period = pass_.config.delay + std::chrono::seconds(1);
+  if (stuck + slots_down() > 0) period = pass_.deadline;
+  if (!has_watched_for(period)) return;
+  Rollout& rollout = *pass_.rollout;
+  rollout.enter(Phase::completed);
+  rollout.completed_at = pass_.now;
+  rollout.slots_expected = slots_.count;
+  rollout.slots_missing = stuck;
+  if (rollout.kind == Rollout::Kind::rebalance) return;  // it has tried no new spec
   // A rollback's spec may have run before. Doubting it now would make the rejected one the fallback.
-  pass_.status->reached = stuck == 0 && (pass_.status->reached || has(Mark::proven));
+  rollout.reached = stuck == 0 && (rollout.reached || has(Mark::proven));
 }
 
-// Says how the canaries are, once they have been watched for the monitoring period.
+// Counts the canaries that serve, once they have been watched for the monitoring period.
 void Updater::Pass::await_promotion() {
-  const model::WallTime end =
-      std::max(slots_.last_settled, pass_.status->started_at) + pass_.config.monitor;
-  if (end > pass_.now && !pass_.status->message.starts_with(model::kWaitsForPromotion)) {
-    updater_.ends_at_ = end;
-    return;
-  }
-  const size_t canaries = with(Mark::canary).size();
-  const size_t missing = canaries - with(Mark::canary_serves).size();
-  pass_.status->message = std::string(model::kWaitsForPromotion) + ": the new version is in " +
-                          std::to_string(canaries) + (canaries == 1 ? " slot" : " slots");
-  if (missing > 0) pass_.status->message += ", but doesn't run in " + std::to_string(missing);
-}
-
-// The next pass lets the tasks stay that have not moved.
-void Updater::Pass::end_rebalance(std::string message) {
-  pass_.status->state = UpdateState::completed;
-  pass_.status->message = std::move(message);
-  pass_.status->completed_at = pass_.now;
-}
-
-// An update may complete while slots keep their old task, or before anything ran. If the service
-// converges later, the spec still counts as reached.
-void Updater::Pass::recheck_reached() {
-  if (has(Mark::due) || has(Mark::has_old) || pass_.status->canary != 0 || !has(Mark::proven))
-    return;
-  pass_.status->reached = true;
-  if (pass_.status->state == UpdateState::completed) pass_.status->message = kCompleted;
-  if (pass_.status->state == UpdateState::rollback_completed)
-    pass_.status->message = kRollbackCompleted;
+  Rollout& rollout = *pass_.rollout;
+  if (rollout.phase != Phase::awaits_promotion && !has_watched_for(pass_.config.monitor)) return;
+  rollout.enter(Phase::awaits_promotion);
+  rollout.slots_expected = with(Mark::canary).size();
+  rollout.slots_missing = rollout.slots_expected - with(Mark::canary_serves).size();
 }
 
 // Begins again because an old task has turned up, for example with a node that returns. A rollback
 // stays the same rollback: an update would fall back to the previous spec, which is the rejected one.
 void Updater::Pass::resume() {
-  std::optional<model::UpdateStatus>& status = pass_.status;
-  status = pass_.is_rollback()
-               ? model::UpdateStatus{.state = UpdateState::rollback_started,
-                                     .started_at = status->started_at,
-                                     .message = "rollback in progress",
-                                     .reached = status->reached}
-               : model::UpdateStatus{.started_at = pass_.now,
-                                     .message = std::string(model::kUpdateInProgress)};
+  std::optional<Rollout>& rollout = pass_.rollout;
+  rollout = model::is_rollback(*pass_.service) ? Rollout{.kind = Rollout::Kind::rollback,
+                                                         .started_at = rollout->started_at,
+                                                         .reached = rollout->reached}
+                                               : Rollout{.started_at = pass_.now};
 }
 
-Updater::Outcome Updater::Pass::run() {
-  std::optional<model::UpdateStatus>& status = pass_.status;
-  if (pass_.is_active() && !status->started_at) status->started_at = pass_.now;
-  if (!read_slots()) return Outcome::unfinished;
-  if (!pass_.is_active() && !pass_.is_paused() && !due_slots().empty()) {
-    resume();
-    return Outcome::watching;  // the changed row begins the next phase
-  }
-  if (!swap_slots()) return Outcome::unfinished;
-  // An update completes without the tasks that wait for a node. Their failure counts until the spec has
-  // run somewhere.
-  const bool is_untried =
-      status && status->state == UpdateState::completed && !status->reached && !has(Mark::proven);
-  if (is_untried && failed_too_often(std::exchange(updater_.failures_, {}))) {
-    status->completed_at = {};
-    apply_failure_action();
-    return Outcome::watching;
-  }
-  if (model::is_waiting(*pass_.service) || !pass_.is_active()) {
-    updater_.failures_.clear();
-    if (model::is_waiting(*pass_.service)) return Outcome::watching;
-    if (status && !status->reached) recheck_reached();
-    return has(Mark::swapping) || (status && !status->reached) ? Outcome::watching : Outcome::over;
-  }
+// The step of a rollout that is in progress.
+Updater::Outcome Updater::Pass::roll() {
   if (pass_.is_adopting() && !adopt_slots()) return Outcome::unfinished;
-  if (failed_too_often(std::exchange(updater_.failures_, {}))) {
+  if (failed_too_often()) {
     apply_failure_action();
   } else if (!due_slots().empty()) {
     if (!begin_slots()) return Outcome::unfinished;
   } else if (!has(Mark::busy) && has_all_slots()) {
-    status->canary != 0 ? await_promotion() : finish(with(Mark::has_old).size());
+    model::has_canary(*pass_.service) ? await_promotion() : finish();
   }
   return Outcome::watching;
+}
+
+// The step of a rollout that has paused or completed before its spec was reached.
+void Updater::Pass::watch() {
+  Rollout& rollout = *pass_.rollout;
+  if (!has(Mark::proven)) {
+    // An update completes without the tasks that wait for a node. Their failure counts until the spec
+    // has run somewhere.
+    if (rollout.kind == Rollout::Kind::update && rollout.phase == Phase::completed &&
+        failed_too_often())
+      apply_failure_action();
+  } else if (!has(Mark::due) && !has(Mark::has_old) && rollout.canary == 0) {
+    rollout.reached = true;  // the service has converged after all
+    rollout.slots_missing = 0;
+  }
+}
+
+Updater::Outcome Updater::Pass::run() {
+  if (pass_.is_active() && !pass_.rollout->started_at) pass_.rollout->started_at = pass_.now;
+  if (!read_slots()) return Outcome::unfinished;
+  if (!pass_.is_active() && !model::is_paused(*pass_.service) && !due_slots().empty()) {
+    resume();
+    return Outcome::watching;  // the changed row causes the next pass
+  }
+  if (!swap_slots()) return Outcome::unfinished;
+  if (pass_.is_active() && !pass_.service->wait) return roll();
+  const std::optional<Rollout>& rollout = pass_.rollout;
+  if (rollout && !rollout->is_active() && !rollout->reached) watch();
+  updater_.failures_.clear();
+  const bool goes_on = pass_.service->wait || has(Mark::swapping) || (rollout && !rollout->reached);
+  return goes_on ? Outcome::watching : Outcome::over;
 }
 
 Updater::Outcome Updater::advance(store::Draft& draft, model::ServiceId id, model::WallTime now,
@@ -361,8 +348,8 @@ Updater::Outcome Updater::advance(store::Draft& draft, model::ServiceId id, mode
   const Outcome outcome = Pass(*this, pass, budget).run();
   model::Service service = *draft.service(id);
   if (service.spec_version != pass.service->spec_version)
-    return outcome;  // a rollback has its own status
-  service.update_status = pass.status;
+    return outcome;  // a rollback has stored its own rollout
+  service.rollout = pass.rollout;
   draft.put(std::move(service));
   return outcome;
 }

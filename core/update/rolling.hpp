@@ -69,15 +69,15 @@ class Updater {
   using SlotSet = std::set<model::Slot>;
 
   // All that the marks depend on, beside the slots themselves.
-  struct Phase {
+  struct Basis {
     uint64_t spec_version = 0;
     bool waiting = false;
     bool keeps_history = false;
-    std::optional<model::UpdateStatus> status{};  // without its message and failures
-    bool operator==(const Phase&) const = default;
+    std::optional<model::Rollout> rollout{};  // without its failures and what is only shown
+    bool operator==(const Basis&) const = default;
   };
 
-  // What is known of the slots in one phase.
+  // What is known of the slots. It is valid for one basis.
   struct Summary {
     orchestrator::SlotScan scan;
     std::map<model::Slot, SlotFacts> facts;
@@ -91,7 +91,7 @@ class Updater {
     std::optional<model::Slot> last_adopted;
   };
 
-  Phase phase_;
+  Basis basis_;
   Summary slots_;
   std::vector<Failure> failures_;           // not counted yet
   std::optional<model::WallTime> ends_at_;  // of the monitoring after the last slot

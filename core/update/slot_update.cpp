@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/rollout.hpp"
 #include "core/orchestrator/reconcile.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/orchestrator/versions.hpp"
@@ -18,7 +17,6 @@ namespace {
 using model::Task;
 using model::TaskState;
 using model::UpdateOrder;
-using model::UpdateState;
 
 bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
@@ -52,24 +50,11 @@ PassContext::PassContext(store::Draft& on, model::ServiceId id, model::WallTime 
       now(time),
       ids(source),
       match(on, *service),
-      status(service->update_status),
+      rollout(service->rollout),
       deadline(spec->settings.progress_deadline) {
   // A rollback may complete while slots keep their old task. Its settings still apply to those.
-  config = (is_rollback() ? spec->rollback : spec->update).value_or(model::UpdateConfig{});
-}
-
-bool PassContext::is_rollback() const {
-  return status && status->state >= UpdateState::rollback_started;
-}
-
-bool PassContext::is_paused() const {
-  return status &&
-         (status->state == UpdateState::paused || status->state == UpdateState::rollback_paused);
-}
-
-bool PassContext::is_active() const {
-  return status &&
-         (status->state == UpdateState::updating || status->state == UpdateState::rollback_started);
+  config = (model::is_rollback(*service) ? spec->rollback : spec->update)
+               .value_or(model::UpdateConfig{});
 }
 
 SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft_(pass.draft) {
@@ -113,9 +98,9 @@ void SlotUpdate::add(const TaskRow& row) {
   }
   all_.push_back(task);
   const bool outdated = pass_.match.outdated(*task);
-  if (!outdated && task->made_for.rollout && pass_.status &&
+  if (!outdated && task->made_for.rollout && pass_.rollout &&
       !orchestrator::was_interrupted(*task) &&
-      (!task->meta.created_at || task->meta.created_at >= pass_.status->started_at)) {
+      (!task->meta.created_at || task->meta.created_at >= pass_.rollout->started_at)) {
     tried_ = true;
   }
   if (!task->wanted()) return;
@@ -141,7 +126,7 @@ bool SlotUpdate::may_stop_old(const Task& old, const Task& next, bool may_go_dow
   if (!serves(old)) return true;
   if (next.start_at > pass_.now || next.ended()) return false;
   // While paused, stop a serving task only after its successor has run for the monitoring period.
-  if (pass_.is_paused())
+  if (model::is_paused(*pass_.service))
     return serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
   if (next.status.state >= TaskState::running) return true;
   // A task that waits for the old one was created for stop-first. Any other starts on its own,
@@ -158,9 +143,10 @@ bool SlotUpdate::may_stop_old(const Task& old, const Task& next, bool may_go_dow
   if (!no_node || frees_room_soon(draft_, next)) return false;
   obstacle_ = SwapObstacle::room;
   if (scheduler::share_place(draft_, old, next, pass_.now) && !held && pass_.is_active() &&
-      !model::is_waiting(*pass_.service) && !model::is_rebalancing(*pass_.service)) {
-    pass_.status->message = "update in progress; slot " + next.slot.str() +
-                            " has no room for two tasks, so the old one is stopped first";
+      !pass_.service->wait && !model::is_rebalancing(*pass_.service)) {
+    pass_.rollout->enter(model::Rollout::Phase::rolling,
+                         "update in progress; slot " + next.slot.str() +
+                             " has no room for two tasks, so the old one is stopped first");
   }
   return false;
 }
@@ -248,7 +234,7 @@ bool SlotUpdate::may_try_again() {
 // it is still waiting.
 model::WallTime SlotUpdate::free_since(const Task& task) const {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
-  model::WallTime since = std::max(made, pass_.status->started_at);
+  model::WallTime since = std::max(made, pass_.rollout->started_at);
   for (const TaskRow& seen : all_) {
     const TaskRow other = draft_.task(seen->id);
     if (!other || other->wanted() || other->id == task.id) continue;
@@ -297,7 +283,7 @@ void SlotUpdate::mark_down() {
 void SlotUpdate::mark_progress(const Task& task) {
   // A task from an earlier update counts towards this one only if it is wanted again.
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
-  if (!task.wanted() && made < pass_.status->started_at) return;
+  if (!task.wanted() && made < pass_.rollout->started_at) return;
   if (task.status.state >= TaskState::running) {
     facts_.settled_at = std::max(facts_.settled_at, task.status.applied_at);
     facts_.set(Mark::busy, !has_passed(task.status.applied_at + pass_.config.delay));
@@ -324,7 +310,7 @@ SlotFacts SlotUpdate::facts() {
   facts_.set(Mark::unfinished, is_unfinished());
   mark_down();
   for (const TaskRow& task : all_) {
-    if (!pass_.status || pass_.match.outdated(*task)) continue;
+    if (!pass_.rollout || pass_.match.outdated(*task)) continue;
     if (pass_.is_active() && task->made_for.rollout) mark_progress(*task);
     facts_.set(Mark::proven, serves(*task)
                                  ? has_passed(task->status.applied_at + pass_.config.monitor)
@@ -351,8 +337,8 @@ void SlotUpdate::adopt() {
 }
 
 void SlotUpdate::begin() {
-  if (pass_.status->canary != 0)
-    pass_.status->message = model::kUpdateInProgress;  // it may have stood still
+  if (pass_.rollout->canary != 0)
+    pass_.rollout->enter(model::Rollout::Phase::rolling);  // it may have awaited promotion
   Task next = orchestrator::make_task(*pass_.service, all_.front()->slot,
                                       model::TaskId{pass_.ids.next()}, pass_.now);
   next.made_for.rollout = true;

@@ -22,11 +22,9 @@ namespace skep::update {
 struct PassContext {
   PassContext(store::Draft& on, model::ServiceId id, model::WallTime time, model::IdSource& source);
 
-  bool is_rollback() const;
-  bool is_paused() const;
-  bool is_active() const;
+  bool is_active() const { return rollout && rollout->is_active(); }
   // Whether the update has yet to adopt what an earlier one left unfinished.
-  bool is_adopting() const { return is_active() && status->slots == 0; }
+  bool is_adopting() const { return is_active() && rollout->slots == 0; }
 
   store::Draft& draft;
   store::Row<model::Service> service;
@@ -34,7 +32,7 @@ struct PassContext {
   model::WallTime now;
   model::IdSource& ids;
   Match match;
-  std::optional<model::UpdateStatus> status;  // as the pass will store it
+  std::optional<model::Rollout> rollout;  // as the pass will store it
   model::UpdateConfig config;
   model::Nanoseconds deadline;  // for a new task to run
 };

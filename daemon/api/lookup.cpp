@@ -123,7 +123,10 @@ docker_json::ServiceView service_view(const store::View& store, const model::Ser
   docker_json::ServiceView view;
   view.id = service.id;
   view.meta = service.meta;
-  view.update = service.update_status;
+  view.rollout = service.rollout;
+  view.rollout_message = model::rollout_message(service);
+  view.rollout_stage = model::rollout_stage(service);
+  if (service.wait) view.waits_for = service.wait->dependency.service;
   view.job = service.job;
   view.ports = service.ports;
   view.virtual_ips = service.virtual_ips;

@@ -11,7 +11,6 @@
 #include "core/model/image_reference.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/roles.hpp"
-#include "core/model/rollout.hpp"
 #include "core/model/service_warnings.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/model/stack.hpp"
@@ -109,10 +108,8 @@ std::string inherited_login(const model::TaskSpec& stored, const std::string& im
 Status may_change_service(const model::Principal& principal, const store::View& store,
                           const model::Service& service) {
   SKEP_TRY(model::may_change(principal, *store.spec_of(service)));
-  const bool has_succeeded =
-      service.update_status ? service.update_status->reached : !model::is_waiting(service);
   const auto previous = store.spec({service.id, service.previous_spec_version});
-  if (has_succeeded || !previous) return {};
+  if (model::has_reached_spec(service) || !previous) return {};
   const Status may = model::may_change(principal, *previous);
   return may ? may : fail(may.error().within("until its last update has succeeded"));
 }

@@ -4,7 +4,6 @@
 
 #include "core/model/files.hpp"
 #include "core/model/local_volumes.hpp"
-#include "core/model/update_state.hpp"
 #include "daemon/manager/cluster_log.hpp"
 
 namespace skep::manager {
@@ -25,8 +24,8 @@ std::string_view state_text(model::NodeState state) {
 }
 
 std::string update_state_text(const model::Service& service) {
-  if (!service.update_status) return "";
-  return std::string(model::update_state_name(service.update_status->state));
+  if (!service.rollout) return "";
+  return std::string(model::update_state_name(*service.rollout));
 }
 
 std::string_view availability_text(model::NodeAvailability availability) {

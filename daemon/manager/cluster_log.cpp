@@ -53,30 +53,29 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
 
 std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
                                const store::View& view) {
-  using model::UpdateState;
   const auto& [before, after] = change;
   const std::string name = "service " + (after ? after : before)->name;
   if (!after) return LogLine{LogLevel::info, name + " was removed"};
   const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
   if (!spec) return std::nullopt;
-  const std::optional<model::UpdateStatus>& status = after->update_status;
   const auto* replicated = std::get_if<model::Replicated>(&spec->mode);
   const std::string what = (replicated ? counted(replicated->replicas, "replica")
                                        : std::string(model::mode_name(spec->mode)) + " tasks") +
                            " of " + spec->task.container.image;
   if (!before) return LogLine{LogLevel::info, name + " was created: " + what};
   if (before->spec_version != after->spec_version) {
-    if (status && status->state == UpdateState::rollback_started) {
-      return LogLine{LogLevel::warning, name + " rolls back to " + what + ": " + status->message};
+    if (model::is_rollback(*after) && after->rollout->is_active()) {
+      return LogLine{LogLevel::warning,
+                     name + " rolls back to " + what + ": " + model::rollout_message(*after)};
     }
     return LogLine{LogLevel::info, name + " was updated: " + what};
   }
-  if (!status || (before->update_status && before->update_status->state == status->state)) {
+  if (!after->rollout || (before->rollout && model::update_state_name(*before->rollout) ==
+                                                 model::update_state_name(*after->rollout))) {
     return std::nullopt;
   }
-  const bool paused =
-      status->state == UpdateState::paused || status->state == UpdateState::rollback_paused;
-  return LogLine{paused ? LogLevel::warning : LogLevel::info, name + ": " + status->message};
+  return LogLine{model::is_paused(*after) ? LogLevel::warning : LogLevel::info,
+                 name + ": " + model::rollout_message(*after)};
 }
 
 std::optional<LogLine> line_of(const store::Replaced<model::Task>& change,

@@ -38,7 +38,6 @@
 #include "core/model/duration.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
-#include "core/model/update_state.hpp"
 #include "core/planner/rollout_requests.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"
@@ -418,9 +417,9 @@ class UpdateScript {
     const auto service = world_->store().service(service_);
     if (!service) return text;
     if (service->job) text += "iteration " + std::to_string(service->job->iteration) + "\n";
-    if (service->update_status) {
-      text += model::update_state_name(service->update_status->state);
-      text += ": " + service->update_status->message + "\n";
+    if (service->rollout) {
+      text += model::update_state_name(*service->rollout);
+      text += ": " + model::rollout_message(*service) + "\n";
     }
     std::map<model::Slot, std::string> slots;
     std::set<model::Slot> completed;

@@ -96,9 +96,8 @@ class Run {
   store::Row<model::ServiceSpec> spec() const { return world_.store().spec_of(*service()); }
 
   model::UpdateConfig config() const {
-    const auto& status = service()->update_status;
-    const bool back = status && (status->state == model::UpdateState::rollback_started ||
-                                 status->state == model::UpdateState::rollback_paused);
+    const auto& status = service()->rollout;
+    const bool back = model::is_rollback(*service()) && !status->completed_at;
     return *(back ? spec()->rollback : spec()->update);
   }
 
@@ -390,8 +389,8 @@ class Run {
   }
 
   bool done(const std::string& image) const {
-    const auto& status = service()->update_status;
-    if (!status || status->state != model::UpdateState::completed) return false;
+    const auto& status = service()->rollout;
+    if (!status || model::update_state_name(*status) != "completed") return false;
     size_t right = 0;
     for (const auto& task : world_.tasks(service_)) {
       if (task->ended() && task->desired > TaskState::running) continue;
@@ -402,8 +401,8 @@ class Run {
   }
 
   std::string state() const {
-    const auto& status = service()->update_status;
-    std::string text = status ? status->message : "no status";
+    const auto& status = service()->rollout;
+    std::string text = status ? model::rollout_message(*service()) : "no status";
     for (const auto& task : world_.tasks(service_)) {
       if (task->ended() && !trace_) continue;
       text += "; " + task->slot.str() + " v" + std::to_string(task->spec_version) + " " +

@@ -103,16 +103,6 @@ inline constexpr EnumTable<model::AppArmorMode, proto::AppArmorMode, 3>
         {model::AppArmorMode::disabled, proto::APP_ARMOR_MODE_DISABLED},
     }};
 template <>
-inline constexpr EnumTable<model::UpdateState, proto::UpdateState, 6> kValues<model::UpdateState> =
-    {{
-        {model::UpdateState::updating, proto::UPDATE_STATE_UPDATING},
-        {model::UpdateState::paused, proto::UPDATE_STATE_PAUSED},
-        {model::UpdateState::completed, proto::UPDATE_STATE_COMPLETED},
-        {model::UpdateState::rollback_started, proto::UPDATE_STATE_ROLLBACK_STARTED},
-        {model::UpdateState::rollback_paused, proto::UPDATE_STATE_ROLLBACK_PAUSED},
-        {model::UpdateState::rollback_completed, proto::UPDATE_STATE_ROLLBACK_COMPLETED},
-    }};
-template <>
 inline constexpr EnumTable<model::TaskState, proto::TaskState, 14> kValues<model::TaskState> = {{
     {model::TaskState::fresh, proto::TASK_STATE_NEW},
     {model::TaskState::pending, proto::TASK_STATE_PENDING},

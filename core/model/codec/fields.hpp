@@ -175,10 +175,14 @@ Status check(const Model&) {
   return {};
 }
 
-// For an enum that is stored as its number, and indexes `names`.
-Status is_named(auto value, const auto& names) {
-  if (static_cast<size_t>(value) < names.size()) return {};
+// For an enum that is stored as its number, and whose highest value is `last`.
+Status is_known(auto value, auto last) {
+  if (static_cast<size_t>(value) <= static_cast<size_t>(last)) return {};
   return fail(ErrorKind::invalid, "unknown value " + std::to_string(static_cast<size_t>(value)));
+}
+// The same for one that indexes `names`.
+Status is_named(auto value, const auto& names) {
+  return is_known(value, names.size() - 1);
 }
 
 template <class T>

@@ -494,15 +494,33 @@ RequiredLevel level_of_fields(const model::ServiceSpec& spec) {
   return {.managers = finder.level, .what = finder.what, .nodes = finder.level};
 }
 
-void fields(auto& visit, Is<model::UpdateStatus> auto& value) {
-  SKEP_FIELD(state);
+void fields(auto& visit, Is<model::Rollout> auto& value) {
+  SKEP_FIELD(kind);
+  SKEP_FIELD(phase);
   SKEP_FIELD_AS(started_at, started_at_unix_ns);
   SKEP_FIELD_AS(completed_at, completed_at_unix_ns);
-  SKEP_FIELD(message);
   SKEP_FIELD(slots);
   SKEP_FIELD(failures);
   SKEP_FIELD(reached);
   SKEP_FIELD(canary);
+  SKEP_FIELD(slots_expected);
+  SKEP_FIELD(slots_missing);
+  SKEP_FIELD(note);
+}
+template <>
+Status check(const model::Rollout& value) {
+  SKEP_TRY(is_known(value.kind, model::Rollout::Kind::rebalance));
+  return is_known(value.phase, model::Rollout::Phase::abandoned);
+}
+
+void fields(auto& visit, Is<model::DependencyWait> auto& value) {
+  fields(visit, value.dependency);
+  SKEP_FIELD(reason);
+}
+template <>
+Status check(const model::DependencyWait& value) {
+  SKEP_TRY(is_known(value.dependency.condition, model::Dependency::Condition::completed));
+  return is_known(value.reason, model::DependencyWait::Reason::rolled_back);
 }
 
 void fields(auto& visit, Is<model::JobStatus> auto& value) {
@@ -517,11 +535,11 @@ void fields(auto& visit, Is<model::Service> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD(spec_version);
   SKEP_FIELD(previous_spec_version);
-  SKEP_FIELD(update_status);
+  SKEP_FIELD(rollout);
   SKEP_FIELD(ports);
   SKEP_FIELD(virtual_ips);
   SKEP_FIELD(job);
-  SKEP_FIELD(waits_for);
+  SKEP_FIELD(wait);
 }
 
 // --- task

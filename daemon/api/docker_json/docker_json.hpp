@@ -53,11 +53,14 @@ struct ServiceView {
   model::Meta meta;
   model::ServiceSpec spec;
   std::optional<model::ServiceSpec> previous;
-  std::optional<model::UpdateStatus> update;
+  std::optional<model::Rollout> rollout;    // printed only
   std::optional<model::TaskCounts> counts;  // asked for with status=true
   std::vector<model::PortConfig> ports;     // as allocated; the spec has them as requested
   std::vector<model::NetworkAddress> virtual_ips;
   std::optional<model::JobStatus> job;  // printed only
+  std::string rollout_message{};
+  std::string rollout_stage{};
+  std::string waits_for{};  // the name of its first unmet dependency
   bool operator==(const ServiceView&) const = default;
 };
 

@@ -3,7 +3,6 @@
 //
 // Endpoint, UpdateStatus and JobStatus are set by the managers, and ignored in requests.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/update_state.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 #include "core/model/modes.hpp"
@@ -25,11 +24,6 @@ struct Words<model::UpdateOrder> {
       {model::UpdateOrder::stop_first, "stop-first"},
       {model::UpdateOrder::start_first, "start-first"},
   };
-};
-
-template <>
-struct Words<model::UpdateState> {
-  static constexpr auto& kWords = model::kUpdateStateNames;
 };
 
 namespace {
@@ -83,6 +77,20 @@ void print_mode(const model::ServiceSpec& spec, Writer& out) {
   out.object([&] { out.object(kModeMembers[spec.mode.index()].first, numbers); });
 }
 
+void print_update_status(const ServiceView& service, Writer& out) {
+  if (!service.rollout) return;
+  const model::Rollout& rollout = *service.rollout;
+  out.object([&] {
+    out.member("State", std::string(model::update_state_name(rollout)));
+    out.member("StartedAt", rollout.started_at);
+    if (rollout.completed_at) out.member("CompletedAt", rollout.completed_at);
+    out.member("Message", service.rollout_message);
+    out.member("Canary", rollout.canary, Show::if_not_empty);
+    out.member("Stage", service.rollout_stage, Show::if_not_empty);
+    if (rollout.is_incomplete()) out.member("Incomplete", true);
+  });
+}
+
 void print_job_status(const ServiceView& service, Writer& out) {
   if (!service.job) return;
   out.object([&] {
@@ -132,24 +140,6 @@ std::span<const Field<model::UpdateConfig>> Table<model::UpdateConfig>::fields()
        [](const T& update, Writer& out) { out.print(update.monitor); }},
       field<T, &T::max_failure_ratio>("MaxFailureRatio"),
       field<T, &T::order>("Order"),
-  };
-  return rows;
-}
-
-std::span<const Field<model::UpdateStatus>> Table<model::UpdateStatus>::fields() {
-  using T = model::UpdateStatus;
-  static const Field<T> rows[] = {
-      field<T, &T::state>("State"),
-      field<T, &T::started_at>("StartedAt"),
-      {"CompletedAt", Show::if_not_null,
-       [](const Json& json, T& update, const Path& path) -> Status {
-         return Codec<model::WallTime>::parse(json, update.completed_at, path);
-       },
-       [](const T& update, Writer& out) {
-         if (update.completed_at) out.print(update.completed_at);
-       }},
-      field<T, &T::message>("Message"),
-      field<T, &T::canary>("Canary", Show::if_not_empty),
   };
   return rows;
 }
@@ -217,7 +207,8 @@ std::span<const Field<ServiceView>> Table<ServiceView>::fields() {
       field<T, &T::spec>("Spec"),
       field<T, &T::previous>("PreviousSpec", Show::if_not_null),
       group<T, &endpoint_rows>("Endpoint"),
-      field<T, &T::update>("UpdateStatus", Show::if_not_null),
+      shown<T>("UpdateStatus", &print_update_status, Show::if_not_null),
+      field<T, &T::waits_for>("WaitsFor", Show::if_not_empty),
       field<T, &T::counts>("ServiceStatus", Show::if_not_null),
       shown<T>("JobStatus", &print_job_status, Show::if_not_null),
   };

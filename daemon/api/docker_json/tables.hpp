@@ -29,7 +29,6 @@ SKEP_TABLE(model::Mount);
 SKEP_TABLE(model::Platform);
 SKEP_TABLE(model::LogDriver);
 SKEP_TABLE(model::UpdateConfig);
-SKEP_TABLE(model::UpdateStatus);
 SKEP_TABLE(model::PortConfig);
 SKEP_TABLE(model::EndpointSpec);
 SKEP_TABLE(model::NetworkAttachment);

@@ -4,7 +4,6 @@
 #include <algorithm>
 
 #include "core/model/stack.hpp"
-#include "core/model/update_state.hpp"
 #include "core/status/services.hpp"
 #include "daemon/api/lookup.hpp"
 #include "daemon/api/metrics/families.hpp"
@@ -48,9 +47,8 @@ void add_service_metrics(Exposition& out, const store::View& store, const model:
            : Figure("skep_service_tasks_desired", counts.desired, "Tasks that should run."),
        {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
         "When a task last failed or was rejected, or 0."}});
-  if (!service.update_status || service.job)
-    return;  // a failed job is "paused" for Docker's client
-  out.add(labels.with("state", model::update_state_name(service.update_status->state)),
+  if (!service.rollout || service.job) return;  // a failed job is "paused" for Docker's client
+  out.add(labels.with("state", model::update_state_name(*service.rollout)),
           {{"skep_service_update", 1, "The state of the service's latest update."}});
 }
 

@@ -62,7 +62,7 @@ nlohmann::json service_change(const store::View& draft, const model::Service* be
                                                     : "update");
   if (after.job ? after.job->iteration == after.spec_version && !after.job->skipped
                 : replaced || update::replaces_tasks(old->task, next->task) ||
-                      (after.update_status && has_outdated_tasks(draft, after)))
+                      (after.rollout && has_outdated_tasks(draft, after)))
     json["Restarts"] = true;
   for (const docker_json::Difference& one :
        docker_json::spec_differences(without_ids(draft, *old), without_ids(draft, *next))) {

@@ -6,7 +6,6 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/time_text.hpp"
-#include "core/model/update_state.hpp"
 #include "core/store/store.hpp"
 #include "core/update/match.hpp"
 #include "daemon/api/json_text.hpp"
@@ -90,9 +89,10 @@ nlohmann::json short_row(const Picture& picture, const model::Service& service) 
                               model::port_text({port.target, port.protocol}));
     }
   }
-  if (const auto& update = service.update_status; update && !service.job)
-    json["Update"] = {{"State", model::update_state_name(update->state)},
-                      {"Message", update->message}};
+  if (const auto& update = service.rollout; update && !service.job)
+    json["Update"] = {{"State", model::update_state_name(*update)},
+                      {"Stage", model::rollout_stage(service)},
+                      {"Message", model::rollout_message(service)}};
   return json;
 }
 

@@ -33,7 +33,7 @@ std::string service_text(const store::View& view, const model::Service& service)
          " of " + spec.task.container.image + ", " + std::to_string(config.parallelism) +
          (config.order == model::UpdateOrder::start_first ? " start-first" : " stop-first") +
          (spec.task.placement ? ", placed" : "") +
-         (service.update_status ? ": " + service.update_status->message : "");
+         (service.rollout ? ": " + model::rollout_message(service) : "");
 }
 
 std::string volume_text(const model::ClusterVolume& volume) {

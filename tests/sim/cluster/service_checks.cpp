@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "core/model/duration.hpp"
-#include "core/model/rollout.hpp"
 #include "core/model/shared_volumes.hpp"
 #include "core/model/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
@@ -14,7 +13,6 @@ namespace skep::sim::cluster {
 namespace {
 
 using model::TaskState;
-using model::UpdateState;
 using TaskRow = store::Row<model::Task>;
 
 tl::unexpected<Error> broken(std::string what) {
@@ -262,9 +260,8 @@ bool is_down(const store::Row<model::Node>& node) {
 }
 
 model::UpdateConfig config_in_force(const model::Service& service, const model::ServiceSpec& spec) {
-  const bool back =
-      service.update_status && service.update_status->state >= UpdateState::rollback_started;
-  return (back ? spec.rollback : spec.update).value_or(model::UpdateConfig{});
+  return (model::is_rollback(service) ? spec.rollback : spec.update)
+      .value_or(model::UpdateConfig{});
 }
 
 Status ServiceChecks::check(const Decision& decision) {
@@ -289,9 +286,9 @@ Status ServiceChecks::check(const Decision& decision) {
 
 Status ServiceChecks::check_rollout(const Decision& decision, const Slots& slots) {
   const model::ServiceSpec& spec = *decision.after.spec_of(decision.service);
-  const model::UpdateStatus status = decision.service.update_status.value_or(model::UpdateStatus());
+  const model::Rollout status = decision.service.rollout.value_or(model::Rollout());
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
-  if (dependencies.empty() || status.state >= UpdateState::rollback_started ||
+  if (dependencies.empty() || model::is_rollback(decision.service) ||
       has_run(decision.before, decision.before, dependencies[0]) ||
       has_run(decision.before, decision.after, dependencies[0]))
     released_.insert(spec.task.container.image);
@@ -362,8 +359,9 @@ Status ServiceChecks::check_floor(const Decision& decision, const Slots& slots) 
 }
 
 Status check_at_rest(const store::View& view, const model::Service& service) {
-  const std::optional<model::UpdateStatus>& status = service.update_status;
-  if (status && !status->completed_at) return broken("it stays at: " + status->message);
+  const std::optional<model::Rollout>& status = service.rollout;
+  if (status && !status->completed_at)
+    return broken("it stays at: " + model::rollout_message(service));
   if (is_uneven(view, service)) return broken("it stays uneven");
   const auto good = [&](const TaskRow& task) {
     return is_current(view, service, *task) && (service.job ? is_complete(task) : serves(task));

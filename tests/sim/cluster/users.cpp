@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/sim/cluster/users.hpp"
 
-#include "core/model/rollout.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"
@@ -47,13 +46,14 @@ bool has_lost_its_data(const store::View& view, const model::Service& service) {
 
 // Whether it waits for a service that is missing, has failed, has no node or never completes.
 bool waits_in_vain(const store::View& view, const model::Service& service) {
-  if (!model::is_waiting(service)) return false;
-  if (service.waits_for.ends_with(")")) return true;
+  if (!service.wait) return false;
+  if (service.wait->reason != model::DependencyWait::Reason::not_ready) return true;
   const auto other =
       view.service_by_name(view.spec_of(service)->settings.dependencies.at(0).service);
   const model::ServiceSpec& spec = *view.spec_of(*other);
   return (model::is_global(spec.mode) && slots_wanted(view, spec) == 0) ||
-         (!other->job && service.waits_for.ends_with("complete"));
+         (!other->job &&
+          service.wait->dependency.condition == model::Dependency::Condition::completed);
 }
 
 // Two volumes, so that a service with both can tie two others together.
@@ -339,9 +339,7 @@ void Users::repair() {
     model::ServiceSpec spec = *view.spec_of(*service);
     create_volumes(*leader, spec);
     const bool bad = !spec.task.container.image.starts_with(kGoodImage) || !has_room(view, spec);
-    const std::optional<model::UpdateStatus>& status = service->update_status;
-    const bool paused = status && (status->state == model::UpdateState::paused ||
-                                   status->state == model::UpdateState::rollback_paused);
+    const bool paused = model::is_paused(*service);
     const bool stranded = has_lost_its_data(view, *service) &&
                           std::exchange(spec.labels["skep.volumes"], "move") != "move";
     if (model::has_canary(*service) && !paused)

@@ -125,6 +125,7 @@ TEST_CASE("an update or a rollback that ended without all of its tasks is a fail
     Progress progress;
     ProgressView view = view_of(2, {"running", "ready"});
     view.update_state = kind + "completed";
+    view.update_is_incomplete = true;
     view.update_message =
         "update completed, but 1 of 2 slots keep their old task: the new one "
         "does not start";

@@ -180,10 +180,21 @@ inline model::ServiceSpec service_spec() {
 }
 
 inline model::Service service() {
-  const model::UpdateStatus update{
-      model::UpdateState::rollback_paused, {7}, {8}, "rollback paused", 9, 2, true, 3};
+  const model::Rollout update{model::Rollout::Kind::rollback,
+                              model::Rollout::Phase::paused,
+                              {7},
+                              {8},
+                              9,
+                              2,
+                              true,
+                              3,
+                              5,
+                              1,
+                              "paused"};
+  const model::DependencyWait wait{{"db", model::Dependency::Condition::healthy},
+                                   model::DependencyWait::Reason::failed};
   return {{{6, 7}}, kMeta, "web", 4, 3, update, {kPort}, {kAddress}, model::JobStatus{4, {5}, true},
-          "db"};
+          wait};
 }
 
 inline model::Task task() {

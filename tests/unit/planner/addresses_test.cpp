@@ -216,11 +216,11 @@ TEST_CASE("an update on a full network stops nothing, and needs only one spare a
   REQUIRE(world.update(web, spec));
   world.settle();
   CHECK(world.running(web) == 3);
-  CHECK(world.store().service(web)->update_status->state == model::UpdateState::updating);
+  CHECK(model::update_state_name(*world.store().service(web)->rollout) == "updating");
   REQUIRE(world.remove(other));
   world.settle();
   CHECK(world.running(web) == 3);
-  CHECK(world.store().service(web)->update_status->message == "update completed");
+  CHECK(model::rollout_message(*world.store().service(web)) == "update completed");
 }
 
 TEST_CASE("a service keeps its virtual IP on a network until its last task has left") {

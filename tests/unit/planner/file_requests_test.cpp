@@ -281,7 +281,7 @@ TEST_CASE("a config stays while a paused node's task has it, also after further 
     for (int step = 0; step < 3; ++step) world.agents_obey();  // prepare, stop, start
     world.pass(std::chrono::minutes(1));
   }
-  REQUIRE_FALSE(world.store().service(service)->update_status);
+  REQUIRE_FALSE(world.store().service(service)->rollout);
   CHECK_FALSE(world.ask(
       [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, config); }));
 }

@@ -348,9 +348,9 @@ TEST_CASE("a rollback to a port that is taken is refused, and an automatic one p
   CHECK(outcome(world.roll_back(web))
             .starts_with("400 port '8080' is already in use by service 'other'"));
   world.report(*world.tasks(web).back(), model::TaskState::rejected);
-  const model::UpdateStatus status = *world.store().service(web)->update_status;
-  CHECK(status.state == model::UpdateState::paused);
-  CHECK(status.message.find("can't roll back: port '8080'") != std::string::npos);
+  const model::Rollout status = *world.store().service(web)->rollout;
+  CHECK(model::update_state_name(status) == "paused");
+  CHECK(status.note.find("can't roll back: port '8080'") != std::string::npos);
   REQUIRE(world.remove(other));
   REQUIRE(world.roll_back(web));
   CHECK(world.store().service(web)->ports == std::vector{port(8080)});

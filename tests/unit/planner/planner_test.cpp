@@ -155,10 +155,10 @@ TEST_CASE("a spec change puts an update out of sequence, but a status change doe
   World world(1);
   const model::ServiceId web = world.create("web", 1);
   const uint64_t read_at = world.ask([&](store::Draft& d) { return d.service(web)->meta.version; });
-  for (const auto state : {model::UpdateState::updating, model::UpdateState::paused}) {
+  for (const auto phase : {model::Rollout::Phase::rolling, model::Rollout::Phase::paused}) {
     world.ask([&](store::Draft& d) {
       model::Service service = *d.service(web);
-      service.update_status = model::UpdateStatus{state};
+      service.rollout = model::Rollout{.phase = phase};
       d.put(service);
       return 0;
     });

@@ -4,7 +4,6 @@
 #include <catch2/catch.hpp>
 #include <random>
 
-#include "core/model/rollout.hpp"
 #include "tests/unit/planner/world.hpp"
 
 namespace skep::test {
@@ -151,7 +150,7 @@ TEST_CASE("a step of an update of a thousand slots fits into one short turn") {
   world.settle();
   world.pass(1min);
   world.finish();
-  CHECK(world.store().service(web)->update_status->state == model::UpdateState::completed);
+  CHECK(model::update_state_name(*world.store().service(web)->rollout) == "completed");
   CHECK(world.running(web) == 1000);
   CHECK(world.count(web, TaskState::shutdown) == 1000);
 }
@@ -179,7 +178,7 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
   const model::ServiceId job = world.create(spec);
   for (int turn = 0; world.count(job, TaskState::complete) < 200; ++turn) {
     REQUIRE(turn < 1000);
-    REQUIRE(model::is_waiting(*world.store().service(waiting)));
+    REQUIRE(world.store().service(waiting)->wait);
     world.ask([&](store::Draft& draft) {
       for (const auto& task : world.tasks(job)) {
         if (task->node)
@@ -190,7 +189,7 @@ TEST_CASE("a job isn't complete for its dependants while it has slots yet to be 
     });
   }
   world.finish();
-  CHECK_FALSE(model::is_waiting(*world.store().service(waiting)));
+  CHECK_FALSE(world.store().service(waiting)->wait);
 }
 
 TEST_CASE("a large dependency is read in steps, and after that only where it changes") {
@@ -203,7 +202,7 @@ TEST_CASE("a large dependency is read in steps, and after that only where it cha
   world.pass(1ms);
   CHECK(world.unfinished());
   world.finish();
-  CHECK(model::is_waiting(*world.store().service(app)));
+  CHECK(world.store().service(app)->wait);
   world.report(*world.tasks(db).back(), TaskState::running);
   CHECK(world.count(app, TaskState::assigned) == 1);
 }

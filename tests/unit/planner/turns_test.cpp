@@ -7,7 +7,6 @@
 #include <sstream>
 
 #include "core/model/modes.hpp"
-#include "core/model/rollout.hpp"
 #include "core/planner/rollout_requests.hpp"
 #include "core/store/volumes.hpp"
 #include "tests/sim/random.hpp"
@@ -134,7 +133,8 @@ class RandomEvents {
   std::string rows() const {
     std::ostringstream out;
     world_.store().each_service([&](const store::Row<model::Service>& service) {
-      out << service->name << ": " << service->waits_for << "\n";
+      out << service->name << ": " << (service->wait ? model::wait_message(*service->wait) : "")
+          << "\n";
     });
     world_.store().each_task([&](const store::Row<model::Task>& task) {
       out << task->service_name << "." << task->slot.number << " v" << task->spec_version << " on "
@@ -167,9 +167,9 @@ class RandomEvents {
     }
     INFO(rows());
     world_.store().each_service([&](const store::Row<model::Service>& service) {
-      if (!service->update_status || model::keeps_old_version(*service)) return;
-      REQUIRE(service->update_status->state != model::UpdateState::updating);
-      REQUIRE(service->update_status->state != model::UpdateState::rollback_started);
+      if (!service->rollout || model::keeps_old_version(*service)) return;
+      REQUIRE(model::update_state_name(*service->rollout) != "updating");
+      REQUIRE(model::update_state_name(*service->rollout) != "rollback_started");
     });
   }
 
@@ -190,7 +190,7 @@ TEST_CASE(
   REQUIRE(world.update(web, spec));
   REQUIRE(world.remove(other));
   world.settle();
-  CHECK(world.store().service(web)->update_status->state == model::UpdateState::completed);
+  CHECK(model::update_state_name(*world.store().service(web)->rollout) == "completed");
 }
 
 TEST_CASE("whatever happens between short turns, a new leader finds nothing left to do") {

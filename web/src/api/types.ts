@@ -28,7 +28,7 @@ export interface Service {
   Completed?: number;
   SpecVersion: number;
   Ports?: string[];
-  Update?: { State: string; Message: string };
+  Update?: { State: string; Stage: string; Message: string };
 }
 
 export interface Task {

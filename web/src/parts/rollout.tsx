@@ -33,13 +33,13 @@ function RolledBack({ service: { ID, SpecVersion } }: { service: Service }) {
 
 /** Nothing after an update that went well, nor for a job. */
 export function Rollout({ service }: { service: Service }) {
-  const { State = "", Message } = service.Update ?? {};
+  const { State = "", Stage, Message } = service.Update ?? {};
   if (!PHRASES[State] || isJob(service)) return null;
   const tasks = tasksOf(service.ID).filter(isWanted);
   const fresh = tasks.filter((task) => !task.Outdated);
   const running = fresh.filter(runs).length;
   // The bar says it all.
-  const isPlain = knowsTasks() && isRolling(service) && !/^(waiting|rebalance)/.test(Message ?? "");
+  const isPlain = knowsTasks() && isRolling(service) && !Stage;
   const shares = [
     ["ok", running, "new"],
     ["busy", fresh.length - running, "starting"],
