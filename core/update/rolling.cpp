@@ -127,11 +127,11 @@ bool Updater::Pass::swap_slots() {
   add_first(budget_.writes_left(), slots_.to_swap, chosen);
   add_first(kRoomRetries, slots_.roomless, chosen);
   for (const model::Slot slot : chosen) {
-    const SwapObstacle obstacle = SlotUpdate(pass_, slot).swap(slots_down() < down_max);
+    const Swap swap = SlotUpdate(pass_, slot).swap(slots_down() < down_max);
     read(slot);
-    if (obstacle == SwapObstacle::parallelism) slots_.queued.insert(slot);
-    if (obstacle == SwapObstacle::room) slots_.roomless.insert(slot);
-    budget_.charge(obstacle == SwapObstacle::room ? kReadsForRoom : 1);
+    if (swap == Swap::queued) slots_.queued.insert(slot);
+    if (swap == Swap::no_room) slots_.roomless.insert(slot);
+    budget_.charge(swap == Swap::no_room ? kReadsForRoom : 1);
     if (slots_.to_swap.erase(slot) != 0 && budget_.overrun()) break;
   }
   return slots_.to_swap.empty();

@@ -1,4 +1,4 @@
-// First the reading of a slot, then the swap, its marks, and the beginning of its update.
+// The rules of a rollout for one slot: reading it, the swap, its marks, and creating its next task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/slot_update.hpp"
 
@@ -22,13 +22,21 @@ bool serves(const Task& task) {
   return task.desired == TaskState::running && task.status.state == TaskState::running;
 }
 
-// Whether a task of this slot is being stopped, and holds its reservation until it has ended.
-bool frees_room_soon(const store::View& view, const Task& next) {
-  bool soon = false;
+// A task that waits for the old one was created for stop-first. Any other starts on its own,
+// regardless of the current order.
+bool starts_after(const Task& next, const Task& old) {
+  return next.desired == TaskState::ready && next.start_after == old.id;
+}
+
+// Whether the scheduler found no node for the task, and its slot won't free one. A task that is being
+// stopped keeps its reservation until it has ended.
+bool lacks_a_node(const store::View& view, const Task& next) {
+  if (next.node || next.status.error.empty()) return false;
+  bool frees_room = false;
   view.each_task_of_slot(next.service, next.slot, [&](const store::Row<Task>& task) {
-    soon = soon || (!task->wanted() && !orchestrator::presumed_stopped(view, *task));
+    frees_room |= !task->wanted() && !orchestrator::presumed_stopped(view, *task);
   });
-  return soon;
+  return !frees_room;
 }
 
 // Whether no other task of its slot is wanted.
@@ -64,38 +72,46 @@ SlotUpdate::SlotUpdate(PassContext& pass, model::Slot slot) : pass_(pass), draft
     facts_.set(Mark::canary, orchestrator::is_canary(*pass_.service, *task));
     facts_.set(Mark::stopping, !task->wanted() && !orchestrator::presumed_stopped(draft_, *task));
   });
-  for (const TaskRow& task : tasks) add(task);
+  for (TaskRow& task : tasks) {
+    if (task->wanted()) update_in_place(task);
+    add(task);
+  }
   // A node that gets no new tasks is updated when it does again. A swap that has begun is finished.
   facts_.counts = next_ || (!all_.empty() && orchestrator::is_open(draft_, *pass_.service, slot));
   if (!facts_.counts) old_.clear();
 }
 
-void SlotUpdate::add(const TaskRow& row) {
-  TaskRow task = row;
+void SlotUpdate::change(TaskRow& task, const auto& edit) {
+  Task changed = *draft_.task(task->id);
+  edit(changed);
+  draft_.put(std::move(changed));
+  task = draft_.task(task->id);
+}
+
+// Gives a wanted task the current version, if it needs no replacement for that.
+void SlotUpdate::update_in_place(TaskRow& task) {
+  const Match::Verdict verdict = pass_.match.judge(*task);
   const bool nowhere = !task->node && task->status.state <= TaskState::pending;
-  const bool other_version = task->spec_version != pass_.service->spec_version;
   // An unplaced task can adopt the current spec immediately, even if the update is paused. The old
   // spec may be why it found no node.
-  const bool follows = nowhere && orchestrator::may_adopt_spec(*pass_.service, *task) &&
-                       pass_.match.judge(*task) != Match::Verdict::current;
-  const bool takes_over = other_version && pass_.match.judge(*task) == Match::Verdict::takes_over;
-  if (task->wanted() && (follows || takes_over)) {
-    Task changed = *task;
-    changed.spec_version = pass_.service->spec_version;
-    if (nowhere) changed.status.error.clear();  // the error referred to the old spec
-    // It may wait for its volumes until after the update, and still be the first to try the spec.
-    if (follows && pass_.is_active() && is_alone_in_slot(draft_, changed) &&
-        scheduler::home_of(draft_, changed))
-      changed.made_for.rollout = true;
-    draft_.put(std::move(changed));
-    task = draft_.task(row->id);
+  const bool follows = nowhere && verdict != Match::Verdict::current &&
+                       orchestrator::may_adopt_spec(*pass_.service, *task);
+  if (follows || verdict == Match::Verdict::takes_over) {
+    change(task, [&](Task& changed) {
+      changed.spec_version = pass_.service->spec_version;
+      if (nowhere) changed.status.error.clear();  // the error referred to the old spec
+      // It may wait for its volumes until after the update, and still be the first to try the spec.
+      changed.made_for.rollout |= follows && pass_.is_active() &&
+                                  is_alone_in_slot(draft_, changed) &&
+                                  scheduler::home_of(draft_, changed);
+    });
   }
-  if (task->stops_for.rebalance && task->wanted() && !model::is_rebalancing(*pass_.service)) {
-    Task stays = *task;
-    stays.stops_for.rebalance = false;
-    draft_.put(std::move(stays));
-    task = draft_.task(row->id);
-  }
+  if (task->stops_for.rebalance && !model::is_rebalancing(*pass_.service))
+    change(task, [](Task& stays) { stays.stops_for.rebalance = false; });
+}
+
+// Sorts a task into the next one, the old ones, or history.
+void SlotUpdate::add(const TaskRow& task) {
   all_.push_back(task);
   const bool outdated = pass_.match.outdated(*task);
   if (!outdated && task->made_for.rollout && pass_.rollout &&
@@ -121,34 +137,33 @@ void SlotUpdate::add(const TaskRow& row) {
   }
 }
 
-// Whether the old task may be stopped now. A task that isn't serving always may.
-bool SlotUpdate::may_stop_old(const Task& old, const Task& next, bool may_go_down) {
-  if (!serves(old)) return true;
-  if (next.start_at > pass_.now || next.ended()) return false;
-  // While paused, stop a serving task only after its successor has run for the monitoring period.
-  if (model::is_paused(*pass_.service))
-    return serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
-  if (next.status.state >= TaskState::running) return true;
-  // A task that waits for the old one was created for stop-first. Any other starts on its own,
-  // regardless of the current order.
-  const bool held = next.desired == TaskState::ready && next.start_after == old.id;
+// When the old task stops. The first rule that applies decides.
+Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down) const {
+  if (!serves(old)) return Swap::stop;
+  if (next.start_at > pass_.now || next.ended()) return Swap::keep;
+  if (model::is_paused(*pass_.service)) {
+    // While paused, stop a serving task only after its successor has run for the monitoring period.
+    const bool is_proven =
+        serves(next) && next.status.applied_at + pass_.config.monitor <= pass_.now;
+    return is_proven ? Swap::stop : Swap::keep;
+  }
+  if (next.status.state >= TaskState::running) return Swap::stop;
   if (next.status.state >= TaskState::ready) {
+    if (!starts_after(next, old)) return Swap::keep;
     // A silent node can't stop the old task, so the new one would run beside it.
-    const bool silent = draft_.node(old.node)->status.state == model::NodeState::down;
-    if (!held || silent) return false;
-    if (!may_go_down) obstacle_ = SwapObstacle::parallelism;
-    return may_go_down;
+    if (draft_.node(old.node)->status.state == model::NodeState::down) return Swap::keep;
+    return may_go_down ? Swap::stop : Swap::queued;
   }
-  const bool no_node = !next.node && !next.status.error.empty();
-  if (!no_node || frees_room_soon(draft_, next)) return false;
-  obstacle_ = SwapObstacle::room;
-  if (scheduler::share_place(draft_, old, next, pass_.now) && !held && pass_.is_active() &&
-      !pass_.service->wait && !model::is_rebalancing(*pass_.service)) {
-    pass_.rollout->enter(model::Rollout::Phase::rolling,
-                         "update in progress; slot " + next.slot.str() +
-                             " has no room for two tasks, so the old one is stopped first");
-  }
-  return false;
+  return lacks_a_node(draft_, next) ? Swap::no_room : Swap::keep;
+}
+
+// Prepares the next task on the old one's node, if it fits in its place. The slot is then stop-first.
+void SlotUpdate::prepare_in_place(const Task& old, const Task& next) {
+  if (!scheduler::share_place(draft_, old, next, pass_.now) || starts_after(next, old)) return;
+  if (!pass_.is_active() || pass_.service->wait || model::is_rebalancing(*pass_.service)) return;
+  pass_.rollout->enter(model::Rollout::Phase::rolling,
+                       "update in progress; slot " + next.slot.str() +
+                           " has no room for two tasks, so the old one is stopped first");
 }
 
 // A task that was held back never ran. Remove it so that it doesn't crowd out real history.
@@ -184,28 +199,24 @@ void SlotUpdate::keep_one() {
 void SlotUpdate::hold_back() {
   const bool by_itself = next_->desired == TaskState::ready && !next_->start_after;
   if (pass_.config.order != UpdateOrder::stop_first || !by_itself) return;
-  if (old_.empty() || !serves(*old_.front())) return;
-  Task next = *draft_.task(next_->id);
-  next.start_after = old_.front()->id;
-  draft_.put(std::move(next));
-  next_ = draft_.task(next_->id);
+  if (!serves(*old_.front())) return;
+  change(next_, [&](Task& next) { next.start_after = old_.front()->id; });
 }
 
-SwapObstacle SlotUpdate::swap(bool may_go_down) {
-  // Beside a held task, the old one would get no restart.
+Swap SlotUpdate::swap(bool may_go_down) {
+  // Beside a blocked task, the old one would get no restart.
   if (next_ && !old_.empty() && orchestrator::is_blocked(*pass_.service, *next_))
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
-  if (!next_) return SwapObstacle::none;
-  if (next_->stops_for.successor) {  // the spec reverted to this task's
-    Task stays = *next_;
-    stays.stops_for.successor = false;
-    draft_.put(std::move(stays));
-    next_ = draft_.task(next_->id);
-  }
+  if (!next_) return Swap::keep;
+  if (next_->stops_for.successor)  // the spec reverted to this task's
+    change(next_, [](Task& stays) { stays.stops_for.successor = false; });
+  if (old_.empty()) return Swap::keep;
   hold_back();
-  if (!old_.empty() && may_stop_old(*old_.front(), *next_, may_go_down)) dismiss(*old_.front());
-  return obstacle_;
+  const Swap verdict = judge_swap(*old_.front(), *next_, may_go_down);
+  if (verdict == Swap::stop) dismiss(*old_.front());
+  if (verdict == Swap::no_room) prepare_in_place(*old_.front(), *next_);
+  return verdict;
 }
 
 // Whether an earlier update started this slot but didn't finish it.
@@ -247,7 +258,7 @@ model::WallTime SlotUpdate::free_since(const Task& task) const {
 // For example, a task that lost its node and finds no other. It waits like any other task and
 // doesn't count for or against the update. One that waits for its own slot's room does count.
 bool SlotUpdate::waits_for_a_node(const Task& task) const {
-  return !task.node && !task.status.error.empty() && old_.empty() && !frees_room_soon(draft_, task);
+  return old_.empty() && lacks_a_node(draft_, task);
 }
 
 // If it hasn't, the slot is read again when it has.
@@ -357,11 +368,8 @@ void SlotUpdate::begin() {
   const bool both_count = start_first && pass_.spec->task.placement &&
                           pass_.spec->task.placement->max_replicas_per_node > 0;
   // The previous update may have used a different order.
-  if (runs && runs->wanted() && runs->stops_for.successor == both_count) {
-    Task old = *runs;
-    old.stops_for.successor = !both_count;
-    draft_.put(std::move(old));
-  }
+  if (runs && runs->wanted() && runs->stops_for.successor == both_count)
+    change(runs, [&](Task& old) { old.stops_for.successor = !both_count; });
   draft_.put(std::move(next));
 }
 

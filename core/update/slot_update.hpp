@@ -65,8 +65,13 @@ struct SlotFacts {
   model::TaskId overdue_task;
 };
 
-// What keeps an old task that its slot can't change by itself.
-enum class SwapObstacle : uint8_t { none, parallelism, room };
+// What becomes of an old task that has a successor.
+enum class Swap : uint8_t {
+  stop,     // it is stopped now
+  keep,     // it serves until its slot changes
+  queued,   // it serves until fewer other slots are down
+  no_room,  // its successor fits on no node beside it
+};
 
 // One slot, as it was when this was constructed. After a call that changes it, read it again.
 class SlotUpdate {
@@ -80,7 +85,7 @@ class SlotUpdate {
     return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
   }
   // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop serving.
-  SwapObstacle swap(bool may_go_down);
+  Swap swap(bool may_go_down);
   // Continues what an earlier update began. The new task is tried immediately, and its failure counts
   // under the current settings. Requires: Mark::unfinished.
   void adopt();
@@ -90,11 +95,15 @@ class SlotUpdate {
  private:
   using TaskRow = store::Row<model::Task>;
 
-  void add(const TaskRow& row);
+  // Stores a copy of `task` that `edit` has changed, and points `task` at it.
+  void change(TaskRow& task, const auto& edit);
+  void update_in_place(TaskRow& task);
+  void add(const TaskRow& task);
   void keep_one();
   void hold_back();
   void dismiss(const model::Task& old);
-  bool may_stop_old(const model::Task& old, const model::Task& next, bool may_go_down);
+  Swap judge_swap(const model::Task& old, const model::Task& next, bool may_go_down) const;
+  void prepare_in_place(const model::Task& old, const model::Task& next);
   bool old_serves() const;
   bool is_unfinished() const;
   bool is_due();
@@ -112,7 +121,6 @@ class SlotUpdate {
   TaskRow next_;              // wanted, of the current spec; null: none yet
   std::vector<TaskRow> old_;  // wanted, to be replaced
   bool tried_ = false;        // this update created a task here
-  SwapObstacle obstacle_ = SwapObstacle::none;
   SlotFacts facts_;
 };
 
