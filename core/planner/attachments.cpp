@@ -98,16 +98,12 @@ class VolumePass {
   }
 
   void update_users(VolumeAttachment& one) {
-    const bool closed =
-        volume_.spec.availability == model::NodeAvailability::drain ||
-        volume_.state == model::StorageState::removing ||
-        (volume_.state == model::StorageState::creating && volume_.trouble.given_up);
     std::erase_if(one.users, [&](const VolumeUser& user) {
       return !may_have_mounted(user) && need_of(view_, user) >= Need::stopping;
     });
     for (VolumeUser& user : one.users) {
       if (need_of(view_, user) == Need::none) user.state = UserState::leaving;
-      if (closed || (one.is_revoked() && may_have_mounted(user))) displaced.insert(user.id);
+      if (scheduler::is_displaced(volume_, one, user)) displaced.insert(user.id);
     }
   }
 

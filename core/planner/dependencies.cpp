@@ -24,10 +24,7 @@ class Dependencies final : public Module {
   std::string_view name() const override { return "dependencies"; }
 
   void on_task(const store::View&, const Change<model::Task>& change) override {
-    const auto& [before, after] = change;
     follow_task(change.row());
-    skips_round_ |= before && after && before->stops_for.lost_node && after->wanted() &&
-                    !after->volumes.empty();
   }
 
   void on_node(const store::View& view, const Change<model::Node>& change) override {
@@ -55,7 +52,6 @@ class Dependencies final : public Module {
   }
 
   void decide(store::Draft& draft, model::WallTime now, Turn& turn) override {
-    if (std::exchange(skips_round_, false)) return;
     due_.work_off(draft, turn, [&](model::ServiceId id, store::Budget& budget) {
       const store::Row<model::Service> row = draft.service(id);
       if (!row || !row->wait) return true;
@@ -89,9 +85,6 @@ class Dependencies final : public Module {
   std::map<std::string, std::set<model::ServiceId>> waiting_;
   update::AwaitedServices awaited_;
   DueSet<model::ServiceId> due_;
-  // A task has returned with its node in this round, so another round follows. By then the task is
-  // stopped again if it has lost its cluster volume.
-  bool skips_round_ = false;
 };
 
 }  // namespace

@@ -305,6 +305,29 @@ bool has_lost_volume(const store::View& view, const Task& task) {
   });
 }
 
+bool is_displaced(const ClusterVolume& volume, const VolumeAttachment& attachment,
+                  const model::VolumeUser& user) {
+  const bool closed = volume.spec.availability == model::NodeAvailability::drain ||
+                      volume.state == model::StorageState::removing ||
+                      (volume.state == model::StorageState::creating && volume.trouble.given_up);
+  return closed || (attachment.is_revoked() && user.state != model::UserState::waiting);
+}
+
+bool must_stop_for_volume(const store::View& view, const Task& task) {
+  for (const model::TaskVolume& chosen : task.volumes) {
+    const store::Row<ClusterVolume> volume = view.get(chosen.id);
+    if (!volume) return true;
+    for (const VolumeAttachment& attachment : volume->attachments) {
+      for (const model::VolumeUser& user : attachment.users) {
+        if (user.id == task.id && is_displaced(*volume, attachment, user)) return true;
+        const auto lease = user.is_hold() ? view.get(model::VolumeHoldId{user.id.bits}) : nullptr;
+        if (lease && lease->excludes_tasks()) return true;
+      }
+    }
+  }
+  return has_lost_volume(view, task);
+}
+
 bool enroll(store::Draft& draft, const Task& task) {
   for (const model::TaskVolume& chosen : task.volumes) {
     const store::Row<ClusterVolume> row = draft.get(chosen.id);

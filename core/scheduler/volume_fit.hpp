@@ -54,6 +54,12 @@ bool is_due_to_leave(const store::View& view, const model::Task& task);
 // Whether a placed task is no user of a volume of a group any more, and another slot has taken that
 // for itself. This can happen while the task's node is down.
 bool has_lost_volume(const store::View& view, const model::Task& task);
+// Whether a user in one of the volume's attachments must stop: the volume is closed, or was taken from
+// that node.
+bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
+                  const model::VolumeUser& user);
+// Whether the planner is about to stop a placed task because of one of its cluster volumes.
+bool must_stop_for_volume(const store::View& view, const model::Task& task);
 
 // Makes a placed task a user of its volumes. Returns false if one of them no longer exists.
 bool enroll(store::Draft& draft, const model::Task& task);

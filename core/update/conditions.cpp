@@ -9,6 +9,7 @@
 #include "core/model/modes.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
+#include "core/scheduler/volume_fit.hpp"
 #include "core/store/volumes.hpp"
 #include "core/update/match.hpp"
 
@@ -28,6 +29,8 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
     return condition != Condition::healthy || slot != SlotState::active;
   if (condition == Condition::completed || !task.wanted() || store::is_silent(view, task.node))
     return false;
+  // A task that returns with its node is wanted again, until the planner has checked its volumes.
+  if (scheduler::must_stop_for_volume(view, task)) return false;
   if (condition == Condition::healthy)
     return status.state == TaskState::running && !status.unhealthy;
   return status.state == TaskState::running ||
