@@ -38,6 +38,7 @@ struct StackRevision {
   std::string reason;                 // "deploy", "rollback to 3"
   std::vector<ServiceSpec> services;  // as stored, in order of name
   std::vector<std::string> changed;   // the services that differ from the revision before
+  uint64_t rollback_to = 0;           // the revision that it restored; 0: it is no rollback
   bool operator==(const StackRevision&) const = default;
 };
 

@@ -144,9 +144,7 @@ bool was_edited(const store::View& view, const Stack& stack) {
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {
-    const std::string last_word = model::split((*next)->reason, ' ').back();  // of "rollback to 3"
-    if ((*next)->number == number)
-      number = model::parse_number<uint64_t>(last_word).value_or(number);
+    if ((*next)->number == number && (*next)->rollback_to != 0) number = (*next)->rollback_to;
   }
   return number - 1;
 }

@@ -80,9 +80,10 @@ class StackSwitch {
     }
     for (const model::ServiceSpec& spec : change_.services) make_way_for(spec);
     SKEP_TRY(put_services());
-    SKEP_TRY(record(change_.user, change_.rollback_to == 0
-                                      ? "deploy"
-                                      : "rollback to " + std::to_string(change_.rollback_to)));
+    const uint64_t restored = change_.rollback_to;
+    SKEP_TRY(record(change_.user,
+                    restored == 0 ? "deploy" : "rollback to " + std::to_string(restored),
+                    restored));
     for (Stack stack = read_stack(draft_, change_.stack);
          stack.revisions.size() > kStackRevisionsMax;
          stack.revisions.erase(stack.revisions.begin()))
@@ -200,16 +201,14 @@ class StackSwitch {
   }
 
   // Adds the present specs as a revision, unless the newest one has them.
-  Status record(std::string user, std::string reason) {
+  Status record(std::string user, std::string reason, uint64_t rollback_to = 0) {
     const Stack stack = read_stack(draft_, change_.stack);
-    model::StackRevision next{{ids_.next()},
-                              {},
-                              change_.stack,
-                              stack.newest() + 1,
-                              std::move(user),
-                              std::move(reason),
-                              {},
-                              {}};
+    model::StackRevision next{.id = {ids_.next()},
+                              .stack = change_.stack,
+                              .number = stack.newest() + 1,
+                              .user = std::move(user),
+                              .reason = std::move(reason),
+                              .rollback_to = rollback_to};
     std::map<std::string, const model::ServiceSpec*> last;
     if (!stack.revisions.empty()) {
       for (const model::ServiceSpec& spec : stack.revisions.back()->services)

@@ -796,6 +796,7 @@ void fields(auto& visit, Is<model::StackRevision> auto& value) {
   SKEP_FIELD(reason);
   SKEP_FIELD(services);
   SKEP_FIELD(changed);
+  SKEP_FIELD(rollback_to);
 }
 
 void fields(auto& visit, Is<model::StackChange> auto& value) {
