@@ -22,9 +22,10 @@ bool has_failed(const Json& task) {
 struct SlotSummary {
   bool runs = false, completed = false, wanted = false;
   int failures = 0;
-  int64_t count = 1;  // of the slots that it stands for
-  std::string error;  // of a failure
-  std::string doing;  // of the task that is on its way
+  int64_t count = 1;          // of the slots that it stands for
+  std::string error;          // of a failure
+  std::string doing;          // of the task that is on its way
+  bool fits_no_node = false;  // of the same task
 };
 
 std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
@@ -46,7 +47,10 @@ std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tas
     slot.failures += has_failed(task) && integer_at(task, "/Version/Index") > old_version &&
                      !old_failures.contains(text_at(task, "/ID"));
     if (has_failed(task)) slot.error = error;
-    if (wanted && (is_job || state != "running")) slot.doing = error.empty() ? state : error;
+    if (wanted && (is_job || state != "running")) {
+      slot.doing = error.empty() ? state : error;
+      slot.fits_no_node = flag_at(task, "/FitsNoNode");
+    }
   }
   return slots;
 }
@@ -75,6 +79,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const bool is_job = service.contains("JobStatus");
   int64_t running = 0, completed = 0, failures = 0;
   std::string doing, error;
+  bool fits_no_node = false;
   for (const auto& [key, slot] : slots_in(service, tasks, old_failures_, old_version_)) {
     const bool gave_up = !slot.wanted && !slot.completed && !slot.error.empty();
     if (gave_up || (slot.failures >= kSlotFailuresMax && !slot.runs && !slot.completed))
@@ -83,8 +88,9 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
     if (slot.completed && !slot.runs) completed += slot.count;
     failures += slot.failures * slot.count;
     if (slot.failures > 0) error = slot.error;
-    if (!slot.runs && !slot.completed)
-      doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;
+    if (slot.runs || slot.completed) continue;
+    doing = slot.failures > 0 ? "restarting after: " + slot.error : slot.doing;
+    fits_no_node = slot.failures == 0 && slot.fits_no_node;
   }
   const std::string update = text_at(service, "/UpdateStatus/State"),
                     message = text_at(service, "/UpdateStatus/Message");
@@ -108,8 +114,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
   const std::string counts = std::to_string(running + completed) + "/" + std::to_string(desired);
   const std::string state = counts + doing + std::to_string(failures);
   if (std::exchange(watched.last, state) != state) watched.since = now;
-  if (doing.starts_with("no suitable node") && now - watched.since > kUnplacedMax)
-    return {ProgressEnd::failed, doing};
+  if (fits_no_node && now - watched.since > kUnplacedMax) return {ProgressEnd::failed, doing};
   if (running + completed < desired)
     return {ProgressEnd::waiting, counts + (doing.empty() ? "" : ", " + doing)};
   if (is_job) return {ProgressEnd::succeeded, counts + " completed"};

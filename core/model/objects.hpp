@@ -609,7 +609,15 @@ struct TaskStatus {
   std::vector<std::string> nonlocal_volumes = {};
   // The names of its local anonymous volumes, if its service keeps them (anonymous_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
+  // The error says that no node passes the filters, not that the task waits for something.
+  bool fits_no_node = false;
   bool operator==(const TaskStatus&) const = default;
+
+  // Sets why the task has no node, or clears that.
+  void set_pending_error(std::string text = {}) {
+    error = std::move(text);
+    fits_no_node = false;
+  }
 };
 
 // The place in a service that a task fills, and its successors after it: a number or a node.

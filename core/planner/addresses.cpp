@@ -291,11 +291,11 @@ class Addresses final : public Module {
     const std::vector<model::NetworkId> overlays = model::overlays_of(spec->task);
     for (const model::NetworkId network : overlays) {
       if (available(network, Claim(task))) continue;
-      task.status.error = why_no_address(draft, network);
+      task.status.set_pending_error(why_no_address(draft, network));
       return draft.put(std::move(task));
     }
     for (const model::NetworkId network : overlays) task.addresses.push_back(take(draft, network));
-    task.status.error.clear();
+    task.status.set_pending_error();
     draft.put(std::move(task));
   }
 

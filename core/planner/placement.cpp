@@ -60,7 +60,7 @@ std::vector<store::Row<Task>> free_to_place(store::Draft& draft, const model::Se
     if (task->node || !model::of_current_run(service, *task)) continue;
     if (orchestrator::is_blocked(service, *task)) {
       Task blocked = *task;
-      blocked.status.error = model::wait_message(*service.wait);
+      blocked.status.set_pending_error(model::wait_message(*service.wait));
       draft.put(std::move(blocked));
     } else if (!orchestrator::may_adopt_spec(service, *task) || !match.outdated(*task)) {
       tasks.push_back(std::move(task));

@@ -61,7 +61,7 @@ Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   task.node = node;
   if (node) task.status.state = TaskState::assigned;
   task.status.message = node ? "scheduler assigned task to node" : "pending task scheduling";
-  task.status.error.clear();
+  task.status.set_pending_error();
   task.status.timestamp = now;
   task.status.applied_at = now;
   return task;
@@ -227,7 +227,7 @@ class GroupPass {
     if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
       keep_at_home(task, *home, sharers);
     } else if (!nodes) {
-      settle(task, {}, nodes.error().message);
+      settle(task, {}, nodes.error().message, {}, /*fits_no_node=*/true);
     } else {
       demand_.volumes.barred.insert(nodes->begin(), nodes->end());
       spread({task});
@@ -243,7 +243,8 @@ class GroupPass {
     std::string reason;
     for (const store::Row<Task>& task : tasks) {
       if (Refusals refused; task->slot.node) {
-        if (!try_node(task, task->slot.node, refused)) settle(task, {}, prefix + refused.explain());
+        if (!try_node(task, task->slot.node, refused))
+          settle(task, {}, prefix + refused.explain(), {}, /*fits_no_node=*/tied.empty());
         continue;
       }
       if (!candidates)
@@ -251,7 +252,7 @@ class GroupPass {
                            now_);
       const model::NodeId node = reason.empty() ? candidates->best() : model::NodeId();
       if (!node && reason.empty()) reason = prefix + explain_all_nodes();
-      settle(task, node, reason);
+      settle(task, node, reason, {}, /*fits_no_node=*/!node && tied.empty());
       if (node) candidates->placed();
     }
     if (candidates) budget_.charge(candidates->looked_at() / kNodesPerRead);
@@ -268,13 +269,14 @@ class GroupPass {
 
   // Gives the task a node, or else the reason why it has none.
   void settle(const store::Row<Task>& before, model::NodeId node, std::string_view reason,
-              ExpectedVolumes expected = {}) {
+              ExpectedVolumes expected = {}, bool fits_no_node = false) {
     constexpr size_t kReasonBytesMax = 1024;  // it may quote the spec, and each task has a copy
     const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
     placed_.wants_room |= !node;
     if (!node && before->status.error == error) return;
     Task task = at_node(*before, node, now_);
     task.status.error = error;
+    task.status.fits_no_node = fits_no_node;
     if (node) {
       task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
       task.volumes = demand_.volumes.volumes;

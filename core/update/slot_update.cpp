@@ -99,7 +99,7 @@ void SlotUpdate::update_in_place(TaskRow& task) {
   if (follows || verdict == Match::Verdict::takes_over) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
-      if (nowhere) changed.status.error.clear();  // the error referred to the old spec
+      if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
       // It may wait for its volumes until after the update, and still be the first to try the spec.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&

@@ -564,6 +564,7 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(anonymous_volumes);
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
+  SKEP_FIELD(fits_no_node);
   SKEP_FIELD(host_ports);
 }
 

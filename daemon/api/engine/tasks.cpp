@@ -192,8 +192,10 @@ Result<List> select_tasks(const store::View& store, const Request& request) {
   };
   if (!request.query_flag("fold")) return list_of(std::move(tasks), print);
   return list_of(fold_slots(store, tasks), [&store, print](const auto& entry) mutable {
-    return fmt::format(R"({{"Slots":{},"NodeDown":{},{})", entry.second,
-                       is_on_silent_node(store, *entry.first), print(entry.first).substr(1));
+    return fmt::format(R"({{"Slots":{},"NodeDown":{},"FitsNoNode":{},{})", entry.second,
+                       is_on_silent_node(store, *entry.first),
+                       !entry.first->node && entry.first->status.fits_no_node,
+                       print(entry.first).substr(1));
   });
 }
 

@@ -29,6 +29,7 @@ struct WatchedStack {
         Json& task = tasks.emplace_back();
         task["ServiceID"] = name;
         task["Slots"] = slots;
+        task["FitsNoNode"] = state == "pending";
         task["Version"]["Index"] = version;
         task["DesiredState"] = model::is_among(state, "failed complete") ? "shutdown" : "running";
         task["Status"]["State"] = state;
