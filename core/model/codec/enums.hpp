@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/cluster_volume.hpp"
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/fields.hpp"
 #include "core/model/codec/node.pb.h"
@@ -119,5 +120,28 @@ inline constexpr EnumTable<model::TaskState, proto::TaskState, 14> kValues<model
     {model::TaskState::remove, proto::TASK_STATE_REMOVE},
     {model::TaskState::orphaned, proto::TASK_STATE_ORPHANED},
 }};
+
+// These index lists of names, so a higher number must not be read.
+template <>
+inline constexpr model::Rollout::Kind kLast<model::Rollout::Kind> = model::Rollout::Kind::rebalance;
+template <>
+inline constexpr model::Rollout::Phase kLast<model::Rollout::Phase> =
+    model::Rollout::Phase::abandoned;
+template <>
+inline constexpr model::Dependency::Condition kLast<model::Dependency::Condition> =
+    model::Dependency::Condition::completed;
+template <>
+inline constexpr model::DependencyWait::Reason kLast<model::DependencyWait::Reason> =
+    model::DependencyWait::Reason::rolled_back;
+template <>
+inline constexpr model::VolumeScope kLast<model::VolumeScope>{model::kVolumeScopes.size() - 1};
+template <>
+inline constexpr model::VolumeSharing kLast<model::VolumeSharing>{model::kVolumeSharings.size() -
+                                                                  1};
+template <>
+inline constexpr model::AttachmentState kLast<model::AttachmentState>{
+    model::kAttachmentStates.size() - 1};
+template <>
+inline constexpr model::StorageState kLast<model::StorageState>{model::kStorageStates.size() - 1};
 
 }  // namespace skep::codec

@@ -93,6 +93,9 @@ OrNone(Id&) -> OrNone<Id>;
 // An enum's EnumTable. One without a table is stored as its number.
 template <class Enum>
 inline constexpr auto kValues = nullptr;
+// The highest such number that a reader accepts.
+template <class Enum>
+inline constexpr Enum kLast{UINT32_MAX};
 
 template <class T>
 concept ProtoMessage = std::derived_from<T, google::protobuf::MessageLite>;
@@ -175,16 +178,6 @@ Status check(const Model&) {
   return {};
 }
 
-// For an enum that is stored as its number, and whose highest value is `last`.
-Status is_known(auto value, auto last) {
-  if (static_cast<size_t>(value) <= static_cast<size_t>(last)) return {};
-  return fail(ErrorKind::invalid, "unknown value " + std::to_string(static_cast<size_t>(value)));
-}
-// The same for one that indexes `names`.
-Status is_named(auto value, const auto& names) {
-  return is_known(value, names.size() - 1);
-}
-
 template <class T>
 Status assign(Result<T> from, T& to) {
   SKEP_TRY_ASSIGN(to, std::move(from));
@@ -202,8 +195,11 @@ Status get(const From& from, To& to) {
     to = static_cast<To>(from);
   } else if constexpr (std::is_enum_v<From> && std::is_enum_v<To>) {
     return assign(decode_enum(kValues<To>, from, {}), to);
+  } else if constexpr (std::is_enum_v<To>) {
+    to = To{from};
+    if (to > kLast<To>) return fail(ErrorKind::invalid, "unknown value " + std::to_string(from));
   } else if constexpr (std::is_integral_v<From>) {
-    to = To{from};  // a duration, a time, an address, or an enum without a table
+    to = To{from};  // a duration, a time or an address
   } else if constexpr (requires { encode_id(to); }) {
     return assign(decode_id<To>(from, {}), to);
   } else if constexpr (requires { OrNone{to.id}; } && std::is_same_v<From, std::string>) {

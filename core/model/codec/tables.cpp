@@ -507,20 +507,10 @@ void fields(auto& visit, Is<model::Rollout> auto& value) {
   SKEP_FIELD(slots_missing);
   SKEP_FIELD(note);
 }
-template <>
-Status check(const model::Rollout& value) {
-  SKEP_TRY(is_known(value.kind, model::Rollout::Kind::rebalance));
-  return is_known(value.phase, model::Rollout::Phase::abandoned);
-}
 
 void fields(auto& visit, Is<model::DependencyWait> auto& value) {
   fields(visit, value.dependency);
   SKEP_FIELD(reason);
-}
-template <>
-Status check(const model::DependencyWait& value) {
-  SKEP_TRY(is_known(value.dependency.condition, model::Dependency::Condition::completed));
-  return is_known(value.reason, model::DependencyWait::Reason::rolled_back);
 }
 
 void fields(auto& visit, Is<model::JobStatus> auto& value) {
@@ -661,12 +651,6 @@ void fields(auto& visit, Is<model::ClusterVolumeSpec> auto& value) {
   SKEP_FIELD(limit_bytes);
 }
 
-template <>
-Status check(const model::ClusterVolumeSpec& value) {
-  SKEP_TRY(is_named(value.scope, model::kVolumeScopes));
-  return is_named(value.sharing, model::kVolumeSharings);
-}
-
 void fields(auto& visit, Is<model::VolumeTrouble> auto& value) {
   SKEP_FIELD(error);
   SKEP_FIELD(failures);
@@ -693,21 +677,11 @@ void fields(auto& visit, Is<model::VolumeAttachment> auto& value) {
   SKEP_FIELD(refusals);
 }
 
-template <>
-Status check(const model::VolumeAttachment& value) {
-  return is_named(value.state, model::kAttachmentStates);
-}
-
 void fields(auto& visit, Is<model::VolumeSnapshot> auto& value) {
   SKEP_FIELD(name);
   SKEP_FIELD_AS(created_at, created_at_unix_ns);
   SKEP_FIELD(state);
   SKEP_FIELD(trouble);
-}
-
-template <>
-Status check(const model::VolumeSnapshot& value) {
-  return is_named(value.state, model::kStorageStates);
 }
 
 void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
@@ -723,11 +697,6 @@ void fields(auto& visit, Is<model::ClusterVolume> auto& value) {
   SKEP_FIELD(attachments);
   SKEP_FIELD(snapshots);
   SKEP_FIELD(owners);
-}
-
-template <>
-Status check(const model::ClusterVolume& value) {
-  return is_named(value.state, model::kStorageStates);
 }
 
 void fields(auto& visit, Is<model::VolumeChange> auto& value) {

@@ -175,7 +175,7 @@ TEST_CASE("a cluster volume and a hold round-trip, and an unknown state is refus
   proto::ClusterVolume message;
   codec::encode(volume, &message);
   message.mutable_attachments(0)->set_state(99);
-  CHECK(codec::decode(message).error().message == "volume: attachments: unknown value 99");
+  CHECK(codec::decode(message).error().message == "volume: attachments: state: unknown value 99");
 }
 
 TEST_CASE("a volume claim round-trips, also before its first move") {
@@ -267,6 +267,13 @@ TEST_CASE("an unknown enum value is an error that names the field") {
   codec::encode(samples::node(), &message);
   message.mutable_status()->set_state(static_cast<proto::NodeState>(77));
   CHECK(codec::decode(message).error().message == "node: status: state: unknown value 77");
+}
+
+TEST_CASE("a rollout of an unknown kind is an error") {
+  proto::Service message;
+  codec::encode(samples::service(), &message);
+  message.mutable_rollout()->set_kind(3);
+  CHECK(codec::decode(message).error().message == "service: rollout: kind: unknown value 3");
 }
 
 TEST_CASE("a duplicate map key is an error that names the field") {
