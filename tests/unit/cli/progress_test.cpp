@@ -120,6 +120,20 @@ TEST_CASE("an update or a rollback that paused ends the wait as a failure") {
   }
 }
 
+TEST_CASE("the stage of an update decides, whatever its message says") {
+  ProgressView view = view_of(1, {"running"});
+  view.update_state = "updating";
+  view.update_message = "any words, but these";
+  for (const char* stage : {"awaits_service", "rebalancing"}) {
+    view.update_stage = stage;
+    CHECK(line_of(Progress().step(view, {0}), "overall progress") == view.update_message);
+  }
+  view.update_stage = "awaits_promotion";
+  CHECK(Progress().step(view, {0}).end == ProgressEnd::succeeded);
+  view.update_is_incomplete = true;
+  CHECK(Progress().step(view, {0}).end == ProgressEnd::failed);
+}
+
 TEST_CASE("an update or a rollback that ended without all of its tasks is a failure") {
   for (const std::string kind : {"", "rollback_"}) {
     Progress progress;

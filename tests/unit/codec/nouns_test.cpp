@@ -199,6 +199,15 @@ TEST_CASE("absent optional parts stay absent") {
   survives<proto::Node>(node);
 }
 
+TEST_CASE("a decoded spec has the settings of its labels") {
+  proto::ServiceSpec message;
+  codec::encode(model::ServiceSpec{.labels = {{"skep.depends-on", "db"}, {"skep.drain", "2s"}}},
+                &message);
+  const model::LabelSettings settings = codec::decode(message).value().settings;
+  CHECK(settings.dependencies.at(0).service == "db");
+  CHECK(settings.drain_time == std::chrono::seconds(2));
+}
+
 TEST_CASE("every mode survives") {
   model::ServiceSpec spec;
   spec.mode = GENERATE(model::Mode(model::Replicated{0}), model::Mode(model::Global()),
