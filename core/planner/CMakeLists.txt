@@ -3,6 +3,6 @@ skep_library(skep_planner
           network_requests.cpp node_keys.cpp placement.cpp planner.cpp
           recovery.cpp requests.cpp restarts.cpp root_rotation.cpp services.cpp updates.cpp user_requests.cpp
           attachments.cpp volume_claims.cpp volume_holds.cpp volume_requests.cpp
-          claim_requests.cpp dependencies.cpp node_claims.cpp rollout_requests.cpp stack_plans.cpp stack_requests.cpp
+          dependencies.cpp node_claims.cpp rollout_requests.cpp stack_plans.cpp stack_requests.cpp
   LINK skep_update skep_identity skep_orchestrator skep_scheduler skep_dispatcher skep_store_codec
        skep_allocator skep_store skep_model)

@@ -1,4 +1,4 @@
-// What clients and nodes ask of cluster volumes.
+// What clients and nodes ask of cluster volumes, and the request that claims a local one.
 //
 // A request only writes down the wish. The storage follows later, step by step, and the row shows how
 // far it is (core/model/volume_steps.hpp). On an error the draft is unchanged.
@@ -21,5 +21,10 @@ Result<model::VolumeId> change_volume(store::Draft& draft, const model::VolumeCh
 // Applies the result of a step. A report that is late, or not that node's to make, is ignored.
 void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeReport& report,
                    model::WallTime now);
+
+// Records where a slot's local volume is before the slot has run, as an import needs it.
+// Stores the claim's service, slot, volume and host name. That machine need not be a node yet.
+// Errors: invalid, conflict.
+Status claim_volume(store::Draft& draft, model::VolumeClaim claim);
 
 }  // namespace skep::planner

@@ -6,7 +6,6 @@
 
 #include "core/model/modes.hpp"
 #include "core/model/service_warnings.hpp"
-#include "core/planner/claim_requests.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/file_requests.hpp"
 #include "core/planner/network_requests.hpp"
