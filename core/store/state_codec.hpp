@@ -19,7 +19,7 @@
 namespace skep::store {
 
 // Incremented when older binaries could no longer read the format.
-inline constexpr uint32_t kStateFormat = 2;
+inline constexpr uint32_t kStateFormat = 3;
 
 // Streams the encoding in pieces of about kStatePieceBytes. Stops if the sink returns an error.
 inline constexpr size_t kStatePieceBytes = 256 << 10;

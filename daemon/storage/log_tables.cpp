@@ -11,7 +11,7 @@
 namespace skep::storage {
 namespace {
 
-constexpr uint64_t kFormat = 3;
+constexpr uint64_t kFormat = 4;
 // Limits for one compaction step. Each step is a transaction that other work may have to wait for.
 constexpr uint64_t kSliceRows = 1000;
 constexpr uint64_t kSliceBytes = 4 << 20;
@@ -32,7 +32,7 @@ constexpr const char* kSchema = R"(
     one INTEGER PRIMARY KEY CHECK (one = 1), idx INTEGER NOT NULL, term INTEGER NOT NULL,
     file INTEGER NOT NULL, size INTEGER NOT NULL, key INTEGER NOT NULL,
     configuration BLOB NOT NULL, checksum INTEGER NOT NULL);
-  PRAGMA user_version = 3;
+  PRAGMA user_version = 4;
 )";
 
 // CRC-32 of the numbers (8 bytes each, least significant first) and then of the bytes.
