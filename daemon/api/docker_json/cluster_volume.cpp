@@ -8,55 +8,44 @@
 namespace skep::docker_json {
 namespace {
 
-// The kWords of an enum whose values index `names`.
+// The kNames of an enum whose values index `names`.
 template <class Enum, size_t Count>
-constexpr auto words_of(const std::array<std::string_view, Count>& names) {
-  std::array<std::pair<Enum, std::string_view>, Count> words;
-  for (size_t i = 0; i < Count; ++i) words[i] = {static_cast<Enum>(i), names[i]};
-  return words;
+constexpr auto indexed_names(const std::array<std::string_view, Count>& names) {
+  std::array<std::pair<Enum, std::string_view>, Count> pairs;
+  for (size_t i = 0; i < Count; ++i) pairs[i] = {static_cast<Enum>(i), names[i]};
+  return pairs;
 }
 
 }  // namespace
 
-#define SKEP_WORDS(Enum, names)                                         \
-  template <>                                                           \
-  struct Words<model::Enum> {                                           \
-    static constexpr auto kWords = words_of<model::Enum>(model::names); \
+#define SKEP_INDEXED_NAMES(Enum, names)                                      \
+  template <>                                                                \
+  struct Names<model::Enum> {                                                \
+    static constexpr Case kCase = Case::exact;                               \
+    static constexpr auto kNames = indexed_names<model::Enum>(model::names); \
   }
-SKEP_WORDS(VolumeScope, kVolumeScopes);
-SKEP_WORDS(VolumeSharing, kVolumeSharings);
-SKEP_WORDS(AttachmentState, kAttachmentStates);
-SKEP_WORDS(StorageState, kStorageStates);
-#undef SKEP_WORDS
+SKEP_INDEXED_NAMES(VolumeScope, kVolumeScopes);
+SKEP_INDEXED_NAMES(VolumeSharing, kVolumeSharings);
+SKEP_INDEXED_NAMES(AttachmentState, kAttachmentStates);
+SKEP_INDEXED_NAMES(StorageState, kStorageStates);
+#undef SKEP_INDEXED_NAMES
 
-template <>
-struct Table<model::ClusterVolumeSpec> {
-  using T = model::ClusterVolumeSpec;
+const Rows<model::ClusterVolumeSpec> kAccessModeRows = {
+    {"Scope", SKEP_AT(scope)},
+    {"Sharing", SKEP_AT(sharing)},
+    {"MountVolume", [](const auto&, Writer& out) { out.raw("{}"); }},
+};
 
-  static std::span<const Field<T>> access_mode() {
-    static const Field<T> rows[] = {
-        field<T, &T::scope>("Scope"),
-        field<T, &T::sharing>("Sharing"),
-        shown<T>("MountVolume", [](const T&, Writer& out) { out.raw("{}"); }),
-    };
-    return rows;
-  }
-  static std::span<const Field<T>> capacity_range() {
-    static const Field<T> rows[] = {
-        field<T, &T::required_bytes>("RequiredBytes"),
-        field<T, &T::limit_bytes>("LimitBytes"),
-    };
-    return rows;
-  }
-  static std::span<const Field<T>> fields() {
-    static const Field<T> rows[] = {
-        field<T, &T::group>("Group", Show::if_not_empty),
-        group<T, &access_mode>("AccessMode"),
-        group<T, &capacity_range>("CapacityRange"),
-        field<T, &T::availability>("Availability"),
-    };
-    return rows;
-  }
+const Rows<model::ClusterVolumeSpec> kCapacityRangeRows = {
+    {"RequiredBytes", SKEP_AT(required_bytes)},
+    {"LimitBytes", SKEP_AT(limit_bytes)},
+};
+
+SKEP_TABLE(model::ClusterVolumeSpec) = {
+    {"Group", SKEP_AT(group), Show::if_not_empty},
+    {"AccessMode", &kAccessModeRows},
+    {"CapacityRange", &kCapacityRangeRows},
+    {"Availability", SKEP_AT(availability)},
 };
 
 namespace {

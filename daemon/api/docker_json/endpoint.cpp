@@ -6,76 +6,40 @@
 
 namespace skep::docker_json {
 
-template <>
-struct Words<model::EndpointMode> {
-  static constexpr std::pair<model::EndpointMode, std::string_view> kWords[] = {
-      {model::EndpointMode::vip, "vip"},
-      {model::EndpointMode::dnsrr, "dnsrr"},
-  };
+SKEP_NAMES(model::EndpointMode, Case::exact, {E::vip, "vip"}, {E::dnsrr, "dnsrr"});
+SKEP_NAMES(model::PortProtocol, Case::any, {E::tcp, "tcp"}, {E::udp, "udp"});
+SKEP_NAMES(model::PublishMode, Case::any, {E::ingress, "ingress"}, {E::host, "host"});
+
+// Not in Docker's API. Only the ports in a task's status have it.
+struct HostIp : ByType {
+  static Status parse(const Json&, model::Ipv4&, const Path& path) {
+    return wrong_value(path, "use the service label skep.publish.address");
+  }
 };
 
-template <>
-struct Words<model::PortProtocol> {
-  static constexpr bool kAnyCase = true;
-  static constexpr std::pair<model::PortProtocol, std::string_view> kWords[] = {
-      {model::PortProtocol::tcp, "tcp"},
-      {model::PortProtocol::udp, "udp"},
-  };
+SKEP_TABLE(model::PortConfig) = {
+    {"Name", SKEP_AT(name), Show::if_not_empty},
+    {"Protocol", SKEP_AT(protocol)},
+    {"TargetPort", SKEP_AT(target)},
+    {"PublishedPort", SKEP_AT(published), Show::if_not_empty},
+    {"PublishMode", SKEP_AT(mode)},
+    {"HostIp", SKEP_AS(HostIp, address), Show::if_not_empty},
 };
 
-template <>
-struct Words<model::PublishMode> {
-  static constexpr bool kAnyCase = true;
-  static constexpr std::pair<model::PublishMode, std::string_view> kWords[] = {
-      {model::PublishMode::ingress, "ingress"},
-      {model::PublishMode::host, "host"},
-  };
+SKEP_TABLE(model::EndpointSpec) = {
+    {"Mode", SKEP_AT(mode)},
+    {"Ports", SKEP_AT(ports), Show::if_not_empty},
 };
 
-std::span<const Field<model::PortConfig>> Table<model::PortConfig>::fields() {
-  using T = model::PortConfig;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name", Show::if_not_empty),
-      field<T, &T::protocol>("Protocol"),
-      field<T, &T::target>("TargetPort"),
-      field<T, &T::published>("PublishedPort", Show::if_not_empty),
-      field<T, &T::mode>("PublishMode"),
-      // Not in Docker's API. Only the ports in a task's status have it.
-      {"HostIp", Show::if_not_empty,
-       [](const Json&, T&, const Path& path) -> Status {
-         return wrong_value(path, "use the service label skep.publish.address");
-       },
-       [](const T& port, Writer& out) { out.string(port.address ? port.address.str() : ""); }},
-  };
-  return rows;
-}
+SKEP_TABLE(model::NetworkAttachment) = {
+    {"Target", SKEP_AT(target)},
+    {"Aliases", SKEP_AT(aliases), Show::if_not_empty},
+    {"DriverOpts", SKEP_AT(options), Show::if_not_empty},
+};
 
-std::span<const Field<model::EndpointSpec>> Table<model::EndpointSpec>::fields() {
-  using T = model::EndpointSpec;
-  static const Field<T> rows[] = {
-      field<T, &T::mode>("Mode"),
-      field<T, &T::ports>("Ports", Show::if_not_empty),
-  };
-  return rows;
-}
-
-std::span<const Field<model::NetworkAttachment>> Table<model::NetworkAttachment>::fields() {
-  using T = model::NetworkAttachment;
-  static const Field<T> rows[] = {
-      field<T, &T::target>("Target"),
-      field<T, &T::aliases>("Aliases", Show::if_not_empty),
-      field<T, &T::options>("DriverOpts", Show::if_not_empty),
-  };
-  return rows;
-}
-
-std::span<const Field<model::NetworkAddress>> Table<model::NetworkAddress>::fields() {
-  using T = model::NetworkAddress;
-  static const Field<T> rows[] = {
-      field<T, &T::network>("NetworkID"),
-      field<T, &T::address>("Addr"),
-  };
-  return rows;
-}
+SKEP_TABLE(model::NetworkAddress) = {
+    {"NetworkID", SKEP_AT(network)},
+    {"Addr", SKEP_AT(address)},
+};
 
 }  // namespace skep::docker_json

@@ -1,9 +1,12 @@
 // The machinery behind the field tables: one row per JSON key, used to parse and to print.
 //
-// An object type's table is a list of Field<T>: a key, a parse function and a print function.
-// `field<T, &T::member>("Key")` derives both functions from the member's type through Codec<V>, so
-// a table reads like the API documentation. `group` is a JSON object with no struct of its own: its
-// fields belong to the same T. A key with special rules supplies its own two functions.
+//   SKEP_TABLE(model::Platform) = {
+//       {"Architecture", SKEP_AT(architecture)},
+//       {"OS", SKEP_AT(os), Show::if_not_empty},
+//   };
+//
+// The type of a struct's member chooses its Codec, so a table reads like the API documentation.
+// The constructors of Field are the other kinds of row.
 //
 // Parsing treats null and absent alike and leaves the member unchanged. Member names are
 // case-insensitive. This header is internal to this folder and is the only one that includes the
@@ -11,7 +14,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <functional>
+#include <initializer_list>
 #include <limits>
 #include <map>
 #include <nlohmann/json.hpp>
@@ -60,31 +63,87 @@ inline tl::unexpected<Error> wrong_type(const Path& path, std::string_view wante
   return wrong_value(path, "expected " + std::string(wanted) + ", got " + got.type_name());
 }
 
+// Converts any value with the Codec of its type. A row's own codec derives from it, and replaces one
+// function or both.
+struct ByType {
+  template <class V>
+  static Status parse(const Json& json, V& out, const Path& path) {
+    return Codec<V>::parse(json, out, path);
+  }
+  static void print(const auto& value, Writer& out) { out.print(value); }
+};
+
+// A member of a table's struct: `Get` finds it, and `As` converts it.
+template <class As, class Get>
+struct Member {
+  constexpr Member(As, Get) {}
+};
+// `member` may be nested: SKEP_AT(node.status.state).
+#define SKEP_AS(As, member) \
+  Member(                   \
+      As(), [](auto& whole) -> auto& { return whole.member; })
+#define SKEP_AT(member) SKEP_AS(ByType, member)
+
+template <class T>
+struct Field;
+template <class T>
+using Rows = std::initializer_list<Field<T>>;
+
+// One row of T's table.
 template <class T>
 struct Field {
+  using Parse = Status (*)(const Json& value, T& object, const Path& path);
+  using Print = void (*)(const T& object, Writer& out);
+
+  // A member of T.
+  template <class As, class Get>
+  constexpr Field(std::string_view name, Member<As, Get>, Show when = Show::always)
+      : key(name), show(when) {
+    parse = [](const Json& json, T& object, const Path& path) -> Status {
+      return As::parse(json, Get()(object), path);
+    };
+    print = [](const T& object, Writer& out) { As::print(Get()(object), out); };
+  }
+  // A JSON object with no struct of its own: its rows belong to T too.
+  constexpr Field(std::string_view name, const Rows<T>* rows, Show when = Show::always)
+      : key(name), show(when), group(rows) {}
+  // A key that is printed for clients, and ignored when parsing.
+  constexpr Field(std::string_view name, Print printer, Show when = Show::always)
+      : key(name), show(when), print(printer) {}
+  // A key with rules of its own.
+  constexpr Field(std::string_view name, Parse parser, Print printer = nullptr,
+                  Show when = Show::always)
+      : key(name), show(when), parse(parser), print(printer) {}
+
   std::string_view key;
-  Show show = Show::always;
-  Status (*parse)(const Json& value, T& object, const Path& path) = nullptr;
-  void (*print)(const T& object, Writer& out) = nullptr;
+  Show show;
+  Parse parse = nullptr;
+  Print print = nullptr;
+  const Rows<T>* group = nullptr;
 };
 
-// The table of an object type: specialised with `static std::span<const Field<T>> fields();`.
 template <class T>
-struct Table;
+struct Table {
+  static const Rows<T> kRows;
+};
+// Declares the table of an object type, or with "= {rows}" defines it.
+#define SKEP_TABLE(Type) \
+  template <>            \
+  const Rows<Type> Table<Type>::kRows
 
-// The names of an enum's values: specialised with `static constexpr std::pair<E, string_view>
-// kWords[]`, plus `kAnyCase = true` where Docker ignores case.
+// Whether Docker ignores the case of an enum's names.
+enum class Case : uint8_t { exact, any };
+
+// The names of an enum's values. Specialisations have kCase, and pairs of value and name in kNames.
 template <class E>
-struct Words;
-
-template <class V>
-concept HasTable = requires {
-  Table<V>::fields();
-};
-template <class V>
-concept HasWords = requires {
-  Words<V>::kWords;
-};
+struct Names;
+#define SKEP_NAMES(Enum, letter_case, ...)                                    \
+  template <>                                                                 \
+  struct Names<Enum> {                                                        \
+    using E = Enum;                                                           \
+    static constexpr Case kCase = letter_case;                                \
+    static constexpr std::pair<E, std::string_view> kNames[] = {__VA_ARGS__}; \
+  }
 
 // True for null, false, 0, "", [], {} and objects containing only those. Go clients send these for
 // "not set".
@@ -135,30 +194,41 @@ void note_given(const Path& path, const Json& value);
 
 template <class T>
 Status parse_fields(const Json& json, T& object, const Path& path,
-                    std::span<const Field<T>> fields) {
+                    Rows<T> fields = Table<T>::kRows) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
   for (const Field<T>& field : fields) {
-    const Json* found = field.parse ? find_member(json, field.key) : nullptr;
+    const Json* found = field.parse || field.group ? find_member(json, field.key) : nullptr;
     if (!found) continue;
     const Path inner{&path, field.key};
-    SKEP_TRY(field.parse(*found, object, inner));
+    SKEP_TRY(field.group ? parse_fields(*found, object, inner, *field.group)
+                         : field.parse(*found, object, inner));
     if (field.show == Show::if_not_empty && is_blank(*found)) note_given(inner, *found);
   }
   return {};
 }
 
 template <class T>
-void print_fields(const T& object, std::span<const Field<T>> fields, Writer& out) {
+void print_fields(const T& object, Rows<T> fields, Writer& out) {
   out.object([&] {
     for (const Field<T>& field : fields) {
       // A row that prints nothing may still be shown as given.
       const auto value = [&] {
-        if (field.print) field.print(object, out);
+        if (field.print) return field.print(object, out);
+        if (field.group) print_fields(object, *field.group, out);
       };
       out.member(field.key, value, field.show);
     }
   });
 }
+
+// A type without a Codec of its own has a table.
+template <class T>
+struct Codec {
+  static Status parse(const Json& json, T& out, const Path& path) {
+    return parse_fields(json, out, path);
+  }
+  static void print(const T& value, Writer& out) { print_fields(value, Table<T>::kRows, out); }
+};
 
 template <>
 struct Codec<std::string> {
@@ -249,7 +319,8 @@ struct Codec<model::Id<Tag>> {
   }
 };
 
-template <HasWords E>
+template <class E>
+requires std::is_enum_v<E>
 struct Codec<E> {
   // An empty string leaves the value unchanged. Go clients send it for "not set".
   static Status parse(const Json& json, E& out, const Path& path) {
@@ -257,8 +328,8 @@ struct Codec<E> {
     SKEP_TRY(Codec<std::string>::parse(json, text, path));
     if (text.empty()) return {};
     std::string expected;
-    for (const auto& [value, word] : Words<E>::kWords) {
-      if (word == text || (requires { Words<E>::kAnyCase; } && same_word(word, text))) {
+    for (const auto& [value, word] : Names<E>::kNames) {
+      if (word == text || (Names<E>::kCase == Case::any && same_word(word, text))) {
         out = value;
         return {};
       }
@@ -267,20 +338,10 @@ struct Codec<E> {
     return wrong_value(path, "unknown value '" + text + "', expected one of " + expected);
   }
   static void print(E value, Writer& out) {
-    for (const auto& [candidate, word] : Words<E>::kWords) {
+    for (const auto& [candidate, word] : Names<E>::kNames) {
       if (candidate == value) return out.string(word);
     }
     out.string("");
-  }
-};
-
-template <HasTable T>
-struct Codec<T> {
-  static Status parse(const Json& json, T& out, const Path& path) {
-    return parse_fields<T>(json, out, path, Table<T>::fields());
-  }
-  static void print(const T& value, Writer& out) {
-    print_fields<T>(value, Table<T>::fields(), out);
   }
 };
 
@@ -337,36 +398,6 @@ struct Codec<std::map<std::string, V>> {
   }
 };
 
-// A row for the value that `Get` accesses. `Get` is a pointer to member or a captureless lambda
-// `[](auto& object) -> auto& { return object.a.b; }`. clang-format mistakes the angle brackets
-// around such a lambda for comparisons (llvm-project 54798), so those tables are formatted by hand.
-template <class T, auto Get>
-constexpr Field<T> field(std::string_view key, Show show = Show::always) {
-  using V = std::remove_cvref_t<std::invoke_result_t<decltype(Get), T&>>;
-  return {key, show,
-          [](const Json& json, T& object, const Path& path) -> Status {
-            return Codec<V>::parse(json, std::invoke(Get, object), path);
-          },
-          [](const T& object, Writer& out) { out.print(std::invoke(Get, object)); }};
-}
-
-// A JSON object whose fields belong to T itself. `Fields` is a function that returns the rows.
-template <class T, auto Fields>
-constexpr Field<T> group(std::string_view key, Show show = Show::always) {
-  return {key, show,
-          [](const Json& json, T& object, const Path& path) -> Status {
-            return parse_fields<T>(json, object, path, Fields());
-          },
-          [](const T& object, Writer& out) { print_fields<T>(object, Fields(), out); }};
-}
-
-// A key that is printed for clients and ignored when parsing.
-template <class T>
-constexpr Field<T> shown(std::string_view key, void (*print)(const T&, Writer&),
-                         Show show = Show::always) {
-  return {key, show, nullptr, print};
-}
-
 // As parse_json(), but the members of a large document come out sorted by name.
 Json parse_in_linear_time(std::string_view text, const JsonBounds& bounds = {});
 // Parses untrusted text. Malformed or too deeply nested input is `invalid`.
@@ -374,12 +405,24 @@ Result<Json> parse_document(std::string_view text);
 // Replaces invalid UTF-8 (in a log message or a container's environment) instead of throwing.
 std::string document_text(const Json& json);
 
+// Parses one field of `object`, whose path is `path`. If the field is absent, `out` is unchanged.
+template <class V>
+Status parse_field(const Json& object, std::string_view key, V& out, const Path& path = {}) {
+  const Json* given = find_member(object, key);
+  return given ? Codec<V>::parse(*given, out, Path{&path, key}) : Status();
+}
+
 template <class T>
-Result<T> parse_value(std::string_view text) {
-  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+Result<T> parse_body(const Json& json) {
   T value{};
   SKEP_TRY(Codec<T>::parse(json, value, Path{}));
   return value;
+}
+
+template <class T>
+Result<T> parse_value(std::string_view text) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  return parse_body<T>(json);
 }
 
 template <class T>

@@ -1,48 +1,29 @@
 // Configs and secrets, and a container's references to them.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/base64.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 
 namespace skep::docker_json {
 namespace {
 
-Status parse_file_data(const Json& json, model::FileSpec& spec, const Path& path) {
-  std::string text;
-  SKEP_TRY(Codec<std::string>::parse(json, text, path));
-  std::optional<std::string> bytes = model::from_base64(text);
-  if (!bytes) return wrong_value(path, "not base64");
-  spec.data = std::move(*bytes);
-  return {};
-}
+const Rows<model::FileSpec> kTemplatingRows = {{"Name", SKEP_AT(templating), Show::if_not_empty}};
 
-std::span<const Field<model::FileSpec>> templating_rows() {
-  using T = model::FileSpec;
-  static const Field<T> rows[] = {field<T, &T::templating>("Name", Show::if_not_empty)};
-  return rows;
-}
-
-std::span<const Field<model::FileReference>> file_target_rows() {
-  using T = model::FileReference;
-  static const Field<T> rows[] = {
-      field<T, &T::target>("Name"),
-      field<T, &T::uid>("UID"),
-      field<T, &T::gid>("GID"),
-      field<T, &T::mode>("Mode"),
-  };
-  return rows;
-}
+const Rows<model::FileReference> kFileTargetRows = {
+    {"Name", SKEP_AT(target)},
+    {"UID", SKEP_AT(uid)},
+    {"GID", SKEP_AT(gid)},
+    {"Mode", SKEP_AT(mode)},
+};
 
 // The two kinds of reference differ in their keys: "SecretID", "ConfigName".
 template <class File>
-std::span<const Field<model::FileReference>> reference_rows() {
-  using T = model::FileReference;
+Rows<model::FileReference> reference_rows() {
   const std::string_view key = model::kKindOf<File>.field;
   static const std::string prefix(key.substr(0, key.size() - 1));
   static const std::string keys[] = {prefix + "ID", prefix + "Name"};
-  static const Field<T> rows[] = {
-      group<T, &file_target_rows>("File"),
-      field<T, &T::id>(keys[0]),
-      field<T, &T::name>(keys[1]),
+  static const Rows<model::FileReference> rows = {
+      {"File", &kFileTargetRows},
+      {keys[0], SKEP_AT(id)},
+      {keys[1], SKEP_AT(name)},
   };
   return rows;
 }
@@ -52,60 +33,42 @@ std::span<const Field<model::FileReference>> reference_rows() {
 template <class File>
 Field<model::ContainerSpec> references_row() {
   using Reference = model::FileReference;
-  return {model::kKindOf<File>.field, Show::if_not_empty,
+  return {model::kKindOf<File>.field,
           [](const Json& json, model::ContainerSpec& container, const Path& path) -> Status {
             if (!json.is_array()) return wrong_type(path, "a list", json);
             for (size_t i = 0; i < json.size(); ++i) {
               const std::string index = "[" + std::to_string(i) + "]";
               Reference& reference = (container.*model::kKindOf<File>.references).emplace_back();
-              SKEP_TRY(parse_fields<Reference>(json[i], reference, {&path, index},
-                                               reference_rows<File>()));
+              SKEP_TRY(parse_fields(json[i], reference, {&path, index}, reference_rows<File>()));
             }
             return {};
           },
           [](const model::ContainerSpec& container, Writer& out) {
             out.list(container.*model::kKindOf<File>.references, [&](const Reference& reference) {
-              print_fields<Reference>(reference, reference_rows<File>(), out);
+              print_fields(reference, reference_rows<File>(), out);
             });
-          }};
+          },
+          Show::if_not_empty};
 }
 #define SKEP_REFERENCES_ROW(Type, noun) \
   template Field<model::ContainerSpec> references_row<model::Type>();
 SKEP_FILE_KINDS(SKEP_REFERENCES_ROW)
 
-template <>
-struct Table<model::FileSpec> {
-  static std::span<const Field<model::FileSpec>> fields() {
-    using T = model::FileSpec;
-    static const Field<T> rows[] = {
-        field<T, &T::name>("Name"),
-        field<T, &T::labels>("Labels"),
-        {"Data", Show::if_not_empty, &parse_file_data,
-         [](const T& spec, Writer& out) { out.string(model::to_base64(spec.data)); }},
-        group<T, &templating_rows>("Templating", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::FileSpec) = {
+    {"Name", SKEP_AT(name)},
+    {"Labels", SKEP_AT(labels)},
+    {"Data", SKEP_AS(Base64, data), Show::if_not_empty},
+    {"Templating", &kTemplatingRows, Show::if_not_empty},
 };
 
-template <>
-struct Table<FileView> {
-  static std::span<const Field<FileView>> fields() {
-    using T = FileView;
-    static const Field<T> rows[] = {
-        field<T, &T::id>("ID"),     version_row<T, &T::meta>(), created_row<T, &T::meta>(),
-        updated_row<T, &T::meta>(), field<T, &T::spec>("Spec"),
-    };
-    return rows;
-  }
+SKEP_TABLE(FileView) = {
+    {"ID", SKEP_AT(id)},
+    SKEP_META_ROWS(meta),
+    {"Spec", SKEP_AT(spec)},
 };
 
 Result<model::FileSpec> parse_file_spec(std::string_view text) {
-  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  SKEP_TRY(refuse_unsupported("FileSpec", json));
-  model::FileSpec spec;
-  SKEP_TRY(Codec<model::FileSpec>::parse(json, spec, Path{}));
-  return spec;
+  return parse_supported<model::FileSpec>("FileSpec", text);
 }
 
 std::string file_to_json(const FileView& file) {

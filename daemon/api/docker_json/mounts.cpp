@@ -39,137 +39,91 @@ struct Codec<model::MountType> {
   }
 };
 
+template <>
 Status Codec<model::Mount>::parse(const Json& json, model::Mount& out, const Path& path) {
   out.type = model::MountType::bind;
-  return parse_fields<model::Mount>(json, out, path, Table<model::Mount>::fields());
+  return parse_fields(json, out, path);
 }
 
-void Codec<model::Mount>::print(const model::Mount& value, Writer& out) {
-  print_fields<model::Mount>(value, Table<model::Mount>::fields(), out);
-}
-
-template <>
-struct Table<model::BindOptions> {
-  static Status parse_propagation(const Json& json, model::BindOptions& out, const Path& path) {
+struct Propagation : ByType {
+  static Status parse(const Json& json, std::string& out, const Path& path) {
     std::string text;
     SKEP_TRY(Codec<std::string>::parse(json, text, path));
     for (const std::string_view known :
          {"", "private", "rprivate", "shared", "rshared", "slave", "rslave"}) {
       if (!same_word(text, known)) continue;
-      out.propagation = known;
+      out = known;
       return {};
     }
     return fail(ErrorKind::invalid, "invalid MountPropagation: \"" + text + "\"");
   }
-
-  static std::span<const Field<model::BindOptions>> fields() {
-    using T = model::BindOptions;
-    static const Field<T> rows[] = {
-        {"Propagation", Show::if_not_empty, &parse_propagation,
-         [](const T& options, Writer& out) { out.print(options.propagation); }},
-        field<T, &T::non_recursive>("NonRecursive", Show::if_not_empty),
-        field<T, &T::create_mountpoint>("CreateMountpoint", Show::if_not_empty),
-        field<T, &T::read_only_non_recursive>("ReadOnlyNonRecursive", Show::if_not_empty),
-        field<T, &T::read_only_force_recursive>("ReadOnlyForceRecursive", Show::if_not_empty),
-    };
-    return rows;
-  }
 };
 
-template <>
-struct Table<model::VolumeDriverConfig> {
-  static std::span<const Field<model::VolumeDriverConfig>> fields() {
-    using T = model::VolumeDriverConfig;
-    static const Field<T> rows[] = {
-        field<T, &T::name>("Name", Show::if_not_empty),
-        field<T, &T::options>("Options", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::BindOptions) = {
+    {"Propagation", SKEP_AS(Propagation, propagation), Show::if_not_empty},
+    {"NonRecursive", SKEP_AT(non_recursive), Show::if_not_empty},
+    {"CreateMountpoint", SKEP_AT(create_mountpoint), Show::if_not_empty},
+    {"ReadOnlyNonRecursive", SKEP_AT(read_only_non_recursive), Show::if_not_empty},
+    {"ReadOnlyForceRecursive", SKEP_AT(read_only_force_recursive), Show::if_not_empty},
 };
 
-template <>
-struct Table<model::VolumeOptions> {
-  static std::span<const Field<model::VolumeOptions>> fields() {
-    using T = model::VolumeOptions;
-    static const Field<T> rows[] = {
-        field<T, &T::no_copy>("NoCopy", Show::if_not_empty),
-        field<T, &T::labels>("Labels", Show::if_not_empty),
-        field<T, &T::subpath>("Subpath", Show::if_not_empty),
-        field<T, &T::driver>("DriverConfig", Show::if_not_null),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::VolumeDriverConfig) = {
+    {"Name", SKEP_AT(name), Show::if_not_empty},
+    {"Options", SKEP_AT(options), Show::if_not_empty},
 };
 
-template <>
-struct Table<model::TmpfsOptions> {
-  // Each option is a list of a name and perhaps a value. Docker knows only these two.
-  static Status parse_options(const Json& json, model::TmpfsOptions& out, const Path& path) {
-    std::vector<std::vector<std::string>> options;
-    SKEP_TRY(Codec<decltype(options)>::parse(json, options, path));
-    for (const std::vector<std::string>& option : options) {
-      if (option.size() != 1 || (option[0] != "exec" && option[0] != "noexec")) {
-        return wrong_value(path, "the only options are exec and noexec");
-      }
-      out.options.push_back(option[0]);
+SKEP_TABLE(model::VolumeOptions) = {
+    {"NoCopy", SKEP_AT(no_copy), Show::if_not_empty},
+    {"Labels", SKEP_AT(labels), Show::if_not_empty},
+    {"Subpath", SKEP_AT(subpath), Show::if_not_empty},
+    {"DriverConfig", SKEP_AT(driver), Show::if_not_null},
+};
+
+// Each option is a list of a name and perhaps a value. Docker knows only these two.
+static Status parse_tmpfs_options(const Json& json, model::TmpfsOptions& out, const Path& path) {
+  std::vector<std::vector<std::string>> options;
+  SKEP_TRY(Codec<decltype(options)>::parse(json, options, path));
+  for (const std::vector<std::string>& option : options) {
+    if (option.size() != 1 || (option[0] != "exec" && option[0] != "noexec")) {
+      return wrong_value(path, "the only options are exec and noexec");
     }
-    return {};
+    out.options.push_back(option[0]);
   }
-  static void print_options(const model::TmpfsOptions& tmpfs, Writer& out) {
-    out.list(tmpfs.options, [&](const std::string& name) { out.print(std::vector(1, name)); });
-  }
+  return {};
+}
+static void print_tmpfs_options(const model::TmpfsOptions& tmpfs, Writer& out) {
+  out.list(tmpfs.options, [&](const std::string& name) { out.print(std::vector(1, name)); });
+}
 
-  static std::span<const Field<model::TmpfsOptions>> fields() {
-    using T = model::TmpfsOptions;
-    static const Field<T> rows[] = {
-        field<T, &T::size_bytes>("SizeBytes", Show::if_not_empty),
-        field<T, &T::mode>("Mode", Show::if_not_empty),
-        {"Options", Show::if_not_empty, &parse_options, &print_options},
-    };
-    return rows;
-  }
+SKEP_TABLE(model::TmpfsOptions) = {
+    {"SizeBytes", SKEP_AT(size_bytes), Show::if_not_empty},
+    {"Mode", SKEP_AT(mode), Show::if_not_empty},
+    {"Options", &parse_tmpfs_options, &print_tmpfs_options, Show::if_not_empty},
 };
 
-std::span<const Field<model::Mount>> Table<model::Mount>::fields() {
-  using T = model::Mount;
-  static const Field<T> rows[] = {
-      field<T, &T::type>("Type"),
-      field<T, &T::source>("Source", Show::if_not_empty),
-      field<T, &T::target>("Target", Show::if_not_empty),
-      field<T, &T::read_only>("ReadOnly", Show::if_not_empty),
-      field<T, &T::consistency>("Consistency", Show::if_not_empty),
-      field<T, &T::bind>("BindOptions", Show::if_not_null),
-      field<T, &T::volume>("VolumeOptions", Show::if_not_null),
-      field<T, &T::tmpfs>("TmpfsOptions", Show::if_not_null),
-  };
-  return rows;
-}
+SKEP_TABLE(model::Mount) = {
+    {"Type", SKEP_AT(type)},
+    {"Source", SKEP_AT(source), Show::if_not_empty},
+    {"Target", SKEP_AT(target), Show::if_not_empty},
+    {"ReadOnly", SKEP_AT(read_only), Show::if_not_empty},
+    {"Consistency", SKEP_AT(consistency), Show::if_not_empty},
+    {"BindOptions", SKEP_AT(bind), Show::if_not_null},
+    {"VolumeOptions", SKEP_AT(volume), Show::if_not_null},
+    {"TmpfsOptions", SKEP_AT(tmpfs), Show::if_not_null},
+};
 
-std::span<const Field<VolumeView>> Table<VolumeView>::fields() {
-  using T = VolumeView;
-  static const Field<T> rows[] = {
-      field<T, &T::created_at>("CreatedAt"),
-      field<T, &T::driver>("Driver"),
-      field<T, &T::labels>("Labels"),
-      field<T, &T::mountpoint>("Mountpoint"),
-      field<T, &T::name>("Name"),
-      field<T, &T::options>("Options"),
-      field<T, &T::scope>("Scope"),
-  };
-  return rows;
-}
+SKEP_TABLE(VolumeView) = {
+    {"CreatedAt", SKEP_AT(created_at)},  {"Driver", SKEP_AT(driver)}, {"Labels", SKEP_AT(labels)},
+    {"Mountpoint", SKEP_AT(mountpoint)}, {"Name", SKEP_AT(name)},     {"Options", SKEP_AT(options)},
+    {"Scope", SKEP_AT(scope)},
+};
 
-std::span<const Field<VolumeCreate>> Table<VolumeCreate>::fields() {
-  using T = VolumeCreate;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name"),
-      field<T, &T::driver>("Driver"),
-      field<T, &T::options>("DriverOpts"),
-      field<T, &T::labels>("Labels"),
-  };
-  return rows;
-}
+SKEP_TABLE(VolumeCreate) = {
+    {"Name", SKEP_AT(name)},
+    {"Driver", SKEP_AT(driver)},
+    {"DriverOpts", SKEP_AT(options)},
+    {"Labels", SKEP_AT(labels)},
+};
 
 namespace {
 
@@ -179,9 +133,8 @@ Status refuse_unknown_options(const Json& mount, const std::string& key) {
   const Json* options = find_member(mount, key);
   if (!options || !options->is_object()) return {};
   for (const auto& option : options->items()) {
-    const bool known = std::ranges::any_of(Table<Options>::fields(), [&](const auto& row) {
-      return same_word(row.key, option.key());
-    });
+    const bool known = std::ranges::any_of(
+        Table<Options>::kRows, [&](const auto& row) { return same_word(row.key, option.key()); });
     if (known || is_empty_value(option.value())) continue;
     return fail(ErrorKind::unimplemented,
                 "not implemented yet: " + key + "." + option.key().substr(0, 100));

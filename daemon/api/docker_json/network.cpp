@@ -14,33 +14,19 @@
 
 namespace skep::docker_json {
 
-template <>
-struct Table<NetworkView::Endpoint> {
-  static std::span<const Field<NetworkView::Endpoint>> fields() {
-    using T = NetworkView::Endpoint;
-    static const Field<T> rows[] = {
-        field<T, &T::name>("Name"),
-        field<T, &T::endpoint_id>("EndpointID"),
-        field<T, &T::mac>("MacAddress"),
-        field<T, &T::address>("IPv4Address"),
-        shown<T>("IPv6Address", [](const T&, Writer& out) { out.string(""); }),
-    };
-    return rows;
-  }
+SKEP_TABLE(NetworkView::Endpoint) = {
+    {"Name", SKEP_AT(name)},
+    {"EndpointID", SKEP_AT(endpoint_id)},
+    {"MacAddress", SKEP_AT(mac)},
+    {"IPv4Address", SKEP_AT(address)},
+    {"IPv6Address", [](const auto&, Writer& out) { out.string(""); }},
 };
 
-template <>
-struct Table<model::Subnet> {
-  static std::span<const Field<model::Subnet>> fields() {
-    using T = model::Subnet;
-    static const Field<T> rows[] = {
-        field<T, &T::subnet>("Subnet"),
-        field<T, &T::ip_range>("IPRange", Show::if_not_empty),
-        field<T, &T::gateway>("Gateway"),
-        field<T, &T::auxiliary>("AuxiliaryAddresses", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::Subnet) = {
+    {"Subnet", SKEP_AT(subnet)},
+    {"IPRange", SKEP_AT(ip_range), Show::if_not_empty},
+    {"Gateway", SKEP_AT(gateway)},
+    {"AuxiliaryAddresses", SKEP_AT(auxiliary), Show::if_not_empty},
 };
 
 namespace {
@@ -56,9 +42,7 @@ void print_ipam(const NetworkView& network, Writer& out) {
 
 Status parse_subnets(const Json& ipam, std::vector<model::Subnet>& subnets, const Path& path) {
   if (!ipam.is_object()) return wrong_type(path, "an object", ipam);
-  const Json* config = find_member(ipam, "Config");
-  if (!config) return {};
-  return Codec<std::vector<model::Subnet>>::parse(*config, subnets, Path{&path, "Config"});
+  return parse_field(ipam, "Config", subnets, path);
 }
 
 Status parse_shown_ipam(const Json& json, NetworkView& network, const Path& path) {
@@ -90,45 +74,33 @@ Status parse_scope(const Json& json, model::NetworkSpec& spec, const Path& path)
               "not implemented yet: Scope " + scope + " with this driver");
 }
 
-std::span<const Field<model::NetworkSpec>> network_spec_rows() {
-  using T = model::NetworkSpec;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name"),
-      field<T, &T::driver>("Driver"),
-      {"Scope", Show::always, &parse_scope},
-      {"IPAM", Show::always, &parse_ipam},
-      field<T, &T::internal>("Internal"),
-      field<T, &T::attachable>("Attachable"),
-      field<T, &T::options>("Options"),
-      field<T, &T::labels>("Labels"),
-  };
-  return rows;
-}
+const Rows<model::NetworkSpec> kNetworkSpecRows = {
+    {"Name", SKEP_AT(name)},         {"Driver", SKEP_AT(driver)},
+    {"Scope", &parse_scope},         {"IPAM", &parse_ipam},
+    {"Internal", SKEP_AT(internal)}, {"Attachable", SKEP_AT(attachable)},
+    {"Options", SKEP_AT(options)},   {"Labels", SKEP_AT(labels)},
+};
 
 }  // namespace
 
-std::span<const Field<NetworkView>> Table<NetworkView>::fields() {
-  using T = NetworkView;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name"),
-      field<T, &T::id>("Id"),
-      field<T, &T::created_at>("Created"),
-      field<T, &T::scope>("Scope"),
-      field<T, &T::driver>("Driver"),
-      shown<T>("EnableIPv4", [](const T&, Writer& out) { out.print(true); }),
-      shown<T>("EnableIPv6", [](const T&, Writer& out) { out.print(false); }),
-      {"IPAM", Show::always, &parse_shown_ipam, &print_ipam},
-      field<T, &T::internal>("Internal"),
-      field<T, &T::attachable>("Attachable"),
-      field<T, &T::ingress>("Ingress"),
-      shown<T>("ConfigFrom", [](const T&, Writer& out) { out.raw(R"({"Network":""})"); }),
-      shown<T>("ConfigOnly", [](const T&, Writer& out) { out.print(false); }),
-      field<T, &T::containers>("Containers"),
-      field<T, &T::options>("Options"),
-      field<T, &T::labels>("Labels"),
-  };
-  return rows;
-}
+SKEP_TABLE(NetworkView) = {
+    {"Name", SKEP_AT(name)},
+    {"Id", SKEP_AT(id)},
+    {"Created", SKEP_AT(created_at)},
+    {"Scope", SKEP_AT(scope)},
+    {"Driver", SKEP_AT(driver)},
+    {"EnableIPv4", [](const auto&, Writer& out) { out.print(true); }},
+    {"EnableIPv6", [](const auto&, Writer& out) { out.print(false); }},
+    {"IPAM", &parse_shown_ipam, &print_ipam},
+    {"Internal", SKEP_AT(internal)},
+    {"Attachable", SKEP_AT(attachable)},
+    {"Ingress", SKEP_AT(ingress)},
+    {"ConfigFrom", [](const auto&, Writer& out) { out.raw(R"({"Network":""})"); }},
+    {"ConfigOnly", [](const auto&, Writer& out) { out.print(false); }},
+    {"Containers", SKEP_AT(containers)},
+    {"Options", SKEP_AT(options)},
+    {"Labels", SKEP_AT(labels)},
+};
 
 NetworkView cluster_network_view(const model::Network& network) {
   NetworkView view;
@@ -153,10 +125,8 @@ Result<NetworkCreate> parse_network_create(std::string_view text) {
   SKEP_TRY(refuse_unsupported("Network", json));
   NetworkCreate request;
   request.spec.driver.clear();
-  SKEP_TRY(parse_fields(json, request.spec, Path{}, network_spec_rows()));
-  if (const Json* ingress = find_member(json, "Ingress")) {
-    SKEP_TRY(Codec<bool>::parse(*ingress, request.ingress, Path{nullptr, "Ingress"}));
-  }
+  SKEP_TRY(parse_fields(json, request.spec, Path{}, kNetworkSpecRows));
+  SKEP_TRY(parse_field(json, "Ingress", request.ingress));
   if (std::ranges::count(kLocalNetworkDrivers, request.spec.driver) != 0) {
     return fail(ErrorKind::unimplemented, "not implemented yet: Driver " + request.spec.driver);
   }
@@ -199,10 +169,9 @@ Status parse_mac(const Json& object, model::NetworkAttachment& network, const Pa
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network,
                              const Path& path) {
   if (json.is_null()) return {};
-  using T = model::NetworkAttachment;
-  static const Field<T> rows[] = {field<T, &T::aliases>("Aliases"),
-                                  field<T, &T::options>("DriverOpts")};
-  SKEP_TRY(parse_fields<T>(json, network, path, rows));
+  static const Rows<model::NetworkAttachment> rows = {{"Aliases", SKEP_AT(aliases)},
+                                                      {"DriverOpts", SKEP_AT(options)}};
+  SKEP_TRY(parse_fields(json, network, path, rows));
   SKEP_TRY(refuse_unsupported("EndpointConfig", json));
   SKEP_TRY(parse_links(json, network, path));
   SKEP_TRY(parse_mac(json, network, path));
@@ -214,11 +183,10 @@ Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network
 // Force is for endpoints that Docker has lost track of, so it changes nothing here.
 Result<NetworkConnect> parse_network_connect(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  using T = NetworkConnect;
-  static const Field<T> rows[] = {field<T, &T::container>("Container")};
-  T request;
+  static const Rows<NetworkConnect> rows = {{"Container", SKEP_AT(container)}};
+  NetworkConnect request;
   const Path top;
-  SKEP_TRY(parse_fields<T>(json, request, top, rows));
+  SKEP_TRY(parse_fields(json, request, top, rows));
   if (request.container.empty()) return fail(ErrorKind::invalid, "Container: missing");
   const Path inner{&top, "EndpointConfig"};
   if (const Json* settings = find_member(json, "EndpointConfig"))

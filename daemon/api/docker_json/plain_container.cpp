@@ -1,4 +1,5 @@
-// The tables read into AskedContainer. What Docker writes as text ("-v", "--tmpfs") is parsed next.
+// Parses the requests to create and to update a standalone container. The tables read into
+// AskedContainer. What Docker writes as text ("-v", "--tmpfs") is parsed next.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/plain_container.hpp"
 
@@ -14,26 +15,12 @@
 
 namespace skep::docker_json {
 
-template <>
-struct Words<agent::RestartRule> {
-  static constexpr std::pair<agent::RestartRule, std::string_view> kWords[] = {
-      {agent::RestartRule::no, "no"},
-      {agent::RestartRule::on_failure, "on-failure"},
-      {agent::RestartRule::unless_stopped, "unless-stopped"},
-      {agent::RestartRule::always, "always"},
-  };
-};
+SKEP_NAMES(agent::RestartRule, Case::exact, {E::no, "no"}, {E::on_failure, "on-failure"},
+           {E::unless_stopped, "unless-stopped"}, {E::always, "always"});
 
-template <>
-struct Table<model::Device> {
-  static std::span<const Field<model::Device>> fields() {
-    using T = model::Device;
-    static const Field<T> rows[] = {field<T, &T::source>("PathOnHost"),
-                                    field<T, &T::target>("PathInContainer"),
-                                    field<T, &T::permissions>("CgroupPermissions")};
-    return rows;
-  }
-};
+SKEP_TABLE(model::Device) = {{"PathOnHost", SKEP_AT(source)},
+                             {"PathInContainer", SKEP_AT(target)},
+                             {"CgroupPermissions", SKEP_AT(permissions)}};
 
 namespace {
 
@@ -55,7 +42,7 @@ struct AskedContainer : agent::PlainRequest {
   int64_t shm_bytes = 0, memory = 0, memory_and_swap = 0, reservation = 0;
   int64_t nano_cpus = 0, cpu_quota = 0, cpu_period = 0, cpu_shares = 0;
 };
-using AskedRows = std::span<const Field<AskedContainer>>;
+using AskedRows = Rows<AskedContainer>;
 
 // Values that ask for what skep does anyway. Without a value: any, because only the client uses it.
 constexpr std::pair<std::string_view, std::string_view> kHarmlessSettings[] = {
@@ -85,20 +72,25 @@ TextList split_at(std::string_view text, char separator) {
 }
 
 // One string counts as a list of one.
-Status parse_words(const Json& json, TextList& out, const Path& path) {
-  return Codec<TextList>::parse(json.is_string() ? Json::array({json}) : json, out, path);
-}
+struct TextOrList : ByType {
+  static Status parse(const Json& json, TextList& out, const Path& path) {
+    return Codec<TextList>::parse(json.is_string() ? Json::array({json}) : json, out, path);
+  }
+};
 
 // Docker writes a set as an object.
-Status parse_keys(const Json& json, TextList& out, const Path& path) {
-  if (json.is_array() && json.empty()) return {};
-  if (!json.is_object()) return wrong_type(path, "an object", json);
-  for (const auto& item : json.items()) out.push_back(item.key());
-  return {};
-}
+struct KeySet : ByType {
+  static Status parse(const Json& json, TextList& out, const Path& path) {
+    if (json.is_array() && json.empty()) return {};
+    if (!json.is_object()) return wrong_type(path, "an object", json);
+    for (const auto& item : json.items()) out.push_back(item.key());
+    return {};
+  }
+};
 
 // {"80/tcp": [{"HostIp": "", "HostPort": "8080"}]}
-Status parse_port_bindings(const Json& json, agent::PlainSpec& spec, const Path& path) {
+Status parse_port_bindings(const Json& json, AskedContainer& asked, const Path& path) {
+  agent::PlainSpec& spec = asked.spec;
   std::vector<model::PortConfig>& ports = spec.task.host_ports;
   if (json.is_array() && json.empty()) return {};
   if (!json.is_object()) return wrong_type(path, "an object", json);
@@ -136,122 +128,95 @@ Status parse_port_bindings(const Json& json, agent::PlainSpec& spec, const Path&
   return {};
 }
 
-// clang-format off
-#define SKEP_ASKED(key, member) field<AskedContainer, [](auto& a) -> auto& { return a.member; }>(key)
-#define SKEP_ASKED_SPEC(key, member) SKEP_ASKED(key, spec.task.container.member)
-#define SKEP_ASKED_BY(key, parser, member) \
-  Field<AskedContainer>{key, Show::always, [](const Json& json, AskedContainer& a, const Path& path) { return parser(json, a.member, path); }}
-
-AskedRows asked_restart_rows() {
-  static const Field<AskedContainer> rows[] = {
-      SKEP_ASKED("Name", spec.restart),
-      SKEP_ASKED("MaximumRetryCount", spec.restarts_max),
-  };
-  return rows;
-}
+const Rows<AskedContainer> kAskedRestartRows = {
+    {"Name", SKEP_AT(spec.restart)},
+    {"MaximumRetryCount", SKEP_AT(spec.restarts_max)},
+};
 
 // An update without a name leaves the rule as it is.
 Status parse_restart_rule(const Json& json, AskedContainer& asked, const Path& path) {
   if (json.is_object() && is_empty_value(json)) return {};
   asked.spec.restarts_max = 0;
-  return parse_fields<AskedContainer>(json, asked, path, asked_restart_rows());
+  return parse_fields(json, asked, path, kAskedRestartRows);
 }
 
-AskedRows asked_log_rows() {
-  static const Field<AskedContainer> rows[] = {
-      SKEP_ASKED("Type", logs.name),
-      SKEP_ASKED("Config", logs.options),
-  };
-  return rows;
-}
+const Rows<AskedContainer> kAskedLogRows = {
+    {"Type", SKEP_AT(logs.name)},
+    {"Config", SKEP_AT(logs.options)},
+};
 
 // The members of HostConfig that an update can change.
-AskedRows asked_update_rows() {
-  static const Field<AskedContainer> rows[] = {
-      SKEP_ASKED("Memory", memory),
-      SKEP_ASKED("MemorySwap", memory_and_swap),
-      SKEP_ASKED("MemoryReservation", reservation),
-      SKEP_ASKED("NanoCpus", nano_cpus),
-      SKEP_ASKED("CpuQuota", cpu_quota),
-      SKEP_ASKED("CpuPeriod", cpu_period),
-      SKEP_ASKED("CpuShares", cpu_shares),
-      SKEP_ASKED("CpusetCpus", cpuset),
-      SKEP_ASKED("PidsLimit", pids),
-      Field<AskedContainer>{"RestartPolicy", Show::always, &parse_restart_rule},
-  };
-  return rows;
-}
+const Rows<AskedContainer> kAskedUpdateRows = {
+    {"Memory", SKEP_AT(memory)},
+    {"MemorySwap", SKEP_AT(memory_and_swap)},
+    {"MemoryReservation", SKEP_AT(reservation)},
+    {"NanoCpus", SKEP_AT(nano_cpus)},
+    {"CpuQuota", SKEP_AT(cpu_quota)},
+    {"CpuPeriod", SKEP_AT(cpu_period)},
+    {"CpuShares", SKEP_AT(cpu_shares)},
+    {"CpusetCpus", SKEP_AT(cpuset)},
+    {"PidsLimit", SKEP_AT(pids)},
+    {"RestartPolicy", &parse_restart_rule},
+};
 
-AskedRows asked_host_rows() {
-  static const Field<AskedContainer> rows[] = {
-      SKEP_ASKED("AutoRemove", spec.auto_remove),
-      SKEP_ASKED("Binds", binds),
-      SKEP_ASKED_SPEC("CapAdd", capability_add),
-      SKEP_ASKED_SPEC("CapDrop", capability_drop),
-      SKEP_ASKED("ConsoleSize", console_size),
-      SKEP_ASKED_SPEC("Devices", devices),
-      SKEP_ASKED("Dns", dns.nameservers),
-      SKEP_ASKED("DnsOptions", dns.options),
-      SKEP_ASKED("DnsSearch", dns.search),
-      SKEP_ASKED("ExtraHosts", extra_hosts),
-      SKEP_ASKED_SPEC("GroupAdd", groups),
-      SKEP_ASKED_SPEC("Init", init),
-      SKEP_ASKED_SPEC("Isolation", isolation),
-      SKEP_ASKED("Links", links),
-      group<AskedContainer, &asked_log_rows>("LogConfig"),
-      SKEP_ASKED_SPEC("MemorySwappiness", swappiness),
-      SKEP_ASKED_SPEC("Mounts", mounts),
-      SKEP_ASKED("NetworkMode", network),
-      SKEP_ASKED_SPEC("OomScoreAdj", oom_score_adj),
-      SKEP_ASKED("PidMode", pid_mode),
-      SKEP_ASKED_BY("PortBindings", parse_port_bindings, spec),
-      SKEP_ASKED_SPEC("Privileged", privileged),
-      SKEP_ASKED("PublishAllPorts", publish_all),
-      SKEP_ASKED_SPEC("ReadonlyRootfs", read_only),
-      SKEP_ASKED("SecurityOpt", security),
-      SKEP_ASKED("ShmSize", shm_bytes),
-      SKEP_ASKED_SPEC("Sysctls", sysctls),
-      SKEP_ASKED("Tmpfs", tmpfs),
-      SKEP_ASKED_SPEC("Ulimits", ulimits),
-      SKEP_ASKED("VolumeDriver", volume_driver),
-      SKEP_ASKED("VolumesFrom", volumes_from),
-  };
-  return rows;
-}
+const Rows<AskedContainer> kAskedHostRows = {
+    {"AutoRemove", SKEP_AT(spec.auto_remove)},
+    {"Binds", SKEP_AT(binds)},
+    {"CapAdd", SKEP_AT(spec.task.container.capability_add)},
+    {"CapDrop", SKEP_AT(spec.task.container.capability_drop)},
+    {"ConsoleSize", SKEP_AT(console_size)},
+    {"Devices", SKEP_AT(spec.task.container.devices)},
+    {"Dns", SKEP_AT(dns.nameservers)},
+    {"DnsOptions", SKEP_AT(dns.options)},
+    {"DnsSearch", SKEP_AT(dns.search)},
+    {"ExtraHosts", SKEP_AT(extra_hosts)},
+    {"GroupAdd", SKEP_AT(spec.task.container.groups)},
+    {"Init", SKEP_AT(spec.task.container.init)},
+    {"Isolation", SKEP_AT(spec.task.container.isolation)},
+    {"Links", SKEP_AT(links)},
+    {"LogConfig", &kAskedLogRows},
+    {"MemorySwappiness", SKEP_AT(spec.task.container.swappiness)},
+    {"Mounts", SKEP_AT(spec.task.container.mounts)},
+    {"NetworkMode", SKEP_AT(network)},
+    {"OomScoreAdj", SKEP_AT(spec.task.container.oom_score_adj)},
+    {"PidMode", SKEP_AT(pid_mode)},
+    {"PortBindings", &parse_port_bindings},
+    {"Privileged", SKEP_AT(spec.task.container.privileged)},
+    {"PublishAllPorts", SKEP_AT(publish_all)},
+    {"ReadonlyRootfs", SKEP_AT(spec.task.container.read_only)},
+    {"SecurityOpt", SKEP_AT(security)},
+    {"ShmSize", SKEP_AT(shm_bytes)},
+    {"Sysctls", SKEP_AT(spec.task.container.sysctls)},
+    {"Tmpfs", SKEP_AT(tmpfs)},
+    {"Ulimits", SKEP_AT(spec.task.container.ulimits)},
+    {"VolumeDriver", SKEP_AT(volume_driver)},
+    {"VolumesFrom", SKEP_AT(volumes_from)},
+};
 
-AskedRows asked_config_rows() {
-  static const Field<AskedContainer> rows[] = {
-      SKEP_ASKED_BY("Cmd", parse_words, spec.task.container.args),
-      SKEP_ASKED_BY("Entrypoint", parse_words, spec.task.container.command),
-      SKEP_ASKED_SPEC("Env", env),
-      SKEP_ASKED_BY("ExposedPorts", parse_keys, spec.exposed_ports),
-      SKEP_ASKED_SPEC("Healthcheck", health_check),
-      SKEP_ASKED_SPEC("Hostname", hostname),
-      SKEP_ASKED_SPEC("Image", image),
-      SKEP_ASKED_SPEC("Labels", labels),
-      SKEP_ASKED("NetworkDisabled", network_disabled),
-      SKEP_ASKED_SPEC("OpenStdin", stdin_open),
-      SKEP_ASKED("StdinOnce", spec.stdin_once),
-      SKEP_ASKED_SPEC("StopSignal", stop_signal),
-      SKEP_ASKED("StopTimeout", stop_seconds),
-      SKEP_ASKED_SPEC("Tty", tty),
-      SKEP_ASKED_SPEC("User", user),
-      SKEP_ASKED_BY("Volumes", parse_keys, volumes),
-      SKEP_ASKED_SPEC("WorkingDir", working_dir),
-  };
-  return rows;
-}
-
-#undef SKEP_ASKED_BY
-#undef SKEP_ASKED_SPEC
-#undef SKEP_ASKED
-// clang-format on
+const Rows<AskedContainer> kAskedConfigRows = {
+    {"Cmd", SKEP_AS(TextOrList, spec.task.container.args)},
+    {"Entrypoint", SKEP_AS(TextOrList, spec.task.container.command)},
+    {"Env", SKEP_AT(spec.task.container.env)},
+    {"ExposedPorts", SKEP_AS(KeySet, spec.exposed_ports)},
+    {"Healthcheck", SKEP_AT(spec.task.container.health_check)},
+    {"Hostname", SKEP_AT(spec.task.container.hostname)},
+    {"Image", SKEP_AT(spec.task.container.image)},
+    {"Labels", SKEP_AT(spec.task.container.labels)},
+    {"NetworkDisabled", SKEP_AT(network_disabled)},
+    {"OpenStdin", SKEP_AT(spec.task.container.stdin_open)},
+    {"StdinOnce", SKEP_AT(spec.stdin_once)},
+    {"StopSignal", SKEP_AT(spec.task.container.stop_signal)},
+    {"StopTimeout", SKEP_AT(stop_seconds)},
+    {"Tty", SKEP_AT(spec.task.container.tty)},
+    {"User", SKEP_AT(spec.task.container.user)},
+    {"Volumes", SKEP_AS(KeySet, volumes)},
+    {"WorkingDir", SKEP_AT(spec.task.container.working_dir)},
+};
 
 // Reads the rows of all `tables`, and refuses any other member that asks for something.
 Status parse_all_members(const Json& json, AskedContainer& asked, const Path& path,
                          std::initializer_list<AskedRows> tables) {
-  for (const AskedRows rows : tables)
-    SKEP_TRY(parse_fields<AskedContainer>(json, asked, path, rows));
+  for (const AskedRows rows : tables) SKEP_TRY(parse_fields(json, asked, path, rows));
   for (const auto& item : json.items()) {
     const std::string key = item.key();
     const Json& value = item.value();
@@ -538,7 +503,7 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   AskedContainer asked;
   const Path top;
   // Other members pass here: some clients copy their query and their own options into the body.
-  SKEP_TRY(parse_fields<AskedContainer>(json, asked, top, asked_config_rows()));
+  SKEP_TRY(parse_fields(json, asked, top, kAskedConfigRows));
   const Json* domain = find_member(json, "Domainname");
   if (domain && !is_empty_value(*domain)) return not_honoured("Domainname");
   // An empty list sets the image's entrypoint aside.
@@ -548,7 +513,7 @@ Result<agent::PlainRequest> parse_container_create(std::string_view text) {
   const Json host = found ? *found : Json::object();
   SKEP_TRY(refuse_unsupported_mounts(json, "HostConfig.Mounts"));
   const Path inner{&top, "HostConfig"};
-  SKEP_TRY(parse_all_members(host, asked, inner, {asked_host_rows(), asked_update_rows()}));
+  SKEP_TRY(parse_all_members(host, asked, inner, {kAskedHostRows, kAskedUpdateRows}));
   SKEP_TRY(apply_limits(asked));
   SKEP_TRY(apply_mounts(asked));
   SKEP_TRY(apply_network(json, asked));
@@ -570,7 +535,7 @@ Status apply_container_update(std::string_view text, agent::PlainSpec& spec) {
   AskedContainer asked;
   asked.spec = spec;
   const Path top;
-  SKEP_TRY(parse_all_members(json, asked, top, {asked_update_rows()}));
+  SKEP_TRY(parse_all_members(json, asked, top, {kAskedUpdateRows}));
   // The runtime's update may keep a limit that is left out.
   if (asked.cpu_quota < 0) return not_honoured("an update that lifts CpuQuota");
   SKEP_TRY(apply_limits(asked));
@@ -579,7 +544,7 @@ Status apply_container_update(std::string_view text, agent::PlainSpec& spec) {
 }
 
 std::string_view restart_rule_name(agent::RestartRule rule) {
-  for (const auto& [value, word] : Words<agent::RestartRule>::kWords) {
+  for (const auto& [value, word] : Names<agent::RestartRule>::kNames) {
     if (value == rule) return word;
   }
   return "no";

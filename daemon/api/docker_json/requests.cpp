@@ -5,8 +5,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
-#include "core/model/base64.hpp"
-
 namespace skep::docker_json {
 
 template <>
@@ -22,45 +20,33 @@ struct Codec<ConsoleSize> {
   }
 };
 
-std::span<const Field<ExecCreate>> Table<ExecCreate>::fields() {
-  using T = ExecCreate;
-  static const Field<T> rows[] = {
-      field<T, &T::user>("User"),
-      field<T, &T::privileged>("Privileged"),
-      field<T, &T::tty>("Tty"),
-      field<T, &T::console>("ConsoleSize"),
-      field<T, &T::attach_stdin>("AttachStdin"),
-      field<T, &T::attach_stdout>("AttachStdout"),
-      field<T, &T::attach_stderr>("AttachStderr"),
-      field<T, &T::detach_keys>("DetachKeys"),
-      field<T, &T::env>("Env"),
-      field<T, &T::working_dir>("WorkingDir"),
-      field<T, &T::command>("Cmd"),
-  };
-  return rows;
-}
+SKEP_TABLE(ExecCreate) = {
+    {"User", SKEP_AT(user)},
+    {"Privileged", SKEP_AT(privileged)},
+    {"Tty", SKEP_AT(tty)},
+    {"ConsoleSize", SKEP_AT(console)},
+    {"AttachStdin", SKEP_AT(attach_stdin)},
+    {"AttachStdout", SKEP_AT(attach_stdout)},
+    {"AttachStderr", SKEP_AT(attach_stderr)},
+    {"DetachKeys", SKEP_AT(detach_keys)},
+    {"Env", SKEP_AT(env)},
+    {"WorkingDir", SKEP_AT(working_dir)},
+    {"Cmd", SKEP_AT(command)},
+};
 
-std::span<const Field<ExecStart>> Table<ExecStart>::fields() {
-  using T = ExecStart;
-  static const Field<T> rows[] = {
-      field<T, &T::detach>("Detach"),
-      field<T, &T::tty>("Tty"),
-      field<T, &T::console>("ConsoleSize"),
-  };
-  return rows;
-}
+SKEP_TABLE(ExecStart) = {
+    {"Detach", SKEP_AT(detach)},
+    {"Tty", SKEP_AT(tty)},
+    {"ConsoleSize", SKEP_AT(console)},
+};
 
-std::span<const Field<RegistryLogin>> Table<RegistryLogin>::fields() {
-  using T = RegistryLogin;
-  static const Field<T> rows[] = {
-      field<T, &T::username>("username"),
-      field<T, &T::password>("password"),
-      field<T, &T::server_address>("serveraddress"),
-      field<T, &T::identity_token>("identitytoken"),
-      field<T, &T::registry_token>("registrytoken"),
-  };
-  return rows;
-}
+SKEP_TABLE(RegistryLogin) = {
+    {"username", SKEP_AT(username)},
+    {"password", SKEP_AT(password)},
+    {"serveraddress", SKEP_AT(server_address)},
+    {"identitytoken", SKEP_AT(identity_token)},
+    {"registrytoken", SKEP_AT(registry_token)},
+};
 
 Result<ExecCreate> parse_exec_create(std::string_view json) {
   return parse_value<ExecCreate>(json.empty() ? "{}" : json);

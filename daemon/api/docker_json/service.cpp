@@ -9,22 +9,10 @@
 
 namespace skep::docker_json {
 
-template <>
-struct Words<model::UpdateFailureAction> {
-  static constexpr std::pair<model::UpdateFailureAction, std::string_view> kWords[] = {
-      {model::UpdateFailureAction::pause, "pause"},
-      {model::UpdateFailureAction::proceed, "continue"},
-      {model::UpdateFailureAction::rollback, "rollback"},
-  };
-};
-
-template <>
-struct Words<model::UpdateOrder> {
-  static constexpr std::pair<model::UpdateOrder, std::string_view> kWords[] = {
-      {model::UpdateOrder::stop_first, "stop-first"},
-      {model::UpdateOrder::start_first, "start-first"},
-  };
-};
+SKEP_NAMES(model::UpdateFailureAction, Case::exact, {E::pause, "pause"}, {E::proceed, "continue"},
+           {E::rollback, "rollback"});
+SKEP_NAMES(model::UpdateOrder, Case::exact, {E::stop_first, "stop-first"},
+           {E::start_first, "start-first"});
 
 namespace {
 
@@ -38,18 +26,14 @@ const std::pair<std::string_view, model::Mode> kModeMembers[] = {
 
 Status parse_numbers(const Json& json, model::Mode& mode, const Path& path) {
   if (!json.is_object()) return wrong_type(path, "an object", json);
-  const auto parse = [&](std::string_view name, uint64_t& number) -> Status {
-    const Json* given = find_member(json, name);
-    return given ? Codec<uint64_t>::parse(*given, number, Path{&path, name}) : Status();
-  };
   if (auto* replicated = std::get_if<model::Replicated>(&mode)) {
-    return parse("Replicas", replicated->replicas);
+    return parse_field(json, "Replicas", replicated->replicas, path);
   }
   auto* job = std::get_if<model::ReplicatedJob>(&mode);
   if (job == nullptr) return {};
-  SKEP_TRY(parse("MaxConcurrent", job->max_concurrent));
+  SKEP_TRY(parse_field(json, "MaxConcurrent", job->max_concurrent, path));
   job->total_completions = job->max_concurrent;  // Docker's default
-  return parse("TotalCompletions", job->total_completions);
+  return parse_field(json, "TotalCompletions", job->total_completions, path);
 }
 
 Status parse_mode(const Json& json, model::ServiceSpec& spec, const Path& path) {
@@ -112,108 +96,73 @@ void print_endpoint_spec(const ServiceView& service, Writer& out) {
   out.print(service.spec.endpoint.value_or(model::EndpointSpec{}));
 }
 
-std::span<const Field<ServiceView>> endpoint_rows() {
-  using T = ServiceView;
-  static const Field<T> rows[] = {
-      shown<T>("Spec", &print_endpoint_spec),
-      field<T, &T::ports>("Ports", Show::if_not_empty),
-      field<T, &T::virtual_ips>("VirtualIPs", Show::if_not_empty),
-  };
-  return rows;
-}
+const Rows<ServiceView> kEndpointRows = {
+    {"Spec", &print_endpoint_spec},
+    {"Ports", SKEP_AT(ports), Show::if_not_empty},
+    {"VirtualIPs", SKEP_AT(virtual_ips), Show::if_not_empty},
+};
 
 }  // namespace
 
-std::span<const Field<model::UpdateConfig>> Table<model::UpdateConfig>::fields() {
-  using T = model::UpdateConfig;
-  static const Field<T> rows[] = {
-      field<T, &T::parallelism>("Parallelism"),
-      field<T, &T::delay>("Delay", Show::if_not_empty),
-      field<T, &T::failure_action>("FailureAction"),
-      {"Monitor", Show::if_not_empty,
-       [](const Json& json, T& update, const Path& path) -> Status {
-         model::Nanoseconds monitor{0};
-         SKEP_TRY(Codec<model::Nanoseconds>::parse(json, monitor, path));
-         if (monitor.count() != 0) update.monitor = monitor;  // 0 is "the default"
-         return {};
-       },
-       [](const T& update, Writer& out) { out.print(update.monitor); }},
-      field<T, &T::max_failure_ratio>("MaxFailureRatio"),
-      field<T, &T::order>("Order"),
-  };
-  return rows;
-}
+SKEP_TABLE(model::UpdateConfig) = {
+    {"Parallelism", SKEP_AT(parallelism)},
+    {"Delay", SKEP_AT(delay), Show::if_not_empty},
+    {"FailureAction", SKEP_AT(failure_action)},
+    {"Monitor", SKEP_AS(DefaultIfZero, monitor), Show::if_not_empty},
+    {"MaxFailureRatio", SKEP_AT(max_failure_ratio)},
+    {"Order", SKEP_AT(order)},
+};
 
 // In Docker's structs, an absent Parallelism is 0 (all at once) and an absent Monitor means the
 // default.
+template <>
 Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& out,
                                          const Path& path) {
   out.parallelism = 0;
-  SKEP_TRY(
-      parse_fields<model::UpdateConfig>(json, out, path, Table<model::UpdateConfig>::fields()));
+  SKEP_TRY(parse_fields(json, out, path));
   if (!find_member(json, "Monitor")) note_given(Path{&path, "Monitor"}, nullptr);
   return {};
 }
 
-void Codec<model::UpdateConfig>::print(const model::UpdateConfig& value, Writer& out) {
-  print_fields<model::UpdateConfig>(value, Table<model::UpdateConfig>::fields(), out);
-}
-
-std::span<const Field<model::ServiceSpec>> Table<model::ServiceSpec>::fields() {
-  using T = model::ServiceSpec;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name"),
-      field<T, &T::labels>("Labels"),
-      field<T, &T::task>("TaskTemplate"),
-      {"Networks", Show::if_not_empty, &parse_old_networks},  // must follow the template
-      {"Mode", Show::always, &parse_mode, &print_mode},
-      field<T, &T::update>("UpdateConfig", Show::if_not_null),
-      field<T, &T::rollback>("RollbackConfig", Show::if_not_null),
-      field<T, &T::endpoint>("EndpointSpec", Show::if_not_null),
-  };
-  return rows;
-}
+SKEP_TABLE(model::ServiceSpec) = {
+    {"Name", SKEP_AT(name)},
+    {"Labels", SKEP_AT(labels)},
+    {"TaskTemplate", SKEP_AT(task)},
+    {"Networks", &parse_old_networks, nullptr, Show::if_not_empty},  // must follow the template
+    {"Mode", &parse_mode, &print_mode},
+    {"UpdateConfig", SKEP_AT(update), Show::if_not_null},
+    {"RollbackConfig", SKEP_AT(rollback), Show::if_not_null},
+    {"EndpointSpec", SKEP_AT(endpoint), Show::if_not_null},
+};
 
 Status Codec<model::ServiceSpec>::parse(const Json& json, model::ServiceSpec& out,
                                         const Path& path) {
   Path noting = path;
   noting.given = &out.as_given;
-  return parse_fields<model::ServiceSpec>(json, out, noting, Table<model::ServiceSpec>::fields());
+  return parse_fields(json, out, noting);
 }
 
 void Codec<model::ServiceSpec>::print(const model::ServiceSpec& value, Writer& out) {
-  out.as_given(value.as_given, [&] {
-    print_fields<model::ServiceSpec>(value, Table<model::ServiceSpec>::fields(), out);
-  });
+  out.as_given(value.as_given, [&] { print_fields(value, Table<model::ServiceSpec>::kRows, out); });
 }
 
-std::span<const Field<model::TaskCounts>> Table<model::TaskCounts>::fields() {
-  using T = model::TaskCounts;
-  static const Field<T> rows[] = {
-      field<T, &T::running>("RunningTasks"),
-      field<T, &T::desired>("DesiredTasks"),
-      field<T, &T::completed>("CompletedTasks"),
-  };
-  return rows;
-}
+SKEP_TABLE(model::TaskCounts) = {
+    {"RunningTasks", SKEP_AT(running)},
+    {"DesiredTasks", SKEP_AT(desired)},
+    {"CompletedTasks", SKEP_AT(completed)},
+};
 
-std::span<const Field<ServiceView>> Table<ServiceView>::fields() {
-  using T = ServiceView;
-  static const Field<T> rows[] = {
-      field<T, &T::id>("ID"),
-      version_row<T, &T::meta>(),
-      created_row<T, &T::meta>(),
-      updated_row<T, &T::meta>(),
-      field<T, &T::spec>("Spec"),
-      field<T, &T::previous>("PreviousSpec", Show::if_not_null),
-      group<T, &endpoint_rows>("Endpoint"),
-      shown<T>("UpdateStatus", &print_update_status, Show::if_not_null),
-      field<T, &T::waits_for>("WaitsFor", Show::if_not_empty),
-      field<T, &T::counts>("ServiceStatus", Show::if_not_null),
-      shown<T>("JobStatus", &print_job_status, Show::if_not_null),
-  };
-  return rows;
-}
+SKEP_TABLE(ServiceView) = {
+    {"ID", SKEP_AT(id)},
+    SKEP_META_ROWS(meta),
+    {"Spec", SKEP_AT(spec)},
+    {"PreviousSpec", SKEP_AT(previous), Show::if_not_null},
+    {"Endpoint", &kEndpointRows},
+    {"UpdateStatus", &print_update_status, Show::if_not_null},
+    {"WaitsFor", SKEP_AT(waits_for), Show::if_not_empty},
+    {"ServiceStatus", SKEP_AT(counts), Show::if_not_null},
+    {"JobStatus", &print_job_status, Show::if_not_null},
+};
 
 Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
   SKEP_TRY_ASSIGN(const Json json, parse_document(text));
@@ -222,9 +171,7 @@ Result<model::ServiceSpec> parse_service_spec(std::string_view text) {
   SKEP_TRY(refuse_unsupported_in_list("Port", json, "EndpointSpec.Ports"));
   SKEP_TRY(
       refuse_unsupported_in_list("ConfigReference", json, "TaskTemplate.ContainerSpec.Configs"));
-  model::ServiceSpec spec;
-  SKEP_TRY(Codec<model::ServiceSpec>::parse(json, spec, Path{}));
-  return spec;
+  return parse_body<model::ServiceSpec>(json);
 }
 
 std::string service_to_json(const ServiceView& service) {

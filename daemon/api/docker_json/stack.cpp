@@ -81,15 +81,15 @@ Result<StackDeploy> parse_stack_deploy(std::string_view text) {
   return deploy;
 }
 
+SKEP_TABLE(model::VolumeClaim) = {
+    {"Service", SKEP_AT(service)},
+    {"Slot", SKEP_AT(slot)},
+    {"Volume", SKEP_AT(volume)},
+    {"Hostname", SKEP_AT(hostname)},
+};
+
 Result<model::VolumeClaim> parse_volume_home(std::string_view text) {
-  using T = model::VolumeClaim;
-  static const Field<T> rows[] = {field<T, &T::service>("Service"), field<T, &T::slot>("Slot"),
-                                  field<T, &T::volume>("Volume"),
-                                  field<T, &T::hostname>("Hostname")};
-  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
-  T claim;
-  SKEP_TRY(parse_fields<T>(json, claim, Path{}, rows));
-  return claim;
+  return parse_value<model::VolumeClaim>(text);
 }
 
 }  // namespace skep::docker_json

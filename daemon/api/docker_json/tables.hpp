@@ -1,40 +1,31 @@
-// Declares the field tables and enum names. Each table is defined in the .cpp file named after its
-// object type.
+// The tables and codecs that several files use. Each table is defined in the .cpp file named after
+// its object type.
 //
 // Internal to this folder.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include "core/model/base64.hpp"
 #include "core/model/files.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/docker_json/field_table.hpp"
 
 namespace skep::docker_json {
 
-#define SKEP_TABLE(Type)                          \
-  template <>                                     \
-  struct Table<Type> {                            \
-    static std::span<const Field<Type>> fields(); \
-  }
-
 SKEP_TABLE(TrustView);
-SKEP_TABLE(model::NodeSpec);
 SKEP_TABLE(NodeView);
 SKEP_TABLE(model::EnginePlugin);
 SKEP_TABLE(model::TaskSpec);
-SKEP_TABLE(model::ContainerSpec);
 SKEP_TABLE(model::HealthCheck);
 SKEP_TABLE(model::Ulimit);
 SKEP_TABLE(model::Mount);
 SKEP_TABLE(model::Platform);
-SKEP_TABLE(model::LogDriver);
 SKEP_TABLE(model::UpdateConfig);
 SKEP_TABLE(model::PortConfig);
 SKEP_TABLE(model::EndpointSpec);
 SKEP_TABLE(model::NetworkAttachment);
 SKEP_TABLE(model::NetworkAddress);
 SKEP_TABLE(model::ServiceSpec);
-SKEP_TABLE(model::TaskCounts);
 SKEP_TABLE(ServiceView);
 SKEP_TABLE(model::ContainerStatus);
 SKEP_TABLE(TaskView);
@@ -45,11 +36,6 @@ SKEP_TABLE(SwarmJoin);
 SKEP_TABLE(NetworkView);
 SKEP_TABLE(VolumeView);
 SKEP_TABLE(VolumeCreate);
-SKEP_TABLE(ExecCreate);
-SKEP_TABLE(ExecStart);
-SKEP_TABLE(RegistryLogin);
-
-#undef SKEP_TABLE
 
 // Addresses and subnets are strings. An empty string means unset.
 template <class A>
@@ -81,17 +67,12 @@ struct Codec<model::GenericResource> {
 
 // Uses the table, with special handling for a missing type.
 template <>
-struct Codec<model::Mount> {
-  static Status parse(const Json& json, model::Mount& out, const Path& path);
-  static void print(const model::Mount& value, Writer& out);
-};
+Status Codec<model::Mount>::parse(const Json& json, model::Mount& out, const Path& path);
 
 // Uses the table, with special handling for absent fields.
 template <>
-struct Codec<model::UpdateConfig> {
-  static Status parse(const Json& json, model::UpdateConfig& out, const Path& path);
-  static void print(const model::UpdateConfig& value, Writer& out);
-};
+Status Codec<model::UpdateConfig>::parse(const Json& json, model::UpdateConfig& out,
+                                         const Path& path);
 
 // Uses the table, and preserves the form that the client sent.
 template <>
@@ -100,51 +81,50 @@ struct Codec<model::ServiceSpec> {
   static void print(const model::ServiceSpec& value, Writer& out);
 };
 
-template <>
-struct Words<model::NodeAvailability> {
-  static constexpr bool kAnyCase = true;
-  static constexpr std::pair<model::NodeAvailability, std::string_view> kWords[] = {
-      {model::NodeAvailability::active, "active"},
-      {model::NodeAvailability::pause, "pause"},
-      {model::NodeAvailability::drain, "drain"},
-  };
+SKEP_NAMES(model::NodeAvailability, Case::any, {E::active, "active"}, {E::pause, "pause"},
+           {E::drain, "drain"});
+SKEP_NAMES(model::NodeRole, Case::any, {E::worker, "worker"}, {E::manager, "manager"});
+
+// Raw bytes, which are base64 in JSON.
+struct Base64 {
+  static Status parse(const Json& json, std::string& out, const Path& path) {
+    SKEP_TRY(ByType::parse(json, out, path));
+    std::optional<std::string> bytes = model::from_base64(out);
+    if (!bytes) return wrong_value(path, "not base64");
+    out = std::move(*bytes);
+    return {};
+  }
+  static void print(const std::string& bytes, Writer& out) { out.string(model::to_base64(bytes)); }
 };
 
-template <>
-struct Words<model::NodeRole> {
-  static constexpr bool kAnyCase = true;
-  static constexpr std::pair<model::NodeRole, std::string_view> kWords[] = {
-      {model::NodeRole::worker, "worker"},
-      {model::NodeRole::manager, "manager"},
-  };
+// A value for which 0 keeps the member's default.
+struct DefaultIfZero : ByType {
+  template <class V>
+  static Status parse(const Json& json, V& out, const Path& path) {
+    V value{};
+    SKEP_TRY(ByType::parse(json, value, path));
+    if (value != V{}) out = value;
+    return {};
+  }
 };
 
-// "Version": {"Index": n} and the two timestamps: the first rows of every stored object.
-template <class T, auto GetMeta>
-Field<T> version_row() {
-  return {"Version", Show::always,
-          [](const Json& json, T& object, const Path& path) -> Status {
-            const Json* index = find_member(json, "Index");
-            if (!index) return {};
-            const Path inner{&path, "Index"};
-            return Codec<uint64_t>::parse(*index, std::invoke(GetMeta, object).version, inner);
-          },
-          [](const T& object, Writer& out) {
-            out.object([&] { out.member("Index", std::invoke(GetMeta, object).version); });
-          }};
-}
-template <class T, auto GetMeta>
-Field<T> created_row() {
-  // clang-format off
-  return field<T, [](auto& o) -> auto& { return std::invoke(GetMeta, o).created_at; }>("CreatedAt");
-  // clang-format on
-}
-template <class T, auto GetMeta>
-Field<T> updated_row() {
-  // clang-format off
-  return field<T, [](auto& o) -> auto& { return std::invoke(GetMeta, o).updated_at; }>("UpdatedAt");
-  // clang-format on
-}
+// A version number: {"Index": n}.
+struct Indexed {
+  static Status parse(const Json& json, uint64_t& out, const Path& path) {
+    return parse_field(json, "Index", out, path);
+  }
+  static void print(uint64_t index, Writer& out) {
+    out.object([&] { out.member("Index", index); });
+  }
+};
+
+// The rows that follow the id in every stored object.
+// clang-format off
+#define SKEP_META_ROWS(meta)                   \
+  {"Version", SKEP_AS(Indexed, meta.version)}, \
+  {"CreatedAt", SKEP_AT(meta.created_at)},     \
+  {"UpdatedAt", SKEP_AT(meta.updated_at)}
+// clang-format on
 
 // Reads Docker's ClusterVolumeSpec. What it doesn't mention stays.
 Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, const Path& path);
@@ -153,19 +133,28 @@ Status parse_cluster_spec(const Json& json, model::ClusterVolumeSpec& spec, cons
 template <class File>
 Field<model::ContainerSpec> references_row();
 
-// Fails with `unimplemented`, naming the first key that is set in `json` and listed in
-// unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...
-Status refuse_unsupported(std::string_view noun, const Json& json);
 // Reads a container's settings for one network, which may be null. Defined in network.cpp.
 Status parse_endpoint_config(const Json& json, model::NetworkAttachment& network, const Path& path);
 // Reads the member Links of `object`, if it has any, into the network's options.
 Status parse_links(const Json& object, model::NetworkAttachment& network, const Path& path);
 // Reads the object's MacAddress, if it has one, into the option kMacOption.
 Status parse_mac(const Json& object, model::NetworkAttachment& network, const Path& path);
+
+// Fails with `unimplemented`, naming the first key that is set in `json` and listed in
+// unsupported.cpp. `noun` is "ServiceSpec", "SwarmSpec", ...
+Status refuse_unsupported(std::string_view noun, const Json& json);
 // The same for each element of the list at `path` in `json`, if there is such a list.
 Status refuse_unsupported_in_list(std::string_view noun, const Json& json, std::string_view path);
 // The same for each of the mounts at `path`. Also checks their types.
 Status refuse_unsupported_mounts(const Json& json,
                                  std::string_view path = "TaskTemplate.ContainerSpec.Mounts");
+
+// Parses a request's body with T's table, after refuse_unsupported().
+template <class T>
+Result<T> parse_supported(std::string_view noun, std::string_view text) {
+  SKEP_TRY_ASSIGN(const Json json, parse_document(text));
+  SKEP_TRY(refuse_unsupported(noun, json));
+  return parse_body<T>(json);
+}
 
 }  // namespace skep::docker_json

@@ -94,61 +94,38 @@ void print_port_status(const TaskView& task, Writer& out) {
   out.object([&] { out.member("Ports", task.task.status.host_ports, Show::if_not_empty); });
 }
 
-std::span<const Field<TaskView>> task_status_rows() {
-  using T = TaskView;
-  // clang-format off
-  static const Field<T> rows[] = {
-      field<T, [](auto& t) -> auto& { return t.task.status.timestamp; }>("Timestamp"),
-      field<T, [](auto& t) -> auto& { return t.task.status.state; }>("State"),
-      field<T, [](auto& t) -> auto& { return t.task.status.message; }>("Message"),
-      field<T, [](auto& t) -> auto& { return t.task.status.error; }>("Err", Show::if_not_empty),
-      field<T, [](auto& t) -> auto& { return t.task.status.container; }>(
-          "ContainerStatus", Show::if_not_null),
-      shown<T>("PortStatus", &print_port_status),
-  };
-  return rows;
-}
-// clang-format on
+const Rows<TaskView> kTaskStatusRows = {
+    {"Timestamp", SKEP_AT(task.status.timestamp)},
+    {"State", SKEP_AT(task.status.state)},
+    {"Message", SKEP_AT(task.status.message)},
+    {"Err", SKEP_AT(task.status.error), Show::if_not_empty},
+    {"ContainerStatus", SKEP_AT(task.status.container), Show::if_not_null},
+    {"PortStatus", &print_port_status},
+};
 
 }  // namespace
 
-std::span<const Field<model::ContainerStatus>> Table<model::ContainerStatus>::fields() {
-  using T = model::ContainerStatus;
-  static const Field<T> rows[] = {
-      field<T, &T::container_id>("ContainerID"),
-      field<T, &T::pid>("PID"),
-      field<T, &T::exit_code>("ExitCode"),
-  };
-  return rows;
-}
+SKEP_TABLE(model::ContainerStatus) = {
+    {"ContainerID", SKEP_AT(container_id)},
+    {"PID", SKEP_AT(pid)},
+    {"ExitCode", SKEP_AT(exit_code)},
+};
 
-std::span<const Field<TaskView>> Table<TaskView>::fields() {
-  using T = TaskView;
-  constexpr auto kMeta = [](auto& t) -> auto& {
-    return t.task.meta;
-  };
-  // clang-format off
-  static const Field<T> rows[] = {
-      field<T, [](auto& t) -> auto& { return t.task.id; }>("ID"),
-      version_row<T, kMeta>(),
-      created_row<T, kMeta>(),
-      updated_row<T, kMeta>(),
-      shown<T>("Labels", [](const T&, Writer& out) { out.raw("{}"); }),
-      field<T, &T::spec>("Spec"),
-      field<T, [](auto& t) -> auto& { return t.task.service; }>("ServiceID"),
-      {"Slot", Show::if_not_null, &parse_slot, &print_slot},
-      field<T, [](auto& t) -> auto& { return t.task.node; }>("NodeID", Show::if_not_empty),
-      group<T, &task_status_rows>("Status"),
-      field<T, [](auto& t) -> auto& { return t.task.desired; }>("DesiredState"),
-      shown<T>("NetworksAttachments", &print_attachments, Show::if_not_empty),
-      field<T, [](auto& t) -> auto& { return t.task.generic_resources; }>(
-          "GenericResources", Show::if_not_empty),
-      shown<T>("JobIteration", &print_job_iteration, Show::if_not_null),
-      shown<T>("Volumes", &print_task_volumes, Show::if_not_empty),
-  };
-  return rows;
-}
-// clang-format on
+SKEP_TABLE(TaskView) = {
+    {"ID", SKEP_AT(task.id)},
+    SKEP_META_ROWS(task.meta),
+    {"Labels", [](const auto&, Writer& out) { out.raw("{}"); }},
+    {"Spec", SKEP_AT(spec)},
+    {"ServiceID", SKEP_AT(task.service)},
+    {"Slot", &parse_slot, &print_slot, Show::if_not_null},
+    {"NodeID", SKEP_AT(task.node), Show::if_not_empty},
+    {"Status", &kTaskStatusRows},
+    {"DesiredState", SKEP_AT(task.desired)},
+    {"NetworksAttachments", &print_attachments, Show::if_not_empty},
+    {"GenericResources", SKEP_AT(task.generic_resources), Show::if_not_empty},
+    {"JobIteration", &print_job_iteration, Show::if_not_null},
+    {"Volumes", &print_task_volumes, Show::if_not_empty},
+};
 
 std::string task_to_json(const TaskView& task) {
   return value_text(task);

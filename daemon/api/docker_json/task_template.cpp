@@ -5,132 +5,72 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/docker_json/tables.hpp"
 
-#include "core/model/base64.hpp"
-
 namespace skep::docker_json {
 
-template <>
-struct Words<model::RestartCondition> {
-  static constexpr std::pair<model::RestartCondition, std::string_view> kWords[] = {
-      {model::RestartCondition::none, "none"},
-      {model::RestartCondition::on_failure, "on-failure"},
-      {model::RestartCondition::any, "any"},
-  };
+SKEP_NAMES(model::RestartCondition, Case::exact, {E::none, "none"}, {E::on_failure, "on-failure"},
+           {E::any, "any"});
+SKEP_NAMES(model::SeccompMode, Case::exact, {E::builtin, "default"}, {E::unconfined, "unconfined"},
+           {E::custom, "custom"});
+SKEP_NAMES(model::AppArmorMode, Case::exact, {E::builtin, "default"}, {E::disabled, "disabled"});
+
+SKEP_TABLE(model::Ulimit) = {
+    {"Name", SKEP_AT(name)},
+    {"Soft", SKEP_AT(soft)},
+    {"Hard", SKEP_AT(hard)},
 };
 
-template <>
-struct Words<model::SeccompMode> {
-  static constexpr std::pair<model::SeccompMode, std::string_view> kWords[] = {
-      {model::SeccompMode::builtin, "default"},
-      {model::SeccompMode::unconfined, "unconfined"},
-      {model::SeccompMode::custom, "custom"},
-  };
+SKEP_TABLE(model::DnsConfig) = {
+    {"Nameservers", SKEP_AT(nameservers), Show::if_not_empty},
+    {"Search", SKEP_AT(search), Show::if_not_empty},
+    {"Options", SKEP_AT(options), Show::if_not_empty},
 };
 
-template <>
-struct Words<model::AppArmorMode> {
-  static constexpr std::pair<model::AppArmorMode, std::string_view> kWords[] = {
-      {model::AppArmorMode::builtin, "default"},
-      {model::AppArmorMode::disabled, "disabled"},
-  };
+SKEP_TABLE(model::HealthCheck) = {
+    {"Test", SKEP_AT(test), Show::if_not_empty},
+    {"Interval", SKEP_AT(interval), Show::if_not_empty},
+    {"Timeout", SKEP_AT(timeout), Show::if_not_empty},
+    {"StartPeriod", SKEP_AT(start_period), Show::if_not_empty},
+    {"StartInterval", SKEP_AT(start_interval), Show::if_not_empty},
+    {"Retries", SKEP_AT(retries), Show::if_not_empty},
 };
 
-std::span<const Field<model::Ulimit>> Table<model::Ulimit>::fields() {
-  using T = model::Ulimit;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name"),
-      field<T, &T::soft>("Soft"),
-      field<T, &T::hard>("Hard"),
-  };
-  return rows;
-}
-
-template <>
-struct Table<model::DnsConfig> {
-  static std::span<const Field<model::DnsConfig>> fields() {
-    using T = model::DnsConfig;
-    static const Field<T> rows[] = {
-        field<T, &T::nameservers>("Nameservers", Show::if_not_empty),
-        field<T, &T::search>("Search", Show::if_not_empty),
-        field<T, &T::options>("Options", Show::if_not_empty),
-    };
-    return rows;
-  }
-};
-
-std::span<const Field<model::HealthCheck>> Table<model::HealthCheck>::fields() {
-  using T = model::HealthCheck;
-  static const Field<T> rows[] = {
-      field<T, &T::test>("Test", Show::if_not_empty),
-      field<T, &T::interval>("Interval", Show::if_not_empty),
-      field<T, &T::timeout>("Timeout", Show::if_not_empty),
-      field<T, &T::start_period>("StartPeriod", Show::if_not_empty),
-      field<T, &T::start_interval>("StartInterval", Show::if_not_empty),
-      field<T, &T::retries>("Retries", Show::if_not_empty),
-  };
-  return rows;
-}
-
-namespace {
-
-template <auto Value>
-std::span<const Field<model::GenericResource>> generic_resource_rows() {
-  using T = model::GenericResource;
-  static const Field<T> rows[] = {field<T, &T::kind>("Kind"), field<T, Value>("Value")};
-  return rows;
-}
-
-}  // namespace
+const Rows<model::GenericResource> kCountedRows = {{"Kind", SKEP_AT(kind)},
+                                                   {"Value", SKEP_AT(count)}};
+const Rows<model::GenericResource> kNamedRows = {{"Kind", SKEP_AT(kind)}, {"Value", SKEP_AT(name)}};
 
 Status Codec<model::GenericResource>::parse(const Json& json, model::GenericResource& out,
                                             const Path& path) {
-  using T = model::GenericResource;
   const Json* counted = find_member(json, "DiscreteResourceSpec");
   const Json* named = find_member(json, "NamedResourceSpec");
   if (!counted == !named)
     return wrong_value(path, "expected either DiscreteResourceSpec or NamedResourceSpec");
   const Path inner{&path, named ? "NamedResourceSpec" : "DiscreteResourceSpec"};
-  if (counted) return parse_fields<T>(*counted, out, inner, generic_resource_rows<&T::count>());
+  if (counted) return parse_fields(*counted, out, inner, kCountedRows);
   out.count = 1;
-  return parse_fields<T>(*named, out, inner, generic_resource_rows<&T::name>());
+  return parse_fields(*named, out, inner, kNamedRows);
 }
 
 void Codec<model::GenericResource>::print(const model::GenericResource& value, Writer& out) {
-  using T = model::GenericResource;
   const bool named = !value.name.empty();
-  const auto rows = named ? generic_resource_rows<&T::name>() : generic_resource_rows<&T::count>();
+  const auto rows = named ? kNamedRows : kCountedRows;
   out.object([&] {
     out.member(named ? "NamedResourceSpec" : "DiscreteResourceSpec",
-               [&] { print_fields<T>(value, rows, out); });
+               [&] { print_fields(value, rows, out); });
   });
 }
 
-template <>
-struct Table<model::Resources> {
-  static std::span<const Field<model::Resources>> fields() {
-    using T = model::Resources;
-    static const Field<T> rows[] = {
-        field<T, &T::nano_cpus>("NanoCPUs", Show::if_not_empty),
-        field<T, &T::memory_bytes>("MemoryBytes", Show::if_not_empty),
-        field<T, &T::pids>("Pids", Show::if_not_empty),
-        field<T, &T::generic>("GenericResources", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::Resources) = {
+    {"NanoCPUs", SKEP_AT(nano_cpus), Show::if_not_empty},
+    {"MemoryBytes", SKEP_AT(memory_bytes), Show::if_not_empty},
+    {"Pids", SKEP_AT(pids), Show::if_not_empty},
+    {"GenericResources", SKEP_AT(generic), Show::if_not_empty},
 };
 
-template <>
-struct Table<model::RestartPolicy> {
-  static std::span<const Field<model::RestartPolicy>> fields() {
-    using T = model::RestartPolicy;
-    static const Field<T> rows[] = {
-        field<T, &T::condition>("Condition"),
-        field<T, &T::delay>("Delay", Show::if_not_null),
-        field<T, &T::max_attempts>("MaxAttempts"),
-        field<T, &T::window>("Window", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::RestartPolicy) = {
+    {"Condition", SKEP_AT(condition)},
+    {"Delay", SKEP_AT(delay), Show::if_not_null},
+    {"MaxAttempts", SKEP_AT(max_attempts)},
+    {"Window", SKEP_AT(window), Show::if_not_empty},
 };
 
 namespace {
@@ -155,165 +95,107 @@ void print_preferences(const model::Placement& placement, Writer& out) {
   });
 }
 
-std::span<const Field<model::TaskSpec>> task_resource_rows() {
-  using T = model::TaskSpec;
-  // clang-format off
-  static const Field<T> rows[] = {
-      field<T, &T::limits>("Limits", Show::if_not_null),
-      field<T, &T::reservations>("Reservations", Show::if_not_null),
-      field<T, [](auto& t) -> auto& { return t.container.swap_bytes; }>(
-          "SwapBytes", Show::if_not_null),
-      field<T, [](auto& t) -> auto& { return t.container.swappiness; }>(
-          "MemorySwappiness", Show::if_not_null),
-  };
-  return rows;
-}
-// clang-format on
+const Rows<model::TaskSpec> kTaskResourceRows = {
+    {"Limits", SKEP_AT(limits), Show::if_not_null},
+    {"Reservations", SKEP_AT(reservations), Show::if_not_null},
+    {"SwapBytes", SKEP_AT(container.swap_bytes), Show::if_not_null},
+    {"MemorySwappiness", SKEP_AT(container.swappiness), Show::if_not_null},
+};
 
 // The rules are checked on the node, by the runtime.
-Status parse_seccomp_profile(const Json& json, model::Privileges& privileges, const Path& path) {
-  std::string text;
-  SKEP_TRY(Codec<std::string>::parse(json, text, path));
-  if (text.empty()) return {};
-  const std::optional<std::string> bytes = model::from_base64(text);
-  if (!bytes) return wrong_value(path, "not base64");
-  const Result<Json> profile = parse_document(*bytes);
-  if (!profile || !profile->contains("defaultAction")) {
+struct SeccompProfile : Base64 {
+  static Status parse(const Json& json, std::string& out, const Path& path) {
+    SKEP_TRY(Base64::parse(json, out, path));
+    if (is_empty_value(json)) return {};
+    const Result<Json> profile = parse_document(out);
+    if (profile && profile->contains("defaultAction")) return {};
     return wrong_value(path, "expected a JSON object with a defaultAction");
   }
-  privileges.seccomp_profile = *bytes;
-  return {};
-}
+};
 
 // An empty check counts as absent. Some clients always send one, and it must not replace tasks.
-Status parse_health_check(const Json& json, model::ContainerSpec& spec, const Path& path) {
-  SKEP_TRY(Codec<std::optional<model::HealthCheck>>::parse(json, spec.health_check, path));
-  if (spec.health_check == model::HealthCheck{}) spec.health_check.reset();
-  return {};
-}
+struct CheckIfSet : ByType {
+  static Status parse(const Json& json, std::optional<model::HealthCheck>& out, const Path& path) {
+    SKEP_TRY(ByType::parse(json, out, path));
+    if (out == model::HealthCheck{}) out.reset();
+    return {};
+  }
+};
 
-std::span<const Field<model::Privileges>> seccomp_rows() {
-  using T = model::Privileges;
-  static const Field<T> rows[] = {
-      field<T, &T::seccomp>("Mode", Show::if_not_empty),
-      {"Profile", Show::if_not_empty, &parse_seccomp_profile,
-       [](const T& privileges, Writer& out) {
-         out.string(model::to_base64(privileges.seccomp_profile));
-       }},
-  };
-  return rows;
-}
+const Rows<model::Privileges> kSeccompRows = {
+    {"Mode", SKEP_AT(seccomp), Show::if_not_empty},
+    {"Profile", SKEP_AS(SeccompProfile, seccomp_profile), Show::if_not_empty},
+};
 
-std::span<const Field<model::Privileges>> apparmor_rows() {
-  using T = model::Privileges;
-  static const Field<T> rows[] = {field<T, &T::apparmor>("Mode", Show::if_not_empty)};
-  return rows;
-}
+const Rows<model::Privileges> kApparmorRows = {{"Mode", SKEP_AT(apparmor), Show::if_not_empty}};
 
 }  // namespace
 
-template <>
-struct Table<model::SelinuxContext> {
-  static std::span<const Field<model::SelinuxContext>> fields() {
-    using T = model::SelinuxContext;
-    static const Field<T> rows[] = {
-        field<T, &T::disable>("Disable", Show::if_not_empty),
-        field<T, &T::user>("User", Show::if_not_empty),
-        field<T, &T::role>("Role", Show::if_not_empty),
-        field<T, &T::type>("Type", Show::if_not_empty),
-        field<T, &T::level>("Level", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::SelinuxContext) = {
+    {"Disable", SKEP_AT(disable), Show::if_not_empty}, {"User", SKEP_AT(user), Show::if_not_empty},
+    {"Role", SKEP_AT(role), Show::if_not_empty},       {"Type", SKEP_AT(type), Show::if_not_empty},
+    {"Level", SKEP_AT(level), Show::if_not_empty},
 };
 
-template <>
-struct Table<model::Privileges> {
-  static std::span<const Field<model::Privileges>> fields() {
-    using T = model::Privileges;
-    static const Field<T> rows[] = {
-        field<T, &T::selinux>("SELinuxContext", Show::if_not_empty),
-        group<T, &seccomp_rows>("Seccomp", Show::if_not_empty),
-        group<T, &apparmor_rows>("AppArmor", Show::if_not_empty),
-        field<T, &T::no_new_privileges>("NoNewPrivileges", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::Privileges) = {
+    {"SELinuxContext", SKEP_AT(selinux), Show::if_not_empty},
+    {"Seccomp", &kSeccompRows, Show::if_not_empty},
+    {"AppArmor", &kApparmorRows, Show::if_not_empty},
+    {"NoNewPrivileges", SKEP_AT(no_new_privileges), Show::if_not_empty},
 };
 
-template <>
-struct Table<model::Placement> {
-  static std::span<const Field<model::Placement>> fields() {
-    using T = model::Placement;
-    static const Field<T> rows[] = {
-        field<T, &T::constraints>("Constraints", Show::if_not_empty),
-        {"Preferences", Show::if_not_empty, &parse_preferences, &print_preferences},
-        field<T, &T::max_replicas_per_node>("MaxReplicas", Show::if_not_empty),
-        field<T, &T::platforms>("Platforms", Show::if_not_empty),
-    };
-    return rows;
-  }
+SKEP_TABLE(model::Placement) = {
+    {"Constraints", SKEP_AT(constraints), Show::if_not_empty},
+    {"Preferences", &parse_preferences, &print_preferences, Show::if_not_empty},
+    {"MaxReplicas", SKEP_AT(max_replicas_per_node), Show::if_not_empty},
+    {"Platforms", SKEP_AT(platforms), Show::if_not_empty},
 };
 
-std::span<const Field<model::LogDriver>> Table<model::LogDriver>::fields() {
-  using T = model::LogDriver;
-  static const Field<T> rows[] = {
-      field<T, &T::name>("Name", Show::if_not_empty),
-      field<T, &T::options>("Options", Show::if_not_empty),
-  };
-  return rows;
-}
+SKEP_TABLE(model::LogDriver) = {
+    {"Name", SKEP_AT(name), Show::if_not_empty},
+    {"Options", SKEP_AT(options), Show::if_not_empty},
+};
 
-std::span<const Field<model::ContainerSpec>> Table<model::ContainerSpec>::fields() {
-  using T = model::ContainerSpec;
-  constexpr Show kSet = Show::if_not_empty;
-  static const Field<T> rows[] = {
-      field<T, &T::image>("Image"),
-      field<T, &T::labels>("Labels", kSet),
-      field<T, &T::command>("Command", kSet),
-      field<T, &T::args>("Args", kSet),
-      field<T, &T::hostname>("Hostname", kSet),
-      field<T, &T::env>("Env", kSet),
-      field<T, &T::working_dir>("Dir", kSet),
-      field<T, &T::user>("User", kSet),
-      field<T, &T::groups>("Groups", kSet),
-      field<T, &T::privileges>("Privileges", kSet),
-      field<T, &T::init>("Init", Show::if_not_null),
-      field<T, &T::stop_signal>("StopSignal", kSet),
-      field<T, &T::tty>("TTY", kSet),
-      field<T, &T::stdin_open>("OpenStdin", kSet),
-      field<T, &T::read_only>("ReadOnly", kSet),
-      field<T, &T::stop_grace_period>("StopGracePeriod", Show::if_not_null),
-      {"Healthcheck", kSet, &parse_health_check,
-       [](const T& spec, Writer& out) { out.print(spec.health_check); }},
-      field<T, &T::hosts>("Hosts", kSet),
-      field<T, &T::dns>("DNSConfig", Show::if_not_null),
-      field<T, &T::isolation>("Isolation", kSet),
-      field<T, &T::sysctls>("Sysctls", kSet),
-      field<T, &T::capability_add>("CapabilityAdd", kSet),
-      field<T, &T::capability_drop>("CapabilityDrop", kSet),
-      field<T, &T::ulimits>("Ulimits", kSet),
-      field<T, &T::mounts>("Mounts", kSet),
-      references_row<model::Secret>(),
-      references_row<model::Config>(),
-      field<T, &T::oom_score_adj>("OomScoreAdj", kSet),
-  };
-  return rows;
-}
+SKEP_TABLE(model::ContainerSpec) = {
+    {"Image", SKEP_AT(image)},
+    {"Labels", SKEP_AT(labels), Show::if_not_empty},
+    {"Command", SKEP_AT(command), Show::if_not_empty},
+    {"Args", SKEP_AT(args), Show::if_not_empty},
+    {"Hostname", SKEP_AT(hostname), Show::if_not_empty},
+    {"Env", SKEP_AT(env), Show::if_not_empty},
+    {"Dir", SKEP_AT(working_dir), Show::if_not_empty},
+    {"User", SKEP_AT(user), Show::if_not_empty},
+    {"Groups", SKEP_AT(groups), Show::if_not_empty},
+    {"Privileges", SKEP_AT(privileges), Show::if_not_empty},
+    {"Init", SKEP_AT(init), Show::if_not_null},
+    {"StopSignal", SKEP_AT(stop_signal), Show::if_not_empty},
+    {"TTY", SKEP_AT(tty), Show::if_not_empty},
+    {"OpenStdin", SKEP_AT(stdin_open), Show::if_not_empty},
+    {"ReadOnly", SKEP_AT(read_only), Show::if_not_empty},
+    {"StopGracePeriod", SKEP_AT(stop_grace_period), Show::if_not_null},
+    {"Healthcheck", SKEP_AS(CheckIfSet, health_check), Show::if_not_empty},
+    {"Hosts", SKEP_AT(hosts), Show::if_not_empty},
+    {"DNSConfig", SKEP_AT(dns), Show::if_not_null},
+    {"Isolation", SKEP_AT(isolation), Show::if_not_empty},
+    {"Sysctls", SKEP_AT(sysctls), Show::if_not_empty},
+    {"CapabilityAdd", SKEP_AT(capability_add), Show::if_not_empty},
+    {"CapabilityDrop", SKEP_AT(capability_drop), Show::if_not_empty},
+    {"Ulimits", SKEP_AT(ulimits), Show::if_not_empty},
+    {"Mounts", SKEP_AT(mounts), Show::if_not_empty},
+    references_row<model::Secret>(),
+    references_row<model::Config>(),
+    {"OomScoreAdj", SKEP_AT(oom_score_adj), Show::if_not_empty},
+};
 
-std::span<const Field<model::TaskSpec>> Table<model::TaskSpec>::fields() {
-  using T = model::TaskSpec;
-  static const Field<T> rows[] = {
-      field<T, &T::container>("ContainerSpec"),
-      group<T, &task_resource_rows>("Resources", Show::if_not_empty),
-      field<T, &T::restart>("RestartPolicy", Show::if_not_null),
-      field<T, &T::placement>("Placement", Show::if_not_null),
-      field<T, &T::networks>("Networks", Show::if_not_empty),
-      field<T, &T::log_driver>("LogDriver", Show::if_not_null),
-      field<T, &T::force_update>("ForceUpdate"),
-      field<T, &T::runtime>("Runtime", Show::if_not_empty),
-  };
-  return rows;
-}
+SKEP_TABLE(model::TaskSpec) = {
+    {"ContainerSpec", SKEP_AT(container)},
+    {"Resources", &kTaskResourceRows, Show::if_not_empty},
+    {"RestartPolicy", SKEP_AT(restart), Show::if_not_null},
+    {"Placement", SKEP_AT(placement), Show::if_not_null},
+    {"Networks", SKEP_AT(networks), Show::if_not_empty},
+    {"LogDriver", SKEP_AT(log_driver), Show::if_not_null},
+    {"ForceUpdate", SKEP_AT(force_update)},
+    {"Runtime", SKEP_AT(runtime), Show::if_not_empty},
+};
 
 }  // namespace skep::docker_json
