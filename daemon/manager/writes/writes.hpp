@@ -3,8 +3,8 @@
 //
 // Each struct is one Control or node RPC call, and already includes everything that the receiving
 // manager must determine (new secrets, addresses). perform() applies it to a draft and returns the
-// caller's result. To add a write, add a struct here, a message in node_rpc.proto and a case in
-// each of the three functions.
+// caller's result. To add a write, add a struct here, a message in node_rpc.proto, its rows in
+// write_codec.cpp and a case in perform().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
