@@ -59,7 +59,7 @@ skep_library(skep_cli_commands
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp commands/plugin.cpp
     commands/plugin_inspect.cpp commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
-    commands/service_edit.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
+    commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
     commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_ca.cpp commands/swarm_lock.cpp
     commands/cluster_volumes.cpp commands/ui.cpp
     commands/stats.cpp commands/status.cpp

@@ -100,7 +100,7 @@ Result<Json> parse_ulimit(const std::string& text) {
   return Json{{"Name", name}, {"Hard", hard}, {"Soft", soft}};
 }
 
-Result<std::string> parse_host(const std::string& text) {
+Result<Json> parse_host(const std::string& text) {
   constexpr const char* kGateway = "host-gateway";  // the daemon's alias for its address
   const size_t split = text.find_first_of(":=");
   if (split == std::string::npos || split == 0) {
@@ -113,19 +113,19 @@ Result<std::string> parse_host(const std::string& text) {
   if (address != kGateway && !is_address(address)) {
     return fail(ErrorKind::invalid, "invalid IP address in add-host: \"" + address + "\"");
   }
-  return address + " " + text.substr(0, split);
+  return Json(address + " " + text.substr(0, split));
 }
 
-Result<std::string> parse_name_server(const std::string& text) {
-  if (is_address(text)) return text;
+Result<Json> parse_name_server(const std::string& text) {
+  if (is_address(text)) return Json(text);
   return fail(ErrorKind::invalid, "IP address is not correctly formatted: " + text);
 }
 
-Result<std::string> parse_search_domain(const std::string& text) {
-  if (text == ".") return text;
+Result<Json> parse_search_domain(const std::string& text) {
+  if (text == ".") return Json(text);
   const std::string domain = text.ends_with('.') ? text.substr(0, text.size() - 1) : text;
   if (!is_domain(domain)) return fail(ErrorKind::invalid, text + " is not a valid domain");
-  return domain;
+  return Json(domain);
 }
 
 Words without_hosts(const Words& lines, const Words& removed) {

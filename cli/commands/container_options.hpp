@@ -16,13 +16,13 @@ namespace skep::cli {
 Result<Json> parse_ulimit(const std::string& text);
 
 // Converts "name:address" or "name=address" to the API's form, "address name".
-Result<std::string> parse_host(const std::string& text);
+Result<Json> parse_host(const std::string& text);
 
 // Validates an IPv4 or IPv6 address and returns it unchanged.
-Result<std::string> parse_name_server(const std::string& text);
+Result<Json> parse_name_server(const std::string& text);
 
 // Returns the domain without its trailing dot; a lone "." is kept.
-Result<std::string> parse_search_domain(const std::string& text);
+Result<Json> parse_search_domain(const std::string& text);
 
 // Removes "name" or "name:address" from the lines "address name [alias...]". Drops lines with no
 // name left.

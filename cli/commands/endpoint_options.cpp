@@ -223,7 +223,7 @@ Status edit_networks(const ListChange& change, const NetworkIdOf& id_of, Json& s
     }
     added.push_back(std::move(network));
   }
-  change_list(task, "Networks", removed, added, target);
+  if (!change.empty()) change_list(task["Networks"], removed, added, target);
   return {};
 }
 

@@ -1,4 +1,7 @@
-// Converts options to spec fields, and parses preferences and variables.
+// The tables of a service's options, and the few options that need code.
+//
+// A new option with one value is a row of kContainerOptions, kTaskOptions or kServiceOptions. One that
+// can be repeated is a row of kListOptions. Both commands then have it, with its line in --help.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
@@ -6,155 +9,337 @@
 #include <cstdlib>
 #include <fstream>
 #include <nlohmann/json.hpp>
+#include <set>
 
-#include "core/model/size.hpp"
+#include "cli/commands/container_options.hpp"
+#include "cli/commands/endpoint_options.hpp"
+#include "cli/commands/mount_option.hpp"
+#include "core/model/image_reference.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr int64_t kNsPerSecond = 1'000'000'000;
 
-// spec[key] = *value, if it was given.
-template <class T>
-void set(Json& object, const char* key, const std::optional<T>& value) {
-  if (value) object[key] = *value;
+// --- options with one value
+
+// Makes the tag explicit, so listings show which image is meant. The daemon validates the rest.
+Result<Json> parse_image(const std::string& image) {
+  const Result<model::ImageReference> name = model::parse_image_reference(image);
+  const bool is_bare = name && name->tag.empty() && name->digest.empty();
+  return Json(is_bare && !model::is_image_id(image) ? image + ":latest" : image);
 }
 
-// Named after the functions of Command that parse them.
-enum class OptionKind : uint8_t { flag, text, number, integer, ratio, duration, bytes, cpus };
+Result<Json> parse_command_line(const std::string& text) {
+  SKEP_TRY_ASSIGN(const Words arguments, shell_words(text));
+  return Json(arguments);
+}
 
-// An option whose value goes to one place in the spec, unchanged.
-struct PlainOption {
-  const char* names;
-  OptionKind kind;
-  const char* path;  // a JSON pointer into the ServiceSpec
-  const char* about;
+Result<Json> parse_swap(const std::string& text) {
+  return text == "-1" ? Result<Json>(Json(-1)) : size_value(text);
+}
+
+Result<Json> parse_mode(const std::string& mode) {
+  constexpr std::pair<const char*, const char*> kModes[] = {{"replicated", "Replicated"},
+                                                            {"global", "Global"},
+                                                            {"replicated-job", "ReplicatedJob"},
+                                                            {"global-job", "GlobalJob"}};
+  for (const auto& [name, key] : kModes) {
+    if (mode == name) return Json{{key, Json::object()}};
+  }
+  return fail(
+      ErrorKind::invalid,
+      "unknown mode '" + mode + "'; expected replicated, global, replicated-job or global-job");
+}
+
+// Below /TaskTemplate/ContainerSpec.
+constexpr OptionRow kContainerOptions[] = {
+    {"--entrypoint", Takes::text, "/Command", "Overwrite the default ENTRYPOINT of the image",
+     "command", &parse_command_line},
+    {"--stop-grace-period", Takes::duration, "/StopGracePeriod",
+     "Time to wait before force killing a container (default 10s)"},
+    {"--stop-signal", Takes::text, "/StopSignal", "Signal to stop the container"},
+    {"--oom-score-adj", Takes::integer, "/OomScoreAdj",
+     "Tune host's OOM preferences (-1000 to 1000)"},
+    {"--hostname", Takes::text, "/Hostname", "Container hostname"},
+    {"-w,--workdir", Takes::text, "/Dir", "Working directory inside the container"},
+    {"-u,--user", Takes::text, "/User", "Username or UID (format: <name|uid>[:<group|gid>])"},
+    {"--isolation", Takes::text, "/Isolation", "Service container isolation mode"},
+    {"--health-interval", Takes::duration, "/Healthcheck/Interval",
+     "Time between running the check"},
+    {"--health-timeout", Takes::duration, "/Healthcheck/Timeout",
+     "Maximum time to allow one check to run"},
+    {"--health-start-period", Takes::duration, "/Healthcheck/StartPeriod",
+     "Start period to initialize before counting retries towards unstable"},
+    {"--health-start-interval", Takes::duration, "/Healthcheck/StartInterval",
+     "Time between running the check during the start period"},
+    {"--health-retries", Takes::integer, "/Healthcheck/Retries",
+     "Consecutive failures needed to report unhealthy"},
+    {"--init", Takes::flag, "/Init",
+     "Use an init inside each container to forward signals and reap processes"},
+    {"-t,--tty", Takes::flag, "/TTY", "Allocate a pseudo-TTY"},
+    {"--read-only", Takes::flag, "/ReadOnly", "Mount the container's root filesystem as read only"},
 };
 
-constexpr PlainOption kPlainOptions[] = {
-    {"--limit-cpu", OptionKind::cpus, "/TaskTemplate/Resources/Limits/NanoCPUs", "Limit CPUs"},
-    {"--limit-memory", OptionKind::bytes, "/TaskTemplate/Resources/Limits/MemoryBytes",
-     "Limit Memory"},
-    {"--limit-pids", OptionKind::integer, "/TaskTemplate/Resources/Limits/Pids",
+// Below /TaskTemplate.
+constexpr OptionRow kTaskOptions[] = {
+    {"--log-driver", Takes::text, "/LogDriver",
+     "Logging driver for service (json-file, local, none, journald, syslog, fluentd)", "string",
+     &parse_log_driver},
+    {"--log-opt", Takes::pairs, "/LogDriver/Options", "Logging driver options"},
+    {"--memory-swap", Takes::text, "/Resources/SwapBytes",
+     "Swap beyond the memory limit (-1: unlimited)", "bytes", &parse_swap},
+    {"--limit-cpu", Takes::cpus, "/Resources/Limits/NanoCPUs", "Limit CPUs"},
+    {"--limit-memory", Takes::bytes, "/Resources/Limits/MemoryBytes", "Limit Memory"},
+    {"--limit-pids", Takes::integer, "/Resources/Limits/Pids",
      "Limit maximum number of processes (default 0 = unlimited)"},
-    {"--memory-swappiness", OptionKind::integer, "/TaskTemplate/Resources/MemorySwappiness",
+    {"--memory-swappiness", Takes::integer, "/Resources/MemorySwappiness",
      "Tune memory swappiness (0 to 100; -1: the node's)"},
-    {"--reserve-cpu", OptionKind::cpus, "/TaskTemplate/Resources/Reservations/NanoCPUs",
-     "Reserve CPUs"},
-    {"--reserve-memory", OptionKind::bytes, "/TaskTemplate/Resources/Reservations/MemoryBytes",
-     "Reserve Memory"},
-    {"--restart-condition", OptionKind::text, "/TaskTemplate/RestartPolicy/Condition",
+    {"--reserve-cpu", Takes::cpus, "/Resources/Reservations/NanoCPUs", "Reserve CPUs"},
+    {"--reserve-memory", Takes::bytes, "/Resources/Reservations/MemoryBytes", "Reserve Memory"},
+    {"--restart-condition", Takes::text, "/RestartPolicy/Condition",
      "Restart when condition is met (\"none\", \"on-failure\", \"any\")"},
-    {"--restart-delay", OptionKind::duration, "/TaskTemplate/RestartPolicy/Delay",
+    {"--restart-delay", Takes::duration, "/RestartPolicy/Delay",
      "Delay between restart attempts (ns|us|ms|s|m|h) (default 5s)"},
-    {"--restart-max-attempts", OptionKind::number, "/TaskTemplate/RestartPolicy/MaxAttempts",
+    {"--restart-max-attempts", Takes::number, "/RestartPolicy/MaxAttempts",
      "Maximum number of restarts before giving up"},
-    {"--restart-window", OptionKind::duration, "/TaskTemplate/RestartPolicy/Window",
+    {"--restart-window", Takes::duration, "/RestartPolicy/Window",
      "Window used to evaluate the restart policy (ns|us|ms|s|m|h)"},
-    {"--stop-grace-period", OptionKind::duration, "/TaskTemplate/ContainerSpec/StopGracePeriod",
-     "Time to wait before force killing a container (default 10s)"},
-    {"--stop-signal", OptionKind::text, "/TaskTemplate/ContainerSpec/StopSignal",
-     "Signal to stop the container"},
-    {"--oom-score-adj", OptionKind::integer, "/TaskTemplate/ContainerSpec/OomScoreAdj",
-     "Tune host's OOM preferences (-1000 to 1000)"},
-    {"--hostname", OptionKind::text, "/TaskTemplate/ContainerSpec/Hostname", "Container hostname"},
-    {"-w,--workdir", OptionKind::text, "/TaskTemplate/ContainerSpec/Dir",
-     "Working directory inside the container"},
-    {"-u,--user", OptionKind::text, "/TaskTemplate/ContainerSpec/User",
-     "Username or UID (format: <name|uid>[:<group|gid>])"},
-    {"--endpoint-mode", OptionKind::text, "/EndpointSpec/Mode", "Endpoint mode (vip or dnsrr)"},
-    {"--isolation", OptionKind::text, "/TaskTemplate/ContainerSpec/Isolation",
-     "Service container isolation mode"},
-    {"--health-interval", OptionKind::duration, "/TaskTemplate/ContainerSpec/Healthcheck/Interval",
-     "Time between running the check"},
-    {"--health-timeout", OptionKind::duration, "/TaskTemplate/ContainerSpec/Healthcheck/Timeout",
-     "Maximum time to allow one check to run"},
-    {"--health-start-period", OptionKind::duration,
-     "/TaskTemplate/ContainerSpec/Healthcheck/StartPeriod",
-     "Start period to initialize before counting retries towards unstable"},
-    {"--health-start-interval", OptionKind::duration,
-     "/TaskTemplate/ContainerSpec/Healthcheck/StartInterval",
-     "Time between running the check during the start period"},
-    {"--health-retries", OptionKind::integer, "/TaskTemplate/ContainerSpec/Healthcheck/Retries",
-     "Consecutive failures needed to report unhealthy"},
-    {"--init", OptionKind::flag, "/TaskTemplate/ContainerSpec/Init",
-     "Use an init inside each container to forward signals and reap processes"},
-    {"-t,--tty", OptionKind::flag, "/TaskTemplate/ContainerSpec/TTY", "Allocate a pseudo-TTY"},
-    {"--read-only", OptionKind::flag, "/TaskTemplate/ContainerSpec/ReadOnly",
-     "Mount the container's root filesystem as read only"},
-    {"--update-parallelism", OptionKind::number, "/UpdateConfig/Parallelism",
+};
+
+constexpr OptionRow kServiceOptions[] = {
+    {"--endpoint-mode", Takes::text, "/EndpointSpec/Mode", "Endpoint mode (vip or dnsrr)"},
+    {"--update-parallelism", Takes::number, "/UpdateConfig/Parallelism",
      "Maximum number of tasks in one update step (0: all at once)"},
-    {"--update-delay", OptionKind::duration, "/UpdateConfig/Delay",
+    {"--update-delay", Takes::duration, "/UpdateConfig/Delay",
      "Delay between task updates (ns|us|ms|s|m|h)"},
-    {"--update-monitor", OptionKind::duration, "/UpdateConfig/Monitor",
+    {"--update-monitor", Takes::duration, "/UpdateConfig/Monitor",
      "Duration after each task update to monitor for failure"},
-    {"--update-max-failure-ratio", OptionKind::ratio, "/UpdateConfig/MaxFailureRatio",
+    {"--update-max-failure-ratio", Takes::ratio, "/UpdateConfig/MaxFailureRatio",
      "Failure rate to tolerate during update"},
-    {"--update-failure-action", OptionKind::text, "/UpdateConfig/FailureAction",
+    {"--update-failure-action", Takes::text, "/UpdateConfig/FailureAction",
      "Action on update failure (\"pause\", \"continue\", \"rollback\")"},
-    {"--update-order", OptionKind::text, "/UpdateConfig/Order",
+    {"--update-order", Takes::text, "/UpdateConfig/Order",
      "Order of update (\"start-first\", \"stop-first\")"},
-    {"--rollback-parallelism", OptionKind::number, "/RollbackConfig/Parallelism",
+    {"--rollback-parallelism", Takes::number, "/RollbackConfig/Parallelism",
      "Maximum number of tasks in one rollback step (0: all at once)"},
-    {"--rollback-delay", OptionKind::duration, "/RollbackConfig/Delay",
+    {"--rollback-delay", Takes::duration, "/RollbackConfig/Delay",
      "Delay between task rollbacks (ns|us|ms|s|m|h)"},
-    {"--rollback-monitor", OptionKind::duration, "/RollbackConfig/Monitor",
+    {"--rollback-monitor", Takes::duration, "/RollbackConfig/Monitor",
      "Duration after each task rollback to monitor for failure"},
-    {"--rollback-max-failure-ratio", OptionKind::ratio, "/RollbackConfig/MaxFailureRatio",
+    {"--rollback-max-failure-ratio", Takes::ratio, "/RollbackConfig/MaxFailureRatio",
      "Failure rate to tolerate during rollback"},
-    {"--rollback-failure-action", OptionKind::text, "/RollbackConfig/FailureAction",
+    {"--rollback-failure-action", Takes::text, "/RollbackConfig/FailureAction",
      "Action on rollback failure (\"pause\", \"continue\")"},
-    {"--rollback-order", OptionKind::text, "/RollbackConfig/Order",
+    {"--rollback-order", Takes::text, "/RollbackConfig/Order",
      "Order of rollback (\"start-first\", \"stop-first\")"},
 };
 
-void declare_plain(const Command& command, const PlainOption& option, OptionValue& into) {
-  const char* const names = option.names;
-  const char* const about = option.about;
-  switch (option.kind) {
-    case OptionKind::flag:
-      return command.flag(names, into.emplace<std::optional<bool>>(), about);
-    case OptionKind::text:
-      return command.text(names, into.emplace<std::optional<std::string>>(), "string", about);
-    case OptionKind::number:
-      return command.number(names, into.emplace<std::optional<uint64_t>>(), about);
-    case OptionKind::integer:
-      return command.integer(names, into.emplace<std::optional<int64_t>>(), about);
-    case OptionKind::ratio:
-      return command.ratio(names, into.emplace<std::optional<double>>(), about);
-    case OptionKind::duration:
-      return command.duration(names, into.emplace<std::optional<int64_t>>(), about);
-    case OptionKind::bytes:
-      return command.bytes(names, into.emplace<std::optional<int64_t>>(), about);
-    case OptionKind::cpus:
-      return command.cpus(names, into.emplace<std::optional<int64_t>>(), about);
-  }
+constexpr OptionRow kCreateOnlyOptions[] = {
+    {"--name", Takes::text, "/Name", "Service name"},
+    {"--mode", Takes::text, "/Mode",
+     "Service mode (\"replicated\", \"global\", \"replicated-job\", \"global-job\")", "string",
+     &parse_mode},
+};
+
+// Below /TaskTemplate/ContainerSpec.
+constexpr OptionRow kUpdateOnlyOptions[] = {
+    {"--image", Takes::text, "/Image", "Service image tag", "string", &parse_image},
+    {"--args", Takes::text, "/Args", "Service command args", "command", &parse_command_line},
+};
+
+// --- options that can be repeated
+
+Result<Json> parse_label(const std::string& label) {
+  SKEP_TRY(check_label(label));
+  return Json(label);
 }
 
-// Null if the option was not given.
-Json option_json(const OptionValue& value) {
-  return std::visit([](const auto& held) { return held ? Json(*held) : Json(); }, value);
+Result<Json> parse_variable(const std::string& variable) {
+  if (!variable.empty() && variable.front() != '=') return Json(resolved_variable(variable));
+  return fail(ErrorKind::invalid, "invalid environment variable: " + variable);
 }
+
+// "spread=node.labels.zone".
+Result<Json> parse_preference(const std::string& text) {
+  const size_t equals = text.find('=');
+  if (equals == std::string::npos || text.find('=', equals + 1) != std::string::npos) {
+    return fail(ErrorKind::invalid,
+                "placement preference must be of the format \"<strategy>=<arg>\"");
+  }
+  const std::string strategy = text.substr(0, equals);
+  if (strategy != "spread") {
+    return fail(ErrorKind::invalid,
+                "unsupported placement preference " + strategy + " (only spread is supported)");
+  }
+  return Json{{"Spread", {{"SpreadDescriptor", text.substr(equals + 1)}}}};
+}
+
+// "gpu=2".
+Result<Json> parse_generic_resource(const std::string& text) {
+  const size_t equals = text.find('=');
+  const auto count = model::parse_number<int64_t>(text.substr(equals + 1));
+  if (equals == text.npos || !count)
+    return fail(ErrorKind::invalid, "'" + text + "' is not KIND=NUMBER");
+  return Json{{"DiscreteResourceSpec", {{"Kind", text.substr(0, equals)}, {"Value", *count}}}};
+}
+
+// The names by which the items of lists are replaced and removed.
+constexpr auto kByText = [](const Json& item) { return text_at(item, ""); };
+constexpr auto kByVariable = [](const Json& item) {
+  return kByText(item).substr(0, kByText(item).find('='));
+};
+constexpr auto kByName = [](const Json& item) { return text_at(item, "/Name"); };
+constexpr auto kByTarget = [](const Json& item) { return text_at(item, "/Target"); };
+constexpr auto kByKind = [](const Json& item) {
+  return text_at(item, "/DiscreteResourceSpec/Kind");
+};
+constexpr auto kBySpread = [](const Json& item) {
+  return "spread=" + text_at(item, "/Spread/SpreadDescriptor");
+};
+
+// Changes a list or a map of the spec, which is null if the spec lacks it.
+using EditList = Status (*)(const Words& removed, const std::vector<Json>& added, Json& list);
+
+Status append_items(const Words&, const std::vector<Json>& added, Json& list) {
+  for (const Json& item : added) list.push_back(item);
+  return {};
+}
+
+template <auto name_of>
+Status edit_items(const Words& removed, const std::vector<Json>& added, Json& list) {
+  change_list(list, removed, added, name_of);
+  return {};
+}
+
+Status edit_pairs(const Words& removed, const std::vector<Json>& added, Json& object) {
+  for (const std::string& name : object.is_object() ? removed : Words()) object.erase(name);
+  for (const Json& pair : added) add_pairs(object, {kByText(pair)});
+  return {};
+}
+
+Status edit_hosts(const Words& removed, const std::vector<Json>& added, Json& hosts) {
+  hosts = without_hosts(array_at(hosts, "").get<Words>(), removed);
+  return edit_items<kByText>({}, added, hosts);
+}
+
+Status edit_mounts(const Words& removed, const std::vector<Json>& added, Json& mounts) {
+  std::set<std::string> targets;
+  for (const Json& mount : added) {
+    if (!targets.insert(kByTarget(mount)).second) {
+      return fail(ErrorKind::invalid, "duplicate mount target");
+    }
+  }
+  change_list(mounts, removed, added, kByTarget);
+  // The docker CLI sorts mounts this way on every update. Match it, or its next update (say, of the
+  // replica count) would look like a change to the mounts.
+  std::stable_sort(mounts.begin(), mounts.end(), [&](const Json& a, const Json& b) {
+    return std::pair(text_at(a, "/Source"), kByTarget(a)) <
+           std::pair(text_at(b, "/Source"), kByTarget(b));
+  });
+  return {};
+}
+
+// An option that is --NAME for `create`, and --NAME-add and --NAME-rm for `update`.
+struct ListOption {
+  const char* names;
+  const char* placeholder;  // in the --help of `create`
+  const char* path;         // a JSON pointer into the ServiceSpec
+  const char* about;        // for `create`
+  const char* item;         // for `update`, after "Add or update" and "Remove"
+  ParseValue parse = &text_value;
+  EditList on_update = &edit_items<kByText>;
+  EditList on_create = &append_items;
+};
+
+constexpr ListOption kListOptions[] = {
+    {"-l,--label", "list", "/Labels", "Service labels", "a service label", &parse_label,
+     &edit_pairs, &edit_pairs},
+    {"-e,--env", "list", "/TaskTemplate/ContainerSpec/Env", "Set environment variables",
+     "an environment variable", &parse_variable, &edit_items<kByVariable>,
+     &edit_items<kByVariable>},
+    {"--container-label", "list", "/TaskTemplate/ContainerSpec/Labels", "Container labels",
+     "a container label", &parse_label, &edit_pairs, &edit_pairs},
+    {"--group", "list", "/TaskTemplate/ContainerSpec/Groups",
+     "Set supplementary user groups for the container", "a supplementary user group"},
+    {"--sysctl", "list", "/TaskTemplate/ContainerSpec/Sysctls", "Sysctl options", "a Sysctl option",
+     &text_value, &edit_pairs, &edit_pairs},
+    {"--dns", "list", "/TaskTemplate/ContainerSpec/DNSConfig/Nameservers", "Set custom DNS servers",
+     "a custom DNS server", &parse_name_server},
+    {"--dns-option", "list", "/TaskTemplate/ContainerSpec/DNSConfig/Options", "Set DNS options",
+     "a DNS option"},
+    {"--dns-search", "list", "/TaskTemplate/ContainerSpec/DNSConfig/Search",
+     "Set custom DNS search domains", "a custom DNS search domain", &parse_search_domain},
+    {"--host", "list", "/TaskTemplate/ContainerSpec/Hosts",
+     "Set one or more custom host-to-IP mappings (host:ip)",
+     "a custom host-to-IP mapping (\"host:ip\")", &parse_host, &edit_hosts},
+    {"--ulimit", "ulimit", "/TaskTemplate/ContainerSpec/Ulimits", "Ulimit options",
+     "a ulimit option", &parse_ulimit, &edit_items<kByName>},
+    {"--mount", "mount", "/TaskTemplate/ContainerSpec/Mounts",
+     "Attach a filesystem mount to the service", "a mount, known by its target path", &parse_mount,
+     &edit_mounts},
+    {"--constraint", "list", "/TaskTemplate/Placement/Constraints", "Placement constraints",
+     "a placement constraint"},
+    {"--placement-pref", "pref", "/TaskTemplate/Placement/Preferences",
+     "Add a placement preference", "a placement preference", &parse_preference,
+     &edit_items<kBySpread>},
+    {"--generic-resource", "list", "/TaskTemplate/Resources/Reservations/GenericResources",
+     "Reserve a generic resource (kind=number)", "a generic resource, known by its kind",
+     &parse_generic_resource, &edit_items<kByKind>, &edit_items<kByKind>},
+};
 
 }  // namespace
 
-void ServiceFields::declare(const Command& command) {
-  for (const PlainOption& option : kPlainOptions)
-    declare_plain(command, option, plain[option.path]);
-  command.number("--replicas", replicas, "Number of tasks");
-  command.number("--max-concurrent", max_concurrent,
+void ServiceOptions::declare_lists(const Command& command, For use) {
+  const auto add = [&](ListChange& into, const std::string& names, std::string_view placeholder,
+                       const std::string& about, const std::string& item, auto parse) {
+    // Only validates the value. It is parsed again when it is applied.
+    const Check check = [parse](const std::string& text) -> Status {
+      SKEP_TRY(parse(text));
+      return {};
+    };
+    if (use == For::create) return command.list(names, into.add, placeholder, about, check);
+    const std::string name = names.substr(names.find("--"));
+    command.list(name + "-add", into.add, "list", "Add or update " + item, check);
+    command.list(name + "-rm", into.remove, "list", "Remove " + item);
+  };
+  for (const ListOption& row : kListOptions)
+    add(lists_[row.path], row.names, row.placeholder, row.about, row.item, row.parse);
+  add(networks, "--network", "network", "Network attachments", "a network",
+      &parse_network_attachment);
+  add(ports_, "-p,--publish", "port", "Publish a port as a node port", "a published port",
+      &parse_published_ports);
+  for (size_t i = 0; i < files.size(); ++i) {
+    const std::string type(model::kFileKinds[i]->noun);
+    add(files[i], "--" + type, type, "Give the service a " + type, "a " + type,
+        &parse_file_reference);
+  }
+  command.list("--cap-add", cap_add_, "list", "Add Linux capabilities");
+  command.list("--cap-drop", cap_drop_, "list", "Drop Linux capabilities");
+}
+
+void ServiceOptions::declare(const Command& command, For use) {
+  values_.declare(command, kContainerOptions, "/TaskTemplate/ContainerSpec");
+  values_.declare(command, kTaskOptions, "/TaskTemplate");
+  values_.declare(command, kServiceOptions);
+  declare_lists(command, use);
+  if (use == For::create) {
+    values_.declare(command, kCreateOnlyOptions);
+    command.list("--env-file", env_files_, "list", "Read in a file of environment variables");
+  } else {
+    values_.declare(command, kUpdateOnlyOptions, "/TaskTemplate/ContainerSpec");
+    command.flag("--force", force_, "Force update even if no changes require it");
+    command.number("--canary", canary, "Update only this many tasks, until `promote` or `abort`");
+    command.flag("--rollback", rollback, "Rollback to previous specification");
+  }
+  command.number("--replicas", replicas_, "Number of tasks");
+  command.number("--max-concurrent", max_concurrent_,
                  "Number of job tasks to run concurrently (default equal to --replicas)");
-  command.number("--replicas-max-per-node", replicas_max_per_node,
+  command.number("--replicas-max-per-node", replicas_max_per_node_,
                  "Maximum number of tasks per node (default 0 = unlimited)");
-  command.text("--memory-swap", memory_swap, "bytes",
-               "Swap beyond the memory limit (-1: unlimited)");
-  command.text("--entrypoint", entrypoint, "command",
-               "Overwrite the default ENTRYPOINT of the image");
-  command.text("--log-driver", log_driver, "string",
-               "Logging driver for service (json-file, local, none, journald, syslog, fluentd)");
-  command.list("--log-opt", log_options, "list", "Logging driver options");
-  command.text("--health-cmd", health_cmd, "string", "Command to run to check health");
-  command.flag("--no-healthcheck", no_healthcheck, "Disable any container-specified HEALTHCHECK");
+  command.text("--health-cmd", health_cmd_, "string", "Command to run to check health");
+  command.flag("--no-healthcheck", no_healthcheck_, "Disable any container-specified HEALTHCHECK");
   command.flag("-d,--detach", detach,
                "Exit immediately instead of waiting for the service to converge");
   command.flag("-q,--quiet", quiet, "Suppress progress output");
@@ -165,17 +350,11 @@ void ServiceFields::declare(const Command& command) {
   command.unbuilt("--credential-spec", "credential-spec", "credential specs");
 }
 
-bool ServiceFields::sets_below(std::string_view path) const {
-  return std::ranges::any_of(plain, [&](const auto& entry) {
-    return entry.first.starts_with(path) && !option_json(entry.second).is_null();
-  });
-}
-
 // A new policy starts from the docker CLI's defaults. An absent number would read as 0, which means
 // "all at once" for Parallelism and "don't watch" for Monitor.
-void ServiceFields::apply_defaults(Json& spec) const {
+void ServiceOptions::apply_defaults(Json& spec) const {
   const auto start = [&](const char* path, const Json& defaults) {
-    if (!sets_below(path) || value_at(spec, path).is_object()) return;
+    if (!values_.sets(path) || value_at(spec, path).is_object()) return;
     spec[Json::json_pointer(path)] = defaults;
   };
   const Json restart = {{"Condition", "any"}, {"Delay", 5 * kNsPerSecond}, {"MaxAttempts", 0}};
@@ -189,45 +368,71 @@ void ServiceFields::apply_defaults(Json& spec) const {
   start("/RollbackConfig", update);
 }
 
-Status ServiceFields::apply_health_check(Json& container) const {
-  const bool any = health_cmd || sets_below("/TaskTemplate/ContainerSpec/Healthcheck");
+Status ServiceOptions::apply_health_check(Json& container) const {
+  const bool any = health_cmd_ || values_.sets("/TaskTemplate/ContainerSpec/Healthcheck");
   const Json disabled = Json::array({"NONE"});
-  if (no_healthcheck.value_or(false)) {
+  if (no_healthcheck_.value_or(false)) {
     if (any) return fail(ErrorKind::invalid, "--no-healthcheck conflicts with --health-* options");
     container["Healthcheck"] = {{"Test", disabled}};
   }
   if (!any) return {};
   Json& check = container["Healthcheck"];
   // Any setting enables the check again. Without a command it is the image's.
-  if (check["Test"].is_null() || check["Test"] == disabled || health_cmd) check.erase("Test");
-  if (health_cmd && !health_cmd->empty()) check["Test"] = Json::array({"CMD-SHELL", *health_cmd});
+  if (check["Test"].is_null() || check["Test"] == disabled || health_cmd_) check.erase("Test");
+  if (health_cmd_ && !health_cmd_->empty())
+    check["Test"] = Json::array({"CMD-SHELL", *health_cmd_});
   return {};
 }
 
-Status ServiceFields::apply(Json& spec) const {
-  Json& task = spec["TaskTemplate"];
-  if (entrypoint) {
-    SKEP_TRY_ASSIGN(const Words words, shell_words(*entrypoint));
-    task["ContainerSpec"]["Command"] = words;
+Result<Json> ServiceOptions::make_spec(const Words& arguments) const {
+  Json container;
+  SKEP_TRY_ASSIGN(container["Image"], parse_image(arguments[0]));
+  if (arguments.size() > 1) container["Args"] = Words(arguments.begin() + 1, arguments.end());
+  for (const std::string& file : env_files_) {
+    SKEP_TRY_ASSIGN(const Words variables, variables_of_file(file));
+    const std::vector<Json> added(variables.begin(), variables.end());
+    if (!added.empty()) change_list(container["Env"], {}, added, kByVariable);
   }
+  Json spec = {{"Name", ""}, {"Labels", Json::object()}};
+  spec["Mode"]["Replicated"] = Json::object();
+  spec["TaskTemplate"]["ContainerSpec"] = container;
+  for (const std::string& text : networks.add) {
+    SKEP_TRY_ASSIGN(spec["TaskTemplate"]["Networks"].emplace_back(),
+                    parse_network_attachment(text));
+  }
+  SKEP_TRY(apply(spec, For::create));
+  return spec;
+}
+
+Status ServiceOptions::edit_spec(Json& spec) const {
+  if (force_)
+    spec["TaskTemplate"]["ForceUpdate"] = integer_at(spec, "/TaskTemplate/ForceUpdate") + 1;
+  return apply(spec, For::update);
+}
+
+Status ServiceOptions::apply(Json& spec, For use) const {
+  for (const ListOption& row : kListOptions) {
+    const ListChange& change = lists_.at(row.path);
+    if (change.empty()) continue;
+    std::vector<Json> added;
+    for (const std::string& text : change.add) {
+      SKEP_TRY_ASSIGN(added.emplace_back(), row.parse(text));
+    }
+    Json list = value_at(spec, row.path);
+    SKEP_TRY((use == For::create ? row.on_create : row.on_update)(change.remove, added, list));
+    if (!list.is_null()) spec[Json::json_pointer(row.path)] = std::move(list);
+  }
+  SKEP_TRY(edit_ports(ports_, spec));
+  Json& task = spec["TaskTemplate"];  // invalid once the spec gets another field
+  change_capabilities(task["ContainerSpec"], cap_add_, cap_drop_);
   SKEP_TRY(apply_health_check(task["ContainerSpec"]));
-  if (memory_swap) {
-    const Result<int64_t> swap =
-        *memory_swap == "-1" ? Result<int64_t>(-1) : model::parse_size(*memory_swap);
-    if (!swap) return fail(swap.error().within("--memory-swap"));
-    task["Resources"]["SwapBytes"] = *swap;
-  }
-  if (replicas_max_per_node) task["Placement"]["MaxReplicas"] = *replicas_max_per_node;
-  apply_log_driver(log_driver, log_options, task, "/LogDriver");
+  if (replicas_max_per_node_) task["Placement"]["MaxReplicas"] = *replicas_max_per_node_;
   apply_defaults(spec);
-  for (const auto& [path, value] : plain) {
-    const Json json = option_json(value);
-    if (!json.is_null()) spec[Json::json_pointer(path)] = json;
-  }
+  SKEP_TRY(values_.apply(spec));
   return apply_mode(spec);
 }
 
-Status ServiceFields::apply_mode(Json& spec) const {
+Status ServiceOptions::apply_mode(Json& spec) const {
   const auto is = [&](const std::string& mode) {
     return value_at(spec, "/Mode/" + mode).is_object();
   };
@@ -235,19 +440,19 @@ Status ServiceFields::apply_mode(Json& spec) const {
     return fail(ErrorKind::invalid,
                 option + " can only be used with replicated or replicated-job mode");
   };
-  if (replicas && !set_replicas(spec, *replicas)) return only_replicated("replicas");
-  if (replicas_max_per_node.value_or(0) > 0 && (is("Global") || is("GlobalJob"))) {
+  if (replicas_ && !set_replicas(spec, *replicas_)) return only_replicated("replicas");
+  if (replicas_max_per_node_.value_or(0) > 0 && (is("Global") || is("GlobalJob"))) {
     return only_replicated("replicas-max-per-node");
   }
   if ((is("ReplicatedJob") || is("GlobalJob")) &&
-      (sets_below("/UpdateConfig") || sets_below("/RollbackConfig"))) {
+      (values_.sets("/UpdateConfig") || values_.sets("/RollbackConfig"))) {
     return fail(ErrorKind::invalid, "update and rollback configuration is not supported for jobs");
   }
   if (is("ReplicatedJob")) {
     Json& job = spec["Mode"]["ReplicatedJob"];
-    if (!job.contains("MaxConcurrent")) set(job, "MaxConcurrent", replicas);
-    set(job, "MaxConcurrent", max_concurrent);
-  } else if (max_concurrent) {
+    if (replicas_ && !job.contains("MaxConcurrent")) job["MaxConcurrent"] = *replicas_;
+    if (max_concurrent_) job["MaxConcurrent"] = *max_concurrent_;
+  } else if (max_concurrent_) {
     return fail(ErrorKind::invalid, "max-concurrent can only be used with replicated-job mode");
   }
   return {};
@@ -289,29 +494,8 @@ Result<Words> variables_of_file(const std::string& path) {
   return variables;
 }
 
-void apply_log_driver(const std::optional<std::string>& name, const Words& options, Json& spec,
-                      const char* path) {
-  const Json::json_pointer driver(path);
-  if (name) spec[driver] = {{"Name", *name}};
-  for (const std::string& option : options) {
-    const size_t equals = std::min(option.find('='), option.size());
-    spec[driver]["Options"][option.substr(0, equals)] =
-        equals < option.size() ? option.substr(equals + 1) : std::string();
-  }
-}
-
-Result<Json> parse_preference(const std::string& text) {
-  const size_t equals = text.find('=');
-  if (equals == std::string::npos || text.find('=', equals + 1) != std::string::npos) {
-    return fail(ErrorKind::invalid,
-                "placement preference must be of the format \"<strategy>=<arg>\"");
-  }
-  const std::string strategy = text.substr(0, equals);
-  if (strategy != "spread") {
-    return fail(ErrorKind::invalid,
-                "unsupported placement preference " + strategy + " (only spread is supported)");
-  }
-  return Json{{"Spread", {{"SpreadDescriptor", text.substr(equals + 1)}}}};
+Result<Json> parse_log_driver(const std::string& name) {
+  return Json{{"Name", name}};
 }
 
 }  // namespace skep::cli

@@ -1,5 +1,5 @@
-// Options shared by `service create` and `service update`. Each sets one spec field, and an omitted
-// option leaves its field unchanged. A plain option is one row of kPlainOptions, in the .cpp file.
+// The options of `service create` and `service update`, and the specs that they make, without
+// contacting the daemon. An update edits the spec as it was read, so unknown fields are preserved.
 //
 // Fields that the daemon doesn't support yet are sent anyway. The daemon knows what it supports,
 // and its error names the field.
@@ -10,40 +10,52 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <variant>
 
-#include "cli/grammar/grammar.hpp"
-#include "cli/json.hpp"
+#include "cli/commands/files.hpp"
+#include "cli/commands/option_table.hpp"
 
 namespace skep::cli {
 
-// An option's value, which is absent if the option was not given.
-using OptionValue =
-    std::variant<std::optional<bool>, std::optional<std::string>, std::optional<uint64_t>,
-                 std::optional<int64_t>, std::optional<double>>;
+// Most options are rows in the .cpp file. Those with a member here need code of their own.
+class ServiceOptions {
+ public:
+  enum class For : uint8_t { create, update };
+  void declare(const Command& command, For use);
 
-struct ServiceFields {
-  // The options of kPlainOptions, by the JSON pointer of their field.
-  std::map<std::string, OptionValue> plain;
-  // The options that need code of their own.
-  std::optional<uint64_t> replicas, max_concurrent, replicas_max_per_node;
-  std::optional<std::string> memory_swap, entrypoint, log_driver, health_cmd;
-  std::optional<bool> no_healthcheck;
-  Words log_options;
+  // The spec for `create`. `arguments`: IMAGE [COMMAND] [ARG...]. Errors: invalid; not_found for an
+  // --env-file.
+  Result<Json> make_spec(const Words& arguments) const;
+  // Changes the spec for `update`. Errors: invalid.
+  Status edit_spec(Json& spec) const;
+  bool sets_image() const { return values_.sets("/TaskTemplate/ContainerSpec/Image"); }
+
+  // These need ids from the daemon, so the caller applies them: edit_files() for both commands, and
+  // edit_networks() for `update`.
+  FileChanges files;
+  ListChange networks;
+
   bool detach = false;
   bool quiet = false;
   bool with_registry_auth = false;
   bool no_resolve_image = false;
-
-  void declare(const Command& command);
-  // Writes the given options into a ServiceSpec, including replicas.
-  Status apply(Json& spec) const;
+  bool rollback = false;
+  std::optional<uint64_t> canary;
 
  private:
-  bool sets_below(std::string_view path) const;  // a plain option for a part of it was given
+  void declare_lists(const Command& command, For use);
+  Status apply(Json& spec, For use) const;
   void apply_defaults(Json& spec) const;
   Status apply_health_check(Json& container) const;
   Status apply_mode(Json& spec) const;
+
+  OptionTable values_;
+  std::map<std::string, ListChange> lists_;  // those of kListOptions, by path
+  ListChange ports_;
+  std::optional<uint64_t> replicas_, max_concurrent_, replicas_max_per_node_;
+  std::optional<std::string> health_cmd_;
+  std::optional<bool> no_healthcheck_;
+  Words env_files_, cap_add_, cap_drop_;
+  bool force_ = false;
 };
 
 // Sets a ServiceSpec's replicas, or a job's total completions. False if its mode has neither.
@@ -56,12 +68,7 @@ std::string resolved_variable(const std::string& variable);
 // Reads an --env-file: one variable per line, with '#' comments.
 Result<Words> variables_of_file(const std::string& path);
 
-// Applies --log-driver and --log-opt to the LogDriver at the JSON pointer `path`. Naming a driver
-// discards the earlier options.
-void apply_log_driver(const std::optional<std::string>& name, const Words& options, Json& spec,
-                      const char* path);
-
-// "spread=node.labels.zone" as a placement preference.
-Result<Json> parse_preference(const std::string& text);
+// The LogDriver for --log-driver. It has no options: naming a driver discards the earlier ones.
+Result<Json> parse_log_driver(const std::string& name);
 
 }  // namespace skep::cli

@@ -9,7 +9,7 @@
 #include "cli/commands/commands.hpp"
 #include "cli/commands/endpoint_options.hpp"
 #include "cli/commands/files.hpp"
-#include "cli/commands/service_edit.hpp"
+#include "cli/commands/service_options.hpp"
 #include "cli/commands/service_pretty.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/converge.hpp"
@@ -42,8 +42,8 @@ void print_warnings(const Json& answer, const Status& pinned) {
 }
 
 // The request headers that let the nodes pull `spec`'s image with the user's credentials.
-Result<std::vector<Header>> login_headers(const ServiceFields& fields, const Json& spec) {
-  if (!fields.with_registry_auth) return std::vector<Header>{};
+Result<std::vector<Header>> login_headers(const ServiceOptions& options, const Json& spec) {
+  if (!options.with_registry_auth) return std::vector<Header>{};
   SKEP_TRY_ASSIGN(const Json config, read_docker_config());
   const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
   SKEP_TRY_ASSIGN(const std::string login, registry_login(config, image));
@@ -75,20 +75,19 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   return {};
 }
 
-Result<int> create(const CreateOptions& options, const Words& words, const Session& session) {
-  SKEP_TRY_ASSIGN(Json spec, make_spec(options, words));
+Result<int> create(const ServiceOptions& options, const Words& words, const Session& session) {
+  SKEP_TRY_ASSIGN(Json spec, options.make_spec(words));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY(edit_files(options.files, daemon, spec));
-  SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
-  const Status pinned =
-      options.fields.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
+  SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options, spec));
+  const Status pinned = options.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/services/create", spec, headers));
   print_warnings(made, pinned);
   const std::string id = text_at(made, "/ID");
   std::printf("%s\n", id.c_str());
   std::fflush(stdout);
-  if (options.fields.detach) return 0;
-  SKEP_TRY(wait_until_converged(daemon, id, {.quiet = options.fields.quiet}));
+  if (options.detach) return 0;
+  SKEP_TRY(wait_until_converged(daemon, id, {.quiet = options.quiet}));
   return 0;
 }
 
@@ -336,7 +335,7 @@ Result<int> steer(const Daemon& daemon, Steering request, const std::string& nam
 }
 
 // `given`: the long names of the options on the command line.
-Result<int> update(const EditOptions& options, const Words& given, const std::string& name,
+Result<int> update(const ServiceOptions& options, const Words& given, const std::string& name,
                    const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   if (options.rollback) {
@@ -345,28 +344,28 @@ Result<int> update(const EditOptions& options, const Words& given, const std::st
       if (std::ranges::find(allowed, option) != allowed.end()) continue;
       return fail(ErrorKind::invalid, "other flags may not be combined with --rollback");
     }
-    return steer(daemon, &roll_back, name, {options.fields.detach, options.fields.quiet});
+    return steer(daemon, &roll_back, name, {options.detach, options.quiet});
   }
   if (options.canary == 0u) return fail(ErrorKind::invalid, "--canary must be at least 1");
   SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
   Json spec = value_at(service, "/Spec");
-  SKEP_TRY(edit_spec(options, spec));
+  SKEP_TRY(options.edit_spec(spec));
   const auto network_id = [&](const std::string& reference) -> Result<std::string> {
     SKEP_TRY_ASSIGN(const Json network, cluster_network(daemon, reference));
     return text_at(network, "/Id");
   };
   SKEP_TRY(edit_networks(options.networks, network_id, spec));
   SKEP_TRY(edit_files(options.files, daemon, spec));
-  SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options.fields, spec));
-  const bool resolves = options.image && !options.fields.no_resolve_image;
+  SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options, spec));
+  const bool resolves = options.sets_image() && !options.no_resolve_image;
   const Status pinned = resolves ? pin_image(daemon, headers, spec) : Status();
   std::string query = headers.empty() ? "&registryAuthFrom=spec" : "";
   if (options.canary) query += "&canary=" + std::to_string(*options.canary);
   SKEP_TRY(send_update(daemon, service, spec, query, headers, pinned));
   std::printf("%s\n", name.c_str());
   std::fflush(stdout);
-  if (options.fields.detach) return 0;
-  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = options.fields.quiet}));
+  if (options.detach) return 0;
+  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = options.quiet}));
   return 0;
 }
 
@@ -402,8 +401,8 @@ void add_looking(const Command& group, const Session& session) {
 void add_changing(const Command& group, const Session& session) {
   const Command change =
       group.command("update", "Update a service", {.usage = "SERVICE", .min = 1, .max = 1});
-  EditOptions& edit = change.own<EditOptions>();
-  edit.declare(change);
+  ServiceOptions& edit = change.own<ServiceOptions>();
+  edit.declare(change, ServiceOptions::For::update);
   change.run([&, change](const Words& words) {
     return update(edit, change.options_given(), words[0], session);
   });
@@ -454,8 +453,8 @@ void add_service_commands(Command root, const Session& session) {
                                       .min = 1,
                                       .max = Positionals::kAnyNumber,
                                       .options_end_at_first = true});
-  CreateOptions& options = make.own<CreateOptions>();
-  options.declare(make);
+  ServiceOptions& options = make.own<ServiceOptions>();
+  options.declare(make, ServiceOptions::For::create);
   make.run([&](const Words& words) { return create(options, words, session); });
   add_looking(group, session);
   add_changing(group, session);

@@ -7,12 +7,6 @@
 
 namespace skep::cli {
 
-void ListChange::declare(const Command& command, const std::string& name, const std::string& what,
-                         Check check) {
-  command.list("--" + name + "-add", add, "list", "Add or update " + what, std::move(check));
-  command.list("--" + name + "-rm", remove, "list", "Remove " + what);
-}
-
 Status check_label(const std::string& label) {
   const std::string name = label.substr(0, label.find('='));
   if (name.empty()) return fail(ErrorKind::invalid, "invalid label '" + label + "': empty name");
@@ -28,22 +22,13 @@ void add_pairs(Json& object, const Words& pairs) {
   }
 }
 
-void change_pairs(Json& parent, const char* key, const ListChange& change) {
-  if (change.add.empty() && !value_at(parent, std::string("/") + key).is_object()) return;
-  Json& object = parent[key];
-  if (!object.is_object()) object = Json::object();
-  for (const std::string& name : change.remove) object.erase(name);
-  add_pairs(object, change.add);
-}
-
-void change_list(Json& parent, const char* key, const Words& remove, const std::vector<Json>& add,
+void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
                  const NameOf& name_of) {
-  if (remove.empty() && add.empty()) return;
   const auto is_added = [&](const std::string& name) {
     return std::ranges::any_of(add, [&](const Json& one) { return name_of(one) == name; });
   };
   Json items = Json::array();
-  for (const Json& item : array_at(parent, std::string("/") + key)) {
+  for (const Json& item : array_at(list, "")) {
     const std::string name = name_of(item);
     if (std::ranges::find(remove, name) == remove.end() || is_added(name)) items.push_back(item);
   }
@@ -56,12 +41,7 @@ void change_list(Json& parent, const char* key, const Words& remove, const std::
       *same = one;
     }
   }
-  parent[key] = std::move(items);
-}
-
-void change_texts(Json& parent, const char* key, const ListChange& change) {
-  change_list(parent, key, change.remove, std::vector<Json>(change.add.begin(), change.add.end()),
-              [](const Json& item) { return item.is_string() ? item.get<std::string>() : ""; });
+  list = std::move(items);
 }
 
 }  // namespace skep::cli

@@ -23,9 +23,6 @@ struct ListChange {
   Words remove;
 
   bool empty() const { return add.empty() && remove.empty(); }
-  // --NAME-add and --NAME-rm.
-  void declare(const Command& command, const std::string& name, const std::string& what,
-               Check check = nullptr);
 };
 
 // Rejects a label whose name is empty or contains whitespace.
@@ -34,17 +31,11 @@ Status check_label(const std::string& label);
 // Adds "k=v" pairs to an object, creating it if needed. A bare "k" gets an empty value.
 void add_pairs(Json& object, const Words& pairs);
 
-// The same for parent[key], but it can also remove names.
-void change_pairs(Json& parent, const char* key, const ListChange& change);
-
 // Returns an item's identity: its text, or the name within it.
 using NameOf = std::function<std::string(const Json& item)>;
 
-// Changes the list parent[key]; `remove` has names.
-void change_list(Json& parent, const char* key, const Words& remove, const std::vector<Json>& add,
+// Changes `list`, which may be null; `remove` has names.
+void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
-
-// Changes a list of strings, where each string is its own name.
-void change_texts(Json& parent, const char* key, const ListChange& change);
 
 }  // namespace skep::cli

@@ -15,98 +15,69 @@ namespace skep::cli {
 namespace {
 
 // Cluster spec settings shared by init and update.
-struct SwarmSettings {
-  std::optional<int64_t> task_history_limit;
-  std::optional<int64_t> cert_expiry;
-  std::optional<int64_t> dispatcher_heartbeat;
-  std::optional<uint64_t> snapshot_interval;
-  std::optional<uint64_t> max_snapshots;
-  std::optional<bool> autolock;
-  std::optional<bool> encrypt_networks;
-  bool rotate_network_keys = false;  // update only
-  std::optional<std::string> log_driver;
-  Words log_options;
-
-  void declare(const Command& command) {
-    command.integer("--task-history-limit", task_history_limit,
-                    "Task history retention limit (default 5)");
-    command.duration("--cert-expiry", cert_expiry,
-                     "Validity period for node certificates (ns|us|ms|s|m|h) (default 2160h0m0s)");
-    command.duration("--dispatcher-heartbeat", dispatcher_heartbeat,
-                     "Dispatcher heartbeat period (ns|us|ms|s|m|h)");
-    command.number("--snapshot-interval", snapshot_interval,
-                   "Number of log entries between Raft snapshots (default 10000)");
-    command.number("--max-snapshots", max_snapshots,
-                   "Number of additional Raft snapshots to retain");
-    command.flag("--autolock", autolock, "Change manager autolocking setting (true|false)");
-    command.flag("--encrypt-networks", encrypt_networks,
-                 "Encrypt all overlays and published ports between nodes (true|false)");
-    command.text("--log-driver", log_driver, "string",
-                 "Logging driver for services that name none");
-    command.list("--log-opt", log_options, "list", "Options of that logging driver");
-    command.hide_options({"--max-snapshots"});
-  }
-
-  bool any() const {
-    return task_history_limit || cert_expiry || dispatcher_heartbeat || snapshot_interval ||
-           max_snapshots || autolock || log_driver || !log_options.empty() || encrypt_networks ||
-           rotate_network_keys;
-  }
-
-  // Any other daemon would drop the members for encryption without a word.
-  Status understood_by(const Daemon& daemon) const {
-    if (!encrypt_networks && !rotate_network_keys) return {};
-    SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
-    const std::string name = text_at(server, "/Platform/Name");
-    if (name == "skep") return {};
-    return fail(ErrorKind::precondition, "encryption of networks needs skepd, but this daemon is " +
-                                             name + "; name skepd's socket with -H");
-  }
-
-  void apply(Json& spec) const {
-    if (task_history_limit) {
-      spec["Orchestration"]["TaskHistoryRetentionLimit"] = *task_history_limit;
-    }
-    if (cert_expiry) spec["CAConfig"]["NodeCertExpiry"] = *cert_expiry;
-    if (dispatcher_heartbeat) spec["Dispatcher"]["HeartbeatPeriod"] = *dispatcher_heartbeat;
-    if (snapshot_interval) spec["Raft"]["SnapshotInterval"] = *snapshot_interval;
-    if (max_snapshots) spec["Raft"]["KeepOldSnapshots"] = *max_snapshots;
-    if (autolock) spec["EncryptionConfig"]["AutoLockManagers"] = *autolock;
-    if (encrypt_networks) spec["EncryptionConfig"]["EncryptNetworks"] = *encrypt_networks;
-    if (rotate_network_keys) {
-      const int64_t present = integer_at(spec, "/EncryptionConfig/NetworkKeyGeneration");
-      spec["EncryptionConfig"]["NetworkKeyGeneration"] = present + 1;
-    }
-    apply_log_driver(log_driver, log_options, spec, "/TaskDefaults/LogDriver");
-  }
+constexpr OptionRow kClusterOptions[] = {
+    {"--task-history-limit", Takes::integer, "/Orchestration/TaskHistoryRetentionLimit",
+     "Task history retention limit (default 5)"},
+    {"--cert-expiry", Takes::duration, "/CAConfig/NodeCertExpiry",
+     "Validity period for node certificates (ns|us|ms|s|m|h) (default 2160h0m0s)"},
+    {"--dispatcher-heartbeat", Takes::duration, "/Dispatcher/HeartbeatPeriod",
+     "Dispatcher heartbeat period (ns|us|ms|s|m|h)"},
+    {"--snapshot-interval", Takes::number, "/Raft/SnapshotInterval",
+     "Number of log entries between Raft snapshots (default 10000)"},
+    {"--max-snapshots", Takes::number, "/Raft/KeepOldSnapshots",
+     "Number of additional Raft snapshots to retain"},
+    {"--autolock", Takes::flag, "/EncryptionConfig/AutoLockManagers",
+     "Change manager autolocking setting (true|false)"},
+    {"--encrypt-networks", Takes::flag, "/EncryptionConfig/EncryptNetworks",
+     "Encrypt all overlays and published ports between nodes (true|false)"},
+    {"--log-driver", Takes::text, "/TaskDefaults/LogDriver",
+     "Logging driver for services that name none", "string", &parse_log_driver},
+    {"--log-opt", Takes::pairs, "/TaskDefaults/LogDriver/Options",
+     "Options of that logging driver"},
 };
 
 // This node's addresses, for init and join.
-struct NodeAddresses {
-  std::optional<std::string> advertise;
-  std::optional<std::string> listen;
-  std::optional<std::string> data_path;
-  std::optional<std::string> availability;
-
-  void declare(const Command& command) {
-    command.text("--advertise-addr", advertise, "string",
-                 "Advertised address (format: \"<ip|interface>[:port]\")");
-    command.text("--listen-addr", listen, "node-addr",
-                 "Listen address (format: \"<ip|interface>[:port]\") (default 0.0.0.0:2377)");
-    command.text("--data-path-addr", data_path, "string",
-                 "Address or interface to use for data path traffic (format: \"<ip|interface>\")");
-    command.text(
-        "--availability", availability, "string",
-        "Availability of the node (\"active\", \"pause\", \"drain\") (default \"active\")");
-  }
-
-  Json body() const {
-    return {{"ListenAddr", listen.value_or("0.0.0.0:2377")},
-            {"AdvertiseAddr", advertise.value_or("")},
-            {"DataPathAddr", data_path.value_or("")},
-            {"Availability", availability.value_or("active")}};
-  }
+constexpr OptionRow kAddressOptions[] = {
+    {"--advertise-addr", Takes::text, "/AdvertiseAddr",
+     "Advertised address (format: \"<ip|interface>[:port]\")"},
+    {"--listen-addr", Takes::text, "/ListenAddr",
+     "Listen address (format: \"<ip|interface>[:port]\") (default 0.0.0.0:2377)", "node-addr"},
+    {"--data-path-addr", Takes::text, "/DataPathAddr",
+     "Address or interface to use for data path traffic (format: \"<ip|interface>\")"},
+    {"--availability", Takes::text, "/Availability",
+     "Availability of the node (\"active\", \"pause\", \"drain\") (default \"active\")"},
 };
+
+constexpr OptionRow kInitOptions[] = {
+    {"--default-addr-pool", Takes::list, "/DefaultAddrPool", "default address pool in CIDR format",
+     "ipNetSlice"},
+    {"--default-addr-pool-mask-length", Takes::number, "/SubnetSize",
+     "default address pool subnet mask length (default 24)"},
+    {"--data-path-port", Takes::number, "/DataPathPort",
+     "Port number to use for data path traffic (1024 - 49151), default 4789"},
+    {"--force-new-cluster", Takes::flag, "/ForceNewCluster",
+     "Force create a new cluster from current state"},
+};
+
+constexpr OptionRow kJoinOptions[] = {
+    {"--token", Takes::text, "/JoinToken", "Token for entry into the swarm"},
+};
+
+Json default_addresses() {
+  return {{"ListenAddr", "0.0.0.0:2377"},
+          {"AdvertiseAddr", ""},
+          {"DataPathAddr", ""},
+          {"Availability", "active"}};
+}
+
+// Any other daemon would drop the fields for encryption without a word.
+Status require_skepd(const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
+  const std::string name = text_at(server, "/Platform/Name");
+  if (name == "skep") return {};
+  return fail(ErrorKind::precondition, "encryption of networks needs skepd, but this daemon is " +
+                                           name + "; name skepd's socket with -H");
+}
 
 Result<Json> local_node_info(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(Json all, daemon.get("/info"));
@@ -128,26 +99,18 @@ Status print_join_line(const Daemon& daemon, const std::string& role, const std:
   return {};
 }
 
-struct InitOptions {
-  NodeAddresses addresses;
-  SwarmSettings settings;
-  Words address_pools;
-  std::optional<uint64_t> pool_mask_length;
-  std::optional<uint64_t> data_path_port;
-  bool force_new_cluster = false;
-};
-
-Result<int> init(const InitOptions& options, const Session& session) {
+Result<int> init(const OptionTable& options, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY(options.settings.understood_by(daemon));
-  Json body = options.addresses.body();
-  body["DefaultAddrPool"] = options.address_pools;
-  body["SubnetSize"] = options.pool_mask_length.value_or(24);
-  body["DataPathPort"] = options.data_path_port.value_or(0);
-  body["ForceNewCluster"] = options.force_new_cluster;
-  body["AutoLockManagers"] = options.settings.autolock.value_or(false);
-  body["Spec"] = Json::object();
-  options.settings.apply(body["Spec"]);
+  if (options.sets("/Spec/EncryptionConfig/EncryptNetworks")) SKEP_TRY(require_skepd(daemon));
+  Json body = default_addresses();
+  body.update({{"DefaultAddrPool", Json::array()},
+               {"SubnetSize", 24},
+               {"DataPathPort", 0},
+               {"ForceNewCluster", false},
+               {"Spec", Json::object()}});
+  SKEP_TRY(options.apply(body));
+  const bool locks = flag_at(body, "/Spec/EncryptionConfig/AutoLockManagers");
+  body["AutoLockManagers"] = locks;
   Result<Json> made = daemon.post("/swarm/init", body);
   if (!made) {
     const std::string& why = made.error().message;
@@ -160,18 +123,18 @@ Result<int> init(const InitOptions& options, const Session& session) {
   std::printf(
       "To add a manager to this swarm, run 'skep swarm join-token manager' and follow the "
       "instructions.\n");
-  if (options.settings.autolock.value_or(false)) {
+  if (locks) {
     std::printf("\n");
     SKEP_TRY(print_unlock_instructions(daemon));
   }
   return 0;
 }
 
-Result<int> join(const NodeAddresses& addresses, const std::string& token,
-                 const std::string& remote, const Session& session) {
+Result<int> join(const OptionTable& options, const std::string& remote, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  Json body = addresses.body();
-  body["JoinToken"] = token;
+  Json body = default_addresses();
+  body["JoinToken"] = "";
+  SKEP_TRY(options.apply(body));
   body["RemoteAddrs"] = Json::array({remote});
   SKEP_TRY(daemon.post("/swarm/join", body));
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
@@ -219,14 +182,19 @@ Result<int> join_token(const TokenOptions& options, const std::string& role,
   return 0;
 }
 
-Result<int> update(const SwarmSettings& settings, const Session& session) {
+Result<int> update(const OptionTable& settings, bool rotates_keys, const Session& session) {
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY(settings.understood_by(daemon));
+  if (rotates_keys || settings.sets("/EncryptionConfig/EncryptNetworks"))
+    SKEP_TRY(require_skepd(daemon));
   SKEP_TRY_ASSIGN(Json swarm, daemon.get("/swarm"));
   Json spec = value_at(swarm, "/Spec");
   const bool was_locked = flag_at(spec, "/EncryptionConfig/AutoLockManagers");
   const bool was_encrypted = flag_at(spec, "/EncryptionConfig/EncryptNetworks");
-  settings.apply(spec);
+  SKEP_TRY(settings.apply(spec));
+  if (rotates_keys) {
+    const int64_t present = integer_at(spec, "/EncryptionConfig/NetworkKeyGeneration");
+    spec["EncryptionConfig"]["NetworkKeyGeneration"] = present + 1;
+  }
   SKEP_TRY(
       daemon.post("/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
                       "&rotateWorkerToken=false&rotateManagerToken=false"
@@ -234,13 +202,13 @@ Result<int> update(const SwarmSettings& settings, const Session& session) {
                   spec));
   std::printf("Swarm updated.\n");
   // The managers can't tell whether a worker's NAT passes the clear tunnel. Only probes show that.
-  if (was_encrypted && !settings.encrypt_networks.value_or(true)) {
+  if (was_encrypted && !flag_at(spec, "/EncryptionConfig/EncryptNetworks")) {
     std::fputs(
         "WARNING: workers behind NAT may now be cut off: if `skep net check` names any, run `skep "
         "swarm update --encrypt-networks` again\n",
         stderr);
   }
-  if (settings.autolock.value_or(false) && !was_locked) {
+  if (flag_at(spec, "/EncryptionConfig/AutoLockManagers") && !was_locked) {
     SKEP_TRY(print_unlock_instructions(daemon));
   }
   return 0;
@@ -248,33 +216,21 @@ Result<int> update(const SwarmSettings& settings, const Session& session) {
 
 void add_init(const Command& group, const Session& session) {
   const Command command = group.command("init", "Initialize a swarm", {});
-  InitOptions& options = command.own<InitOptions>();
-  options.addresses.declare(command);
-  options.settings.declare(command);
-  command.list("--default-addr-pool", options.address_pools, "ipNetSlice",
-               "default address pool in CIDR format");
-  command.number("--default-addr-pool-mask-length", options.pool_mask_length,
-                 "default address pool subnet mask length (default 24)");
-  command.number("--data-path-port", options.data_path_port,
-                 "Port number to use for data path traffic (1024 - 49151), default 4789");
-  command.flag("--force-new-cluster", options.force_new_cluster,
-               "Force create a new cluster from current state");
+  OptionTable& options = command.own<OptionTable>();
+  options.declare(command, kAddressOptions);
+  options.declare(command, kClusterOptions, "/Spec");
+  options.declare(command, kInitOptions);
+  command.hide_options({"--max-snapshots"});
   command.run([&](const Words&) { return init(options, session); });
 }
 
 void add_join(const Command& group, const Session& session) {
-  struct Options {
-    NodeAddresses addresses;
-    std::optional<std::string> token;
-  };
   const Command command = group.command("join", "Join a swarm as a node and/or manager",
                                         {.usage = "HOST:PORT", .min = 1, .max = 1});
-  Options& options = command.own<Options>();
-  options.addresses.declare(command);
-  command.text("--token", options.token, "string", "Token for entry into the swarm");
-  command.run([&](const Words& words) {
-    return join(options.addresses, options.token.value_or(""), words[0], session);
-  });
+  OptionTable& options = command.own<OptionTable>();
+  options.declare(command, kJoinOptions);
+  options.declare(command, kAddressOptions);
+  command.run([&](const Words& words) { return join(options, words[0], session); });
 }
 
 }  // namespace
@@ -305,14 +261,16 @@ void add_swarm_commands(Command root, const Session& session) {
   });
 
   const Command change = group.command("update", "Update the swarm", {});
-  SwarmSettings& settings = change.own<SwarmSettings>();
-  settings.declare(change);
-  change.flag("--rotate-network-keys", settings.rotate_network_keys,
+  OptionTable& settings = change.own<OptionTable>();
+  settings.declare(change, kClusterOptions);
+  change.hide_options({"--max-snapshots"});
+  bool& rotates_keys = change.own<bool>();
+  change.flag("--rotate-network-keys", rotates_keys,
               "Give every node a new key for encrypted networks");
   change.run([&](const Words&) -> Result<int> {
-    if (!settings.any())
+    if (!settings.sets("") && !rotates_keys)
       return fail(ErrorKind::invalid, "no changes were asked for: see 'skep swarm update --help'");
-    return update(settings, session);
+    return update(settings, rotates_keys, session);
   });
 }
 

@@ -3,7 +3,7 @@ find_package(nlohmann_json REQUIRED)
 
 add_executable(cli_tests framed_stream_test.cpp grammar_test.cpp hijacked_connection_test.cpp mount_option_test.cpp
   playground_test.cpp plugin_command_test.cpp progress_test.cpp registry_login_test.cpp rollout_test.cpp
-  service_pretty_test.cpp service_spec_test.cpp service_update_test.cpp swarm_lock_test.cpp table_test.cpp
+  service_pretty_test.cpp service_options_test.cpp swarm_lock_test.cpp table_test.cpp
   endpoint_options_test.cpp task_history_test.cpp format_test.cpp import_plan_test.cpp values_test.cpp)
 target_include_directories(cli_tests PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(cli_tests PRIVATE skep_cli_import skep_playground skep_cli_commands skep_cli_grammar skep_cli_text

@@ -1,10 +1,11 @@
-// Tests how each `service update` option changes a spec. The expected values are what docker CLI
-// 28.2 sent for the same arguments and service. Lists whose order doesn't matter use our order.
+// Tests the specs that the options of `service create` and `update` make. For an update, the expected
+// values are what docker CLI 28.2 sent for the same arguments and service. Lists whose order doesn't
+// matter use our order.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "cli/commands/service_edit.hpp"
+#include "cli/commands/service_options.hpp"
 
 using namespace skep;
 using namespace skep::cli;
@@ -27,21 +28,31 @@ Json full_spec() {
     "Mode":{"Replicated":{"Replicas":3}}})");
 }
 
-// The spec after `service update WORDS web`; null if it was refused.
-Json updated(const std::string& words, Json spec = full_spec()) {
+// The spec after `service update WORDS`, or `service create WORDS` if `spec` is null. Null if refused.
+Json spec_after(const std::string& words, Json spec) {
   Grammar grammar("skep", "", "");
-  const Command update =
-      grammar.root().command("update", "", {.usage = "SERVICE", .min = 1, .max = 1});
-  EditOptions options;
-  options.declare(update);
-  update.run([&](const Words&) -> Result<int> {
-    SKEP_TRY(edit_spec(options, spec));
+  const Command command = grammar.root().command(
+      "set", "", {.usage = "NAME [ARG...]", .min = 1, .max = Positionals::kAnyNumber});
+  ServiceOptions options;
+  options.declare(command,
+                  spec.is_null() ? ServiceOptions::For::create : ServiceOptions::For::update);
+  command.run([&](const Words& given) -> Result<int> {
+    if (!spec.is_null()) return options.edit_spec(spec).map([] { return 0; });
+    SKEP_TRY_ASSIGN(spec, options.make_spec(given));
     return 0;
   });
-  Words arguments = shell_words("skep update " + words + " web").value();
+  Words arguments = shell_words("skep set " + words).value();
   std::vector<char*> raw;
   for (std::string& word : arguments) raw.push_back(word.data());
   return grammar.parse_and_run(static_cast<int>(raw.size()), raw.data()) == 0 ? spec : Json();
+}
+
+Json created(const std::string& words) {
+  return spec_after(words, Json());
+}
+
+Json updated(const std::string& words, const Json& spec = full_spec()) {
+  return spec_after(words + " web", spec);
 }
 
 struct Change {
@@ -225,4 +236,56 @@ TEST_CASE("input that the docker CLI rejects isn't sent") {
     INFO(words);
     CHECK(updated(words).is_null());
   }
+}
+
+TEST_CASE("a spec holds only what was asked for") {
+  const Json spec = created(
+      "--name web --replicas 3 --limit-memory 1k --constraint node.role==worker -e A=1 httpd:2.4 "
+      "sleep 5");
+  CHECK(spec == Json::parse(R"({"Name":"web","Labels":{},
+    "Mode":{"Replicated":{"Replicas":3}},
+    "TaskTemplate":{"ContainerSpec":{"Image":"httpd:2.4","Args":["sleep","5"],"Env":["A=1"]},
+      "Placement":{"Constraints":["node.role==worker"]},
+      "Resources":{"Limits":{"MemoryBytes":1024}}}})"));
+}
+
+TEST_CASE("replicas of a global service are refused before anything is sent") {
+  CHECK(created("--mode global httpd").is_object());
+  CHECK(created("--mode global --replicas 2 httpd").is_null());
+}
+
+TEST_CASE("a job runs all its replicas at once unless it is limited, and has no update settings") {
+  const auto job = [](const std::string& more) {
+    return created("--mode replicated-job --replicas 5 httpd " + more)["Mode"]["ReplicatedJob"]
+        .dump();
+  };
+  CHECK(job("") == R"({"TotalCompletions":5,"MaxConcurrent":5})");
+  CHECK(job("--max-concurrent 2") == R"({"TotalCompletions":5,"MaxConcurrent":2})");
+  CHECK(job("--rollback-parallelism 2") == "null");
+}
+
+TEST_CASE("an edit preserves unknown fields") {
+  Json spec = Json::parse(R"({"Name":"web","Labels":{"a":"1","b":"2"},"Later":{"x":1},
+    "Mode":{"Replicated":{"Replicas":1}},
+    "TaskTemplate":{"ForceUpdate":4,"ContainerSpec":{"Image":"httpd","Env":["A=1","B=2"]},
+      "Placement":{"Constraints":["node.id==x"]}}})");
+  spec = updated(
+      "--label-rm a --label-add c=3 --env-add A=9 --env-rm B --constraint-rm node.id==x --force",
+      spec);
+  CHECK(spec["Labels"] == Json::parse(R"({"b":"2","c":"3"})"));
+  CHECK(spec["Later"]["x"] == 1);
+  CHECK(spec["TaskTemplate"]["ContainerSpec"]["Env"] == Json::parse(R"(["A=9"])"));
+  CHECK(spec["TaskTemplate"]["Placement"]["Constraints"].empty());
+  CHECK(spec["TaskTemplate"]["ForceUpdate"] == 5);
+}
+
+TEST_CASE("an edit that changes nothing sends the spec back as it was") {
+  const Json before = Json::parse(R"({"Name":"web","Labels":{},
+    "Mode":{"Replicated":{"Replicas":1}},"TaskTemplate":{"ContainerSpec":{"Image":"httpd"}}})");
+  CHECK(updated("", before) == before);
+}
+
+TEST_CASE("shell words are read") {
+  CHECK(shell_words("sh -c 'a b' \"c\\\"d\"").value() == Words{"sh", "-c", "a b", "c\"d"});
+  CHECK_FALSE(shell_words("'open"));
 }

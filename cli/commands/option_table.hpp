@@ -1,0 +1,75 @@
+// Options as rows: each row names an option, and the place in a request's JSON that gets its value.
+//
+//   {"--hostname", Takes::text, "/Hostname", "Container hostname"},
+//
+// An option that is not given leaves its place unchanged. So a command first fills the JSON with its
+// defaults, or with the object that it updates.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <list>
+#include <span>
+#include <variant>
+
+#include "cli/grammar/grammar.hpp"
+#include "cli/json.hpp"
+
+namespace skep::cli {
+
+// What follows an option, named after the function of Command that reads it. `pairs` is a list of
+// KEY=VALUE, which are added to an object.
+enum class Takes : uint8_t {
+  flag,
+  text,
+  number,
+  integer,
+  ratio,
+  duration,
+  bytes,
+  cpus,
+  list,
+  pairs
+};
+
+// Converts one value of an option to its JSON. Errors: invalid.
+using ParseValue = Result<Json> (*)(const std::string& text);
+Result<Json> text_value(const std::string& text);  // unchanged
+Result<Json> size_value(const std::string& text);  // bytes, from "512m"
+
+struct OptionRow {
+  const char* names;  // "-w,--workdir"
+  Takes takes;
+  const char* path;  // a JSON pointer
+  const char* about;
+  const char* placeholder = nullptr;  // in --help, instead of "string" or "list"
+  ParseValue parse = &text_value;     // for a text, or each item of a list
+};
+
+// The values of one command's rows. It must live as long as the Grammar: see Command::own().
+class OptionTable {
+ public:
+  // Adds the options to `command`. Their paths are relative to `prefix`.
+  void declare(const Command& command, std::span<const OptionRow> rows,
+               const std::string& prefix = "");
+  // Whether an option was given whose path begins with `prefix`.
+  bool sets(std::string_view prefix) const;
+  // Writes the given options into `body`, in the order of their rows. Errors: those of a row's
+  // `parse`, after the option's name.
+  Status apply(Json& body) const;
+
+ private:
+  struct Option {
+    OptionRow row;
+    std::string path;
+    std::variant<Words, std::optional<bool>, std::optional<std::string>, std::optional<uint64_t>,
+                 std::optional<int64_t>, std::optional<double>>
+        value{};
+
+    void declare(const Command& command);
+    Json given() const;  // null if it wasn't
+    Status apply(Json& body) const;
+  };
+  std::list<Option> options_;  // the Grammar points into them
+};
+
+}  // namespace skep::cli
