@@ -8,36 +8,25 @@
 
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
-#include "core/model/size.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {
 namespace {
 
-struct SpecOption {
-  const char* name;
-  const char* type;
-  const char* pointer;  // into ClusterVolumeSpec
-  const char* help;
-};
-
-constexpr SpecOption kVolumeSpecOptions[] = {
-    {"--availability", "string", "/Availability",
+// The options of `create`, below ClusterVolumeSpec. `update` takes the first two.
+constexpr OptionRow kVolumeSpecOptions[] = {
+    {"--availability", Takes::text, "/Availability",
      "Cluster volume: active (default), pause or drain"},
-    {"--required-bytes", "bytes", "/CapacityRange/RequiredBytes", "Cluster volume: its least size"},
-    {"--limit-bytes", "bytes", "/CapacityRange/LimitBytes", "Cluster volume: its greatest size"},
-    {"--group", "string", "/Group", "Cluster volume: its group"},
-    {"--scope", "string", "/AccessMode/Scope",
+    {"--required-bytes", Takes::text, "/CapacityRange/RequiredBytes",
+     "Cluster volume: its least size", "bytes", &size_value},
+    {"--limit-bytes", Takes::text, "/CapacityRange/LimitBytes", "Cluster volume: its greatest size",
+     "bytes", &size_value},
+    {"--group", Takes::text, "/Group", "Cluster volume: its group"},
+    {"--scope", Takes::text, "/AccessMode/Scope",
      "Cluster volume: on one node at a time (single, default), or on many (multi)"},
-    {"--sharing", "string", "/AccessMode/Sharing",
+    {"--sharing", Takes::text, "/AccessMode/Sharing",
      "Cluster volume: between tasks; none (default), readonly, onewriter or all"},
 };
-
-void add_spec_options(const Command& command, std::span<const SpecOption> options,
-                      ClusterVolumeOptions& values) {
-  for (const SpecOption& option : options)
-    command.text(option.name, values[option.name], option.type, option.help);
-}
 
 Result<Json> inspect_cluster_volume(const Daemon& daemon, const std::string& name) {
   SKEP_TRY_ASSIGN(Json volume, daemon.get("/volumes/" + url_escape(name)));
@@ -93,30 +82,19 @@ Result<int> list_snapshots(const std::string& name, const Session& session) {
 }  // namespace
 
 void add_cluster_volume_options(const Command& command, ClusterVolumeOptions& values) {
-  add_spec_options(command, kVolumeSpecOptions, values);
-  command.text("--type", values["--type"], "string", "Cluster volume: only mount is supported");
+  values.table.declare(command, kVolumeSpecOptions);
+  command.text("--type", values.type, "string", "Cluster volume: only mount is supported");
   for (const char* name : {"--secret", "--topology-preferred", "--topology-required"})
     command.unbuilt(name, "string", "secrets and topologies of cluster volumes");
 }
 
 Result<Json> cluster_volume_spec(const ClusterVolumeOptions& values) {
-  Json spec;
-  for (const auto& [name, value] : values) {
-    if (!value) continue;
-    if (spec.is_null()) spec = Json::object();
-    if (name == "--type" && value == "block")
-      return fail(ErrorKind::unimplemented, "not implemented yet: volumes of --type block");
-    if (name == "--type" && value != "mount")
-      return fail(ErrorKind::invalid, "--type: unknown value '" + *value + "', expected mount");
-    for (const SpecOption& option : kVolumeSpecOptions) {
-      if (option.name != name) continue;
-      Json& member = spec[Json::json_pointer(option.pointer)] = *value;
-      if (option.type != std::string_view("bytes")) continue;
-      const Result<int64_t> bytes = model::parse_size(*value);
-      if (!bytes) return fail(bytes.error().within(name));
-      member = *bytes;
-    }
-  }
+  if (values.type == "block")
+    return fail(ErrorKind::unimplemented, "not implemented yet: volumes of --type block");
+  if (values.type && values.type != "mount")
+    return fail(ErrorKind::invalid, "--type: unknown value '" + *values.type + "', expected mount");
+  Json spec = values.type ? Json::object() : Json();
+  SKEP_TRY(values.table.apply(spec));
   return spec;
 }
 
@@ -150,7 +128,7 @@ void add_cluster_volume_commands(const Command& group, const Session& session) {
   const Positionals volume{.usage = "VOLUME", .min = 1, .max = 1};
   const Command update = group.command("update", "Update or expand a cluster volume", volume);
   ClusterVolumeOptions& values = update.own<ClusterVolumeOptions>();
-  add_spec_options(update, std::span(kVolumeSpecOptions).first(2), values);
+  values.table.declare(update, std::span(kVolumeSpecOptions).first(2));
   update.run([&](const Words& names) { return update_volume(values, names[0], session); });
 
   const Command release =

@@ -5,11 +5,14 @@
 #include <map>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/option_table.hpp"
 
 namespace skep::cli {
 
-// The values of the options, by their names.
-using ClusterVolumeOptions = std::map<std::string, std::optional<std::string>>;
+struct ClusterVolumeOptions {
+  OptionTable table;
+  std::optional<std::string> type;
+};
 
 // Adds the options of `volume create`. `values` outlives the command.
 void add_cluster_volume_options(const Command& command, ClusterVolumeOptions& values);

@@ -14,18 +14,9 @@ namespace skep::cli {
 namespace {
 
 Result<Json> request_body(const ProcessOptions& options, const Words& words) {
-  SKEP_TRY_ASSIGN(const Words variables, options.variables());
-  const bool attached = !options.detach;
-  Json body = {{"AttachStdin", attached && options.interactive},
-               {"AttachStdout", attached},
-               {"AttachStderr", attached},
-               {"Tty", options.tty},
-               {"Detach", options.detach},
-               {"Privileged", options.privileged},
-               {"User", options.user.value_or("")},
-               {"WorkingDir", options.workdir.value_or("")},
-               {"Env", variables},
-               {"Cmd", Words(words.begin() + 1, words.end())}};
+  SKEP_TRY_ASSIGN(Json body, options.body(words));
+  body["Detach"] = options.detach;
+  body["Privileged"] = options.privileged;
   const auto size = options.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
   if (size) body["ConsoleSize"] = {size->rows, size->columns};
   return body;

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/option_table.hpp"
 #include "cli/commands/spec_lists.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
@@ -21,14 +22,25 @@ Positionals some_networks() {
   return {.usage = "NETWORK [NETWORK...]", .min = 1, .max = Positionals::kAnyNumber};
 }
 
+constexpr OptionRow kNetworkOptions[] = {
+    {"-d,--driver", Takes::text, "/Driver",
+     "Driver of the network (required: \"overlay\" spans the cluster)"},
+    {"-o,--opt", Takes::pairs, "/Options", "Options for the driver", "map"},
+    {"--ipam-driver", Takes::text, "/IPAM/Driver", "Driver that allocates addresses"},
+    {"--ipam-opt", Takes::pairs, "/IPAM/Options", "Options for the IPAM driver", "map"},
+    {"--scope", Takes::text, "/Scope", "Scope of the network"},
+    {"--attachable", Takes::flag, "/Attachable", "Allow containers outside of services to join"},
+    {"--ingress", Takes::flag, "/Ingress", "Make it the network of published ports"},
+    {"--internal", Takes::flag, "/Internal", "Allow no traffic to or from outside"},
+    {"--ipv4", Takes::flag, "/EnableIPv4", "Assign IPv4 addresses (default true)"},
+    {"--ipv6", Takes::flag, "/EnableIPv6", "Assign IPv6 addresses"},
+    {"--config-only", Takes::flag, "/ConfigOnly", "Only hold settings for other networks"},
+    {"--config-from", Takes::text, "/ConfigFrom/Network", "Network to take settings from"},
+};
+
 struct NetworkCreateOptions {
-  std::optional<std::string> driver, scope, ipam_driver, config_from;
-  std::optional<bool> ipv4, ipv6;
-  bool attachable = false;
-  bool ingress = false;
-  bool internal = false;
-  bool config_only = false;
-  Words labels, driver_options, ipam_options, subnets, ip_ranges, gateways, aux_addresses;
+  OptionTable table;
+  Words labels, subnets, ip_ranges, gateways, aux_addresses;
 };
 
 // The entry whose subnet has this address or range. Otherwise the first, for the daemon to refuse.
@@ -66,25 +78,16 @@ Result<Json> ipam_request(const NetworkCreateOptions& options) {
   for (const std::string& pair : options.aux_addresses) {
     add_pairs(entry_with(config, pair.substr(pair.find('=') + 1))["AuxiliaryAddresses"], {pair});
   }
-  Json ipam = {{"Driver", options.ipam_driver.value_or("default")}, {"Config", config}};
-  add_pairs(ipam["Options"], options.ipam_options);
-  return ipam;
+  return Json{{"Driver", "default"}, {"Config", config}, {"Options", Json::object()}};
 }
 
 Result<int> create(const NetworkCreateOptions& options, const std::string& name,
                    const Session& session) {
-  Json request = {{"Name", name}, {"Driver", options.driver.value_or("bridge")}};
+  Json request = {{"Name", name}, {"Driver", "bridge"}};
   SKEP_TRY_ASSIGN(request["IPAM"], ipam_request(options));
-  add_pairs(request["Options"], options.driver_options);
+  request["Options"] = Json::object();
   add_pairs(request["Labels"], options.labels);
-  if (options.scope) request["Scope"] = *options.scope;
-  if (options.ipv4) request["EnableIPv4"] = *options.ipv4;
-  if (options.ipv6) request["EnableIPv6"] = *options.ipv6;
-  if (options.attachable) request["Attachable"] = true;
-  if (options.ingress) request["Ingress"] = true;
-  if (options.internal) request["Internal"] = true;
-  if (options.config_only) request["ConfigOnly"] = true;
-  if (options.config_from) request["ConfigFrom"]["Network"] = *options.config_from;
+  SKEP_TRY(options.table.apply(request));
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/networks/create", request));
   const std::string warning = text_at(made, "/Warning");
@@ -97,24 +100,12 @@ void add_network_create(const Command& group, const Session& session) {
   const Command command =
       group.command("create", "Create a network", {.usage = "NETWORK", .min = 1, .max = 1});
   NetworkCreateOptions& options = command.own<NetworkCreateOptions>();
-  command.text("-d,--driver", options.driver, "string",
-               "Driver of the network (required: \"overlay\" spans the cluster)");
-  command.list("-o,--opt", options.driver_options, "map", "Options for the driver");
+  options.table.declare(command, kNetworkOptions);
   command.list("--label", options.labels, "list", "Labels of the network", check_label);
   command.list("--subnet", options.subnets, "strings", "Subnet, such as 10.1.0.0/24");
   command.list("--ip-range", options.ip_ranges, "strings", "Part of the subnet to allocate from");
   command.list("--gateway", options.gateways, "strings", "Gateway address in the subnet");
   command.list("--aux-address", options.aux_addresses, "map", "Addresses to keep unallocated");
-  command.text("--ipam-driver", options.ipam_driver, "string", "Driver that allocates addresses");
-  command.list("--ipam-opt", options.ipam_options, "map", "Options for the IPAM driver");
-  command.text("--scope", options.scope, "string", "Scope of the network");
-  command.flag("--attachable", options.attachable, "Allow containers outside of services to join");
-  command.flag("--ingress", options.ingress, "Make it the network of published ports");
-  command.flag("--internal", options.internal, "Allow no traffic to or from outside");
-  command.flag("--ipv4", options.ipv4, "Assign IPv4 addresses (default true)");
-  command.flag("--ipv6", options.ipv6, "Assign IPv6 addresses");
-  command.flag("--config-only", options.config_only, "Only hold settings for other networks");
-  command.text("--config-from", options.config_from, "string", "Network to take settings from");
   command.hide_options(
       {"--ipam-driver", "--ipam-opt", "--ipv4", "--ipv6", "--config-only", "--config-from"});
   command.run([&](const Words& names) { return create(options, names[0], session); });

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/commands.hpp"
+#include "cli/commands/spec_lists.hpp"
 #include "cli/commands/task_rows.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/values.hpp"
@@ -189,12 +190,7 @@ Result<int> update(const UpdateOptions& options, const std::string& name, const 
   SKEP_TRY(change_spec(daemon, name, [&](Json& spec) -> Status {
     if (options.availability) spec["Availability"] = *options.availability;
     if (options.role) spec["Role"] = *options.role;
-    if (!spec["Labels"].is_object()) spec["Labels"] = Json::object();
-    for (const std::string& label : options.labels_added) {
-      const size_t equals = std::min(label.find('='), label.size());
-      spec["Labels"][label.substr(0, equals)] =
-          equals < label.size() ? label.substr(equals + 1) : std::string();
-    }
+    add_pairs(spec["Labels"], options.labels_added);
     for (const std::string& key : options.labels_removed) {
       if (spec["Labels"].erase(key) == 0) {
         return fail(ErrorKind::not_found, "key " + key + " doesn't exist in node's labels");

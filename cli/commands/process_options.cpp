@@ -17,6 +17,11 @@
 namespace skep::cli {
 namespace {
 
+constexpr OptionRow kProcessOptions[] = {
+    {"-u,--user", Takes::text, "/User", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"},
+    {"-w,--workdir", Takes::text, "/WorkingDir", "Working directory inside the container"},
+};
+
 Status write_output(int file, std::string_view bytes) {
   if (os::write_all(file, bytes, "the output")) return {};
   return fail(ErrorKind::cancelled, "the output was closed");
@@ -39,25 +44,32 @@ void send_signal(const Daemon& daemon, const std::string& object, uint32_t numbe
 }  // namespace
 
 void ProcessOptions::declare(const Command& command) {
+  table.declare(command, kProcessOptions);
   command.flag("-i,--interactive", interactive, "Keep STDIN open even if not attached");
   command.flag("-t,--tty", tty, "Allocate a pseudo-TTY");
   command.flag("-d,--detach", detach, "Detached mode: run command in the background");
   command.flag("--privileged", privileged, "Give extended privileges to the command");
   command.list("-e,--env", env, "list", "Set environment variables");
   command.list("--env-file", env_files, "list", "Read in a file of environment variables");
-  command.text("-u,--user", user, "string",
-               "Username or UID (format: \"<name|uid>[:<group|gid>]\")");
-  command.text("-w,--workdir", workdir, "string", "Working directory inside the container");
 }
 
-Result<Words> ProcessOptions::variables() const {
-  Words all;
+Result<Json> ProcessOptions::body(const Words& arguments) const {
+  Words all;  // the variables of the files, then the others
   for (const std::string& file : env_files) {
     SKEP_TRY_ASSIGN(const Words some, variables_of_file(file));
     all.insert(all.end(), some.begin(), some.end());
   }
   for (const std::string& variable : env) all.push_back(resolved_variable(variable));
-  return all;
+  Json json = {{"Cmd", Words(arguments.begin() + 1, arguments.end())},
+               {"Env", all},
+               {"User", ""},
+               {"WorkingDir", ""},
+               {"Tty", tty},
+               {"AttachStdin", interactive && !detach},
+               {"AttachStdout", !detach},
+               {"AttachStderr", !detach}};
+  SKEP_TRY(table.apply(json));
+  return json;
 }
 
 Status ProcessOptions::check_terminal() const {

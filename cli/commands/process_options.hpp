@@ -3,19 +3,19 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <optional>
 #include <string>
 
 #include "cli/client/daemon.hpp"
 #include "cli/client/hijacked_connection.hpp"
-#include "cli/grammar/grammar.hpp"
+#include "cli/commands/option_table.hpp"
 
 namespace skep::cli {
 
 struct ProcessOptions {
   void declare(const Command& command);
-  Result<Words> variables() const;  // those of the files, then the others
-  Status check_terminal() const;    // invalid if it needs a terminal and our input isn't one
+  // The fields that both requests have. `arguments`: the container or image, then the command.
+  Result<Json> body(const Words& arguments) const;
+  Status check_terminal() const;  // invalid if it needs a terminal and our input isn't one
 
   bool interactive = false;
   bool tty = false;
@@ -23,8 +23,7 @@ struct ProcessOptions {
   bool privileged = false;
   Words env;
   Words env_files;
-  std::optional<std::string> user;
-  std::optional<std::string> workdir;
+  OptionTable table;
 };
 
 // Copies until the daemon closes the connection, and returns whether the user has pressed the detach

@@ -23,14 +23,10 @@ constexpr int kRunFailed = 125;  // as in docker: no exit code of the program
 
 struct RunOptions {
   ProcessOptions process;
+  OptionTable table;
   bool remove = false;
   std::optional<std::string> name;
-  std::optional<std::string> network;
-  std::optional<std::string> entrypoint;
-  std::optional<std::string> restart;
-  Words labels;
   Words volumes;
-  Words mounts;
   Words ports;
 };
 
@@ -54,37 +50,31 @@ Result<Json> restart_policy(const std::string& text) {
   const size_t colon = text.find(':');
   const auto count =
       model::parse_number<int64_t>(colon == text.npos ? "0" : text.substr(colon + 1));
-  if (!count)
-    return fail(ErrorKind::invalid, "--restart: the count in '" + text + "' is not a number");
+  if (!count) return fail(ErrorKind::invalid, "the count in '" + text + "' is not a number");
   return Json{{"Name", text.substr(0, colon)}, {"MaximumRetryCount", *count}};
 }
 
+constexpr OptionRow kRunOptions[] = {
+    {"--network", Takes::text, "/HostConfig/NetworkMode", "Connect the container to a network",
+     "network"},
+    {"--entrypoint", Takes::text, "/Entrypoint/0", "Replace the image's entrypoint"},
+    {"--restart", Takes::text, "/HostConfig/RestartPolicy",
+     "When to restart it: no, on-failure[:COUNT], unless-stopped or always", "string",
+     &restart_policy},
+    {"-l,--label", Takes::pairs, "/Labels", "Set a label on the container"},
+    {"--mount", Takes::list, "/HostConfig/Mounts", "Attach a filesystem mount to the container",
+     "mount", &parse_mount},
+};
+
 Result<Json> run_body(const RunOptions& options, const Words& words) {
   const ProcessOptions& process = options.process;
-  SKEP_TRY_ASSIGN(const Words variables, process.variables());
-  const bool has_input = process.interactive && !process.detach;
-  Json body = {{"Image", words[0]},
-               {"Cmd", Words(words.begin() + 1, words.end())},
-               {"Env", variables},
-               {"User", process.user.value_or("")},
-               {"WorkingDir", process.workdir.value_or("")},
-               {"Tty", process.tty},
-               {"OpenStdin", process.interactive},
-               {"StdinOnce", has_input},
-               {"AttachStdin", has_input},
-               {"AttachStdout", !process.detach},
-               {"AttachStderr", !process.detach}};
-  if (options.entrypoint) body["Entrypoint"] = Words(1, *options.entrypoint);
-  for (const std::string& label : options.labels) {
-    const size_t equal = label.find('=');
-    body["Labels"][label.substr(0, equal)] = equal == label.npos ? "" : label.substr(equal + 1);
-  }
+  SKEP_TRY_ASSIGN(Json body, process.body(words));
+  body["Image"] = words[0];
+  body["OpenStdin"] = process.interactive;
+  body["StdinOnce"] = flag_at(body, "/AttachStdin");
   Json host = {{"AutoRemove", options.remove},
                {"Privileged", process.privileged},
-               {"NetworkMode", options.network.value_or("default")}};
-  if (options.restart) {
-    SKEP_TRY_ASSIGN(host["RestartPolicy"], restart_policy(*options.restart));
-  }
+               {"NetworkMode", "default"}};
   const auto size = process.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
   if (size) host["ConsoleSize"] = {size->rows, size->columns};
   for (const std::string& text : options.volumes) {
@@ -99,12 +89,9 @@ Result<Json> run_body(const RunOptions& options, const Words& words) {
       host["Binds"].push_back(text);
     }
   }
-  for (const std::string& text : options.mounts) {
-    SKEP_TRY_ASSIGN(const Json mount, parse_mount(text));
-    host["Mounts"].push_back(mount);
-  }
   body["HostConfig"] = host;
   for (const std::string& text : options.ports) add_run_port(text, body);
+  SKEP_TRY(options.table.apply(body));
   return body;
 }
 
@@ -177,16 +164,11 @@ void add_run_command(Command parent, const Session& session) {
                                           .options_end_at_first = true});
   RunOptions& options = command.own<RunOptions>();
   options.process.declare(command);
+  options.table.declare(command, kRunOptions);
   command.flag("--rm", options.remove,
                "Remove the container and its anonymous volumes when it exits");
   command.text("--name", options.name, "string", "Assign a name to the container");
-  command.text("--network", options.network, "network", "Connect the container to a network");
-  command.text("--entrypoint", options.entrypoint, "string", "Replace the image's entrypoint");
-  command.text("--restart", options.restart, "string",
-               "When to restart it: no, on-failure[:COUNT], unless-stopped or always");
-  command.list("-l,--label", options.labels, "list", "Set a label on the container");
   command.list("-v,--volume", options.volumes, "list", "Mount a volume or a path of the node");
-  command.list("--mount", options.mounts, "mount", "Attach a filesystem mount to the container");
   command.list("-p,--publish", options.ports, "list",
                "Publish a port of the container on the node");
   command.run([&](const Words& words) -> Result<int> {

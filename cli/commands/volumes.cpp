@@ -10,6 +10,7 @@
 
 #include "cli/commands/cluster_volumes.hpp"
 #include "cli/commands/commands.hpp"
+#include "cli/commands/spec_lists.hpp"
 #include "cli/output/listing.hpp"
 #include "cli/output/terminal.hpp"
 #include "cli/values.hpp"
@@ -20,16 +21,6 @@ namespace skep::cli {
 namespace {
 
 constexpr size_t kNodesListedAtOnce = 16;  // each takes a thread and a tunnel
-
-// Converts "k=v" or "k" items to an object.
-Json object_of(const Words& pairs) {
-  Json object = Json::object();
-  for (const std::string& pair : pairs) {
-    const size_t equals = std::min(pair.find('='), pair.size());
-    object[pair.substr(0, equals)] = equals < pair.size() ? pair.substr(equals + 1) : "";
-  }
-  return object;
-}
 
 struct VolumeCreateOptions {
   std::optional<std::string> driver;
@@ -47,9 +38,9 @@ Result<int> create(const VolumeCreateOptions& options, const Words& names, const
   }
   SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Json request = {{"Name", names.empty() ? "" : names[0]},
-                  {"Driver", options.driver.value_or("local")},
-                  {"DriverOpts", object_of(options.options)},
-                  {"Labels", object_of(options.labels)}};
+                  {"Driver", options.driver.value_or("local")}};
+  add_pairs(request["DriverOpts"], options.options);
+  add_pairs(request["Labels"], options.labels);
   SKEP_TRY_ASSIGN(const Json cluster, cluster_volume_spec(options.cluster));
   if (!cluster.is_null()) request["ClusterVolumeSpec"] = cluster;
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/volumes/create", request));
