@@ -22,11 +22,10 @@ TEST_CASE("a mount is a volume unless it says otherwise") {
 TEST_CASE("a volume's driver, options and labels are read") {
   CHECK(parse_mount("type=volume,source=d,destination=/d,volume-driver=nfs,volume-opt=a=b=c,"
                     "volume-opt=flag,volume-label=tier=gold,volume-nocopy,readonly")
-            .value() ==
-        Json::parse(
-            R"({"Type":"volume","Source":"d","Target":"/d","ReadOnly":true,"VolumeOptions":{
+            .value() == Json::parse(
+                            R"({"Type":"volume","Source":"d","Target":"/d","VolumeOptions":{
           "DriverConfig":{"Name":"nfs","Options":{"a":"b=c","flag":""}},
-          "Labels":{"tier":"gold"},"NoCopy":true}})"));
+          "Labels":{"tier":"gold"},"NoCopy":true},"ReadOnly":true})"));
 }
 
 TEST_CASE("a quoted field may hold commas and quotes") {
@@ -96,7 +95,7 @@ TEST_CASE("bind recursion takes one of four values, regardless of earlier settin
 TEST_CASE("keys are case-insensitive, but values only if they are Docker keywords") {
   CHECK(parse_mount("Type=Bind,SRC=/A,Target=/X,BIND-Propagation=RPrivate,Consistency=Cached")
             .value() == Json::parse(R"({"Type":"bind","Source":"/A","Target":"/X",
-          "Consistency":"cached","BindOptions":{"Propagation":"rprivate"}})"));
+          "BindOptions":{"Propagation":"rprivate"},"Consistency":"cached"})"));
   CHECK(parse_mount("src=d,dst=/x,READONLY,Volume-NoCopy").value() ==
         Json::parse(R"({"Type":"volume","Source":"d","Target":"/x","ReadOnly":true,
           "VolumeOptions":{"NoCopy":true}})"));
