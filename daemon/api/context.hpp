@@ -6,6 +6,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <initializer_list>
 #include <span>
 #include <string>
 #include <string_view>
@@ -80,45 +81,47 @@ struct Route {
   uint64_t body_max = 4 << 20;  // bytes; far above the largest spec
 };
 
-std::span<const Route> system_routes();
-std::span<const Route> status_routes();
-std::span<const Route> swarm_routes();
-std::span<const Route> node_routes();
-std::span<const Route> service_routes();
-std::span<const Route> rollout_routes();
-std::span<const Route> stack_routes();
-std::span<const Route> compose_routes();
-std::span<const Route> task_routes();
-std::span<const Route> container_routes();
-std::span<const Route> plain_container_routes();
-std::span<const Route> service_log_routes();
-std::span<const Route> node_log_routes();
-std::span<const Route> stats_routes();
-std::span<const Route> service_stats_routes();
-std::span<const Route> stats_history_routes();
-std::span<const Route> metrics_routes();
-std::span<const Route> exec_routes();
-std::span<const Route> attach_routes();
-std::span<const Route> archive_routes();
-std::span<const Route> volume_copy_routes();
-std::span<const Route> volume_hold_routes();
-std::span<const Route> image_routes();
-std::span<const Route> image_transfer_routes();
-std::span<const Route> disk_usage_routes();
-std::span<const Route> event_routes();
-std::span<const Route> network_routes();
-std::span<const Route> file_routes();
-std::span<const Route> cluster_volume_routes();
-std::span<const Route> net_routes();
-std::span<const Route> volume_routes();
-std::span<const Route> snapshot_routes();
-std::span<const Route> plugin_routes();
-std::span<const Route> user_routes();
-std::span<const Route> page_routes();
-std::span<const Route> held_image_routes();
-std::span<const Route> docker_plugin_routes();
+// Each is defined beside its handlers.
+using Routes = std::initializer_list<Route>;
+extern const Routes kSystemRoutes;
+extern const Routes kStatusRoutes;
+extern const Routes kSwarmRoutes;
+extern const Routes kNodeRoutes;
+extern const Routes kServiceRoutes;
+extern const Routes kRolloutRoutes;
+extern const Routes kStackRoutes;
+extern const Routes kComposeRoutes;
+extern const Routes kTaskRoutes;
+extern const Routes kContainerRoutes;
+extern const Routes kPlainContainerRoutes;
+extern const Routes kServiceLogRoutes;
+extern const Routes kNodeLogRoutes;
+extern const Routes kStatsRoutes;
+extern const Routes kServiceStatsRoutes;
+extern const Routes kStatsHistoryRoutes;
+extern const Routes kMetricsRoutes;
+extern const Routes kExecRoutes;
+extern const Routes kAttachRoutes;
+extern const Routes kArchiveRoutes;
+extern const Routes kVolumeCopyRoutes;
+extern const Routes kVolumeHoldRoutes;
+extern const Routes kImageRoutes;
+extern const Routes kImageTransferRoutes;
+extern const Routes kDiskUsageRoutes;
+extern const Routes kEventRoutes;
+extern const Routes kNetworkRoutes;
+extern const Routes kFileRoutes;
+extern const Routes kClusterVolumeRoutes;
+extern const Routes kNetRoutes;
+extern const Routes kVolumeRoutes;
+extern const Routes kSnapshotRoutes;
+extern const Routes kPluginRoutes;
+extern const Routes kUserRoutes;
+extern const Routes kPageRoutes;
+extern const Routes kHeldImageRoutes;
+extern const Routes kDockerPluginRoutes;
 // Docker's other endpoints, which answer 501.
-std::span<const Route> absent_routes();
+extern const Routes kAbsentRoutes;
 
 // The committed state, or Docker's 503 when this node is not a manager. For single rows only: whatever
 // walks a table is a LargeRead.

@@ -22,25 +22,22 @@ Answer no_builds(Context&, const Request&, Exchange&) {
 
 }  // namespace
 
-std::span<const Route> absent_routes() {
-  static const Route routes[] = {
-      {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
-      {"GET", "/containers/{id}/changes", &not_yet, Role::admin},
-      {"GET", "/containers/{id}/export", &not_yet, Role::admin},
-      {"POST", "/containers/{id}/checkpoints", &not_yet, Role::admin},
-      {"GET", "/containers/{id}/checkpoints", &not_yet, Role::admin},
-      {"POST", "/build", &no_builds, Role::deploy, Fresh::no, kStreamedBody},
-      {"POST", "/build/cancel", &no_builds, Role::deploy},
-      {"POST", "/commit", &no_builds, Role::deploy},
-      {"POST", "/session", &no_builds, Role::deploy},
-      {"POST", "/grpc", &no_builds, Role::deploy},
-      {"GET", "/images/search", &not_yet, Role::admin},
-      {"GET", "/images/{name...}/history", &not_yet, Role::admin},
-      {"GET", "/plugins/privileges", &not_yet, Role::admin},
-      {"POST", "/plugins/{name...}", &not_yet, Role::admin},
-      {"DELETE", "/plugins/{name...}", &not_yet, Role::admin},
-  };
-  return routes;
-}
+const Routes kAbsentRoutes = {
+    {"GET", "/containers/{id}/attach/ws", &not_yet, Role::admin},
+    {"GET", "/containers/{id}/changes", &not_yet, Role::admin},
+    {"GET", "/containers/{id}/export", &not_yet, Role::admin},
+    {"POST", "/containers/{id}/checkpoints", &not_yet, Role::admin},
+    {"GET", "/containers/{id}/checkpoints", &not_yet, Role::admin},
+    {"POST", "/build", &no_builds, Role::deploy, Fresh::no, kStreamedBody},
+    {"POST", "/build/cancel", &no_builds, Role::deploy},
+    {"POST", "/commit", &no_builds, Role::deploy},
+    {"POST", "/session", &no_builds, Role::deploy},
+    {"POST", "/grpc", &no_builds, Role::deploy},
+    {"GET", "/images/search", &not_yet, Role::admin},
+    {"GET", "/images/{name...}/history", &not_yet, Role::admin},
+    {"GET", "/plugins/privileges", &not_yet, Role::admin},
+    {"POST", "/plugins/{name...}", &not_yet, Role::admin},
+    {"DELETE", "/plugins/{name...}", &not_yet, Role::admin},
+};
 
 }  // namespace skep::api

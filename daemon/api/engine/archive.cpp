@@ -80,12 +80,9 @@ asio::awaitable<Result<Response>> put_archive(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> archive_routes() {
-  static const Route routes[] = {
-      {"GET", "/containers/{id}/archive", &get_archive, Role::deploy},
-      {"PUT", "/containers/{id}/archive", &put_archive, Role::deploy, Fresh::no, kStreamedBody},
-  };
-  return routes;
-}
+const Routes kArchiveRoutes = {
+    {"GET", "/containers/{id}/archive", &get_archive, Role::deploy},
+    {"PUT", "/containers/{id}/archive", &put_archive, Role::deploy, Fresh::no, kStreamedBody},
+};
 
 }  // namespace skep::api

@@ -88,12 +88,9 @@ asio::awaitable<Result<Response>> resize_container(Context& context, const Reque
 
 }  // namespace
 
-std::span<const Route> attach_routes() {
-  static const Route routes[] = {
-      {"POST", "/containers/{id}/attach", &attach_container, Role::deploy},
-      {"POST", "/containers/{id}/resize", &resize_container, Role::deploy},
-  };
-  return routes;
-}
+const Routes kAttachRoutes = {
+    {"POST", "/containers/{id}/attach", &attach_container, Role::deploy},
+    {"POST", "/containers/{id}/resize", &resize_container, Role::deploy},
+};
 
 }  // namespace skep::api

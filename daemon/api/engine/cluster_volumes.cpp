@@ -150,19 +150,16 @@ asio::awaitable<Result<Response>> remove_cluster_volume(Context& context, model:
   co_return Response::empty(204);
 }
 
-std::span<const Route> cluster_volume_routes() {
-  using Kind = VolumeChange::Kind;
-  constexpr std::string_view kSnapshot = "/skep/v1/volumes/{name}/snapshots/{snapshot}";
-  static const Route routes[] = {
-      {"PUT", "/volumes/{name}", &change_cluster_volume<Kind::update>, Role::admin,
-       Fresh::required},
-      {"POST", "/skep/v1/volumes/{name}/release", &change_cluster_volume<Kind::release>,
-       Role::admin, Fresh::required},
-      {"POST", kSnapshot, &change_cluster_volume<Kind::snapshot>, Role::admin, Fresh::required},
-      {"DELETE", kSnapshot, &change_cluster_volume<Kind::remove_snapshot>, Role::admin,
-       Fresh::required},
-  };
-  return routes;
-}
+constexpr std::string_view kVolumeSnapshotPath = "/skep/v1/volumes/{name}/snapshots/{snapshot}";
+const Routes kClusterVolumeRoutes = {
+    {"PUT", "/volumes/{name}", &change_cluster_volume<VolumeChange::Kind::update>, Role::admin,
+     Fresh::required},
+    {"POST", "/skep/v1/volumes/{name}/release", &change_cluster_volume<VolumeChange::Kind::release>,
+     Role::admin, Fresh::required},
+    {"POST", kVolumeSnapshotPath, &change_cluster_volume<VolumeChange::Kind::snapshot>, Role::admin,
+     Fresh::required},
+    {"DELETE", kVolumeSnapshotPath, &change_cluster_volume<VolumeChange::Kind::remove_snapshot>,
+     Role::admin, Fresh::required},
+};
 
 }  // namespace skep::api

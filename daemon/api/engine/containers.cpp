@@ -199,14 +199,11 @@ asio::awaitable<Result<Response>> wait(Context& context, const Request& request,
 
 }  // namespace
 
-std::span<const Route> container_routes() {
-  static const Route routes[] = {
-      {"GET", "/containers/json", &list_containers, Role::read},
-      {"GET", "/containers/{id}/json", &inspect_container, Role::read},
-      {"GET", "/containers/{id}/logs", &logs, Role::read},
-      {"POST", "/containers/{id}/wait", &wait, Role::read},
-  };
-  return routes;
-}
+const Routes kContainerRoutes = {
+    {"GET", "/containers/json", &list_containers, Role::read},
+    {"GET", "/containers/{id}/json", &inspect_container, Role::read},
+    {"GET", "/containers/{id}/logs", &logs, Role::read},
+    {"POST", "/containers/{id}/wait", &wait, Role::read},
+};
 
 }  // namespace skep::api

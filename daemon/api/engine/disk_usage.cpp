@@ -189,13 +189,10 @@ asio::awaitable<Result<Response>> prune_build_cache(Context&, const Request&, Ex
 
 }  // namespace
 
-std::span<const Route> disk_usage_routes() {
-  static const Route routes[] = {
-      {"GET", "/system/df", &disk_usage, Role::deploy},  // it reads every volume's folders
-      {"POST", "/images/prune", &prune_images, Role::deploy},
-      {"POST", "/build/prune", &prune_build_cache, Role::deploy},
-  };
-  return routes;
-}
+const Routes kDiskUsageRoutes = {
+    {"GET", "/system/df", &disk_usage, Role::deploy},  // it reads every volume's folders
+    {"POST", "/images/prune", &prune_images, Role::deploy},
+    {"POST", "/build/prune", &prune_build_cache, Role::deploy},
+};
 
 }  // namespace skep::api

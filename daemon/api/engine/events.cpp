@@ -105,9 +105,6 @@ asio::awaitable<Result<Response>> events(Context& context, const Request& reques
 
 }  // namespace
 
-std::span<const Route> event_routes() {
-  static const Route routes[] = {{"GET", "/events", &events, Role::read}};
-  return routes;
-}
+const Routes kEventRoutes = {{"GET", "/events", &events, Role::read}};
 
 }  // namespace skep::api

@@ -138,14 +138,11 @@ asio::awaitable<Result<Response>> inspect_exec(Context& context, const Request& 
 
 }  // namespace
 
-std::span<const Route> exec_routes() {
-  static const Route routes[] = {
-      {"POST", "/containers/{id}/exec", &create_exec, Role::deploy},
-      {"POST", "/exec/{id}/start", &start, Role::deploy},
-      {"POST", "/exec/{id}/resize", &resize, Role::deploy},
-      {"GET", "/exec/{id}/json", &inspect_exec, Role::deploy},
-  };
-  return routes;
-}
+const Routes kExecRoutes = {
+    {"POST", "/containers/{id}/exec", &create_exec, Role::deploy},
+    {"POST", "/exec/{id}/start", &start, Role::deploy},
+    {"POST", "/exec/{id}/resize", &resize, Role::deploy},
+    {"GET", "/exec/{id}/json", &inspect_exec, Role::deploy},
+};
 
 }  // namespace skep::api

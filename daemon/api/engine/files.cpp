@@ -97,9 +97,6 @@ asio::awaitable<Result<Response>> remove_file(Context& context, const Request& r
   {"DELETE", "/" noun "s/{id}", &remove_file<model::Type>, Role::deploy, Fresh::required},
 // clang-format on
 
-std::span<const Route> file_routes() {
-  static const Route routes[] = {SKEP_FILE_KINDS(SKEP_FILE_ROUTES)};
-  return routes;
-}
+const Routes kFileRoutes = {SKEP_FILE_KINDS(SKEP_FILE_ROUTES)};
 
 }  // namespace skep::api

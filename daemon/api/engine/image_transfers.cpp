@@ -184,15 +184,12 @@ asio::awaitable<Result<Response>> push_image(Context& context, const Request& re
 
 }  // namespace
 
-std::span<const Route> image_transfer_routes() {
-  static const Route routes[] = {
-      {"POST", "/images/load", &load_images, Role::admin, Fresh::no, kStreamedBody},
-      {"GET", "/images/get", &save_images, Role::deploy},
-      {"GET", "/images/{name...}/get", &save_images, Role::deploy},
-      {"POST", "/images/{name...}/tag", &tag_image, Role::admin},
-      {"POST", "/images/{name...}/push", &push_image, Role::deploy},
-  };
-  return routes;
-}
+const Routes kImageTransferRoutes = {
+    {"POST", "/images/load", &load_images, Role::admin, Fresh::no, kStreamedBody},
+    {"GET", "/images/get", &save_images, Role::deploy},
+    {"GET", "/images/{name...}/get", &save_images, Role::deploy},
+    {"POST", "/images/{name...}/tag", &tag_image, Role::admin},
+    {"POST", "/images/{name...}/push", &push_image, Role::deploy},
+};
 
 }  // namespace skep::api

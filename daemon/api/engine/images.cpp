@@ -225,16 +225,13 @@ asio::awaitable<Result<Response>> check_login(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> image_routes() {
-  static const Route routes[] = {
-      {"GET", "/images/json", &list_images, Role::read},
-      {"POST", "/images/create", &create_image, Role::deploy},
-      {"GET", "/images/{name...}/json", &inspect_image, Role::read},
-      {"DELETE", "/images/{name...}", &remove_image, Role::deploy},
-      {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy, Fresh::preferred},
-      {"POST", "/auth", &check_login, Role::deploy},
-  };
-  return routes;
-}
+const Routes kImageRoutes = {
+    {"GET", "/images/json", &list_images, Role::read},
+    {"POST", "/images/create", &create_image, Role::deploy},
+    {"GET", "/images/{name...}/json", &inspect_image, Role::read},
+    {"DELETE", "/images/{name...}", &remove_image, Role::deploy},
+    {"GET", "/distribution/{name...}/json", &resolve_image, Role::deploy, Fresh::preferred},
+    {"POST", "/auth", &check_login, Role::deploy},
+};
 
 }  // namespace skep::api

@@ -438,17 +438,14 @@ asio::awaitable<Status> resolve_plain_networks(Context& context,
   co_return Status();
 }
 
-std::span<const Route> network_routes() {
-  static const Route routes[] = {
-      {"GET", "/networks", &list_networks, Role::read, Fresh::preferred},
-      {"GET", "/networks/{id}", &inspect_network, Role::read, Fresh::preferred},
-      {"POST", "/networks/create", &create_network, Role::deploy},
-      {"POST", "/networks/prune", &prune_networks, Role::deploy, Fresh::required},
-      {"POST", "/networks/{id}/connect", &connect_network, Role::deploy},
-      {"POST", "/networks/{id}/disconnect", &disconnect_network, Role::deploy},
-      {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::preferred},
-  };
-  return routes;
-}
+const Routes kNetworkRoutes = {
+    {"GET", "/networks", &list_networks, Role::read, Fresh::preferred},
+    {"GET", "/networks/{id}", &inspect_network, Role::read, Fresh::preferred},
+    {"POST", "/networks/create", &create_network, Role::deploy},
+    {"POST", "/networks/prune", &prune_networks, Role::deploy, Fresh::required},
+    {"POST", "/networks/{id}/connect", &connect_network, Role::deploy},
+    {"POST", "/networks/{id}/disconnect", &disconnect_network, Role::deploy},
+    {"DELETE", "/networks/{id}", &remove_network, Role::deploy, Fresh::preferred},
+};
 
 }  // namespace skep::api

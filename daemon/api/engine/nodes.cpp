@@ -83,14 +83,11 @@ asio::awaitable<Result<Response>> remove_node(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> node_routes() {
-  static const Route routes[] = {
-      {"GET", "/nodes", &list_nodes, Role::read, Fresh::required},
-      {"GET", "/nodes/{id}", &inspect_node, Role::read, Fresh::required},
-      {"POST", "/nodes/{id}/update", &update_node, Role::admin, Fresh::required},
-      {"DELETE", "/nodes/{id}", &remove_node, Role::admin, Fresh::required},
-  };
-  return routes;
-}
+const Routes kNodeRoutes = {
+    {"GET", "/nodes", &list_nodes, Role::read, Fresh::required},
+    {"GET", "/nodes/{id}", &inspect_node, Role::read, Fresh::required},
+    {"POST", "/nodes/{id}/update", &update_node, Role::admin, Fresh::required},
+    {"DELETE", "/nodes/{id}", &remove_node, Role::admin, Fresh::required},
+};
 
 }  // namespace skep::api

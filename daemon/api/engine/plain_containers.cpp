@@ -282,21 +282,18 @@ Result<PlainContainer*> plain_owner(Context& context, const Request& request,
   return context.plain.owner(row->id);
 }
 
-std::span<const Route> plain_container_routes() {
-  static const Route routes[] = {
-      {"POST", "/containers/create", &create_plain, Role::deploy},
-      {"POST", "/containers/prune", &prune_plain, Role::deploy},
-      {"POST", "/containers/{id}/start", &start_plain, Role::deploy},
-      {"POST", "/containers/{id}/restart", &restart_plain, Role::deploy},
-      {"POST", "/containers/{id}/stop", &stop_container, Role::deploy},
-      {"POST", "/containers/{id}/kill", &kill_container, Role::deploy},
-      {"POST", "/containers/{id}/pause", &pause_plain<true>, Role::deploy},
-      {"POST", "/containers/{id}/unpause", &pause_plain<false>, Role::deploy},
-      {"POST", "/containers/{id}/rename", &rename_plain, Role::deploy},
-      {"POST", "/containers/{id}/update", &update_plain, Role::deploy},
-      {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
-  };
-  return routes;
-}
+const Routes kPlainContainerRoutes = {
+    {"POST", "/containers/create", &create_plain, Role::deploy},
+    {"POST", "/containers/prune", &prune_plain, Role::deploy},
+    {"POST", "/containers/{id}/start", &start_plain, Role::deploy},
+    {"POST", "/containers/{id}/restart", &restart_plain, Role::deploy},
+    {"POST", "/containers/{id}/stop", &stop_container, Role::deploy},
+    {"POST", "/containers/{id}/kill", &kill_container, Role::deploy},
+    {"POST", "/containers/{id}/pause", &pause_plain<true>, Role::deploy},
+    {"POST", "/containers/{id}/unpause", &pause_plain<false>, Role::deploy},
+    {"POST", "/containers/{id}/rename", &rename_plain, Role::deploy},
+    {"POST", "/containers/{id}/update", &update_plain, Role::deploy},
+    {"DELETE", "/containers/{id}", &remove_container, Role::deploy},
+};
 
 }  // namespace skep::api

@@ -66,11 +66,8 @@ asio::awaitable<Result<Response>> inspect_docker_plugin(Context& context, const 
 
 }  // namespace
 
-std::span<const Route> docker_plugin_routes() {
-  static const Route routes[] = {
-      {"GET", "/plugins", &list_docker_plugins, Role::read},
-      {"GET", "/plugins/{name...}/json", &inspect_docker_plugin, Role::read}};
-  return routes;
-}
+const Routes kDockerPluginRoutes = {
+    {"GET", "/plugins", &list_docker_plugins, Role::read},
+    {"GET", "/plugins/{name...}/json", &inspect_docker_plugin, Role::read}};
 
 }  // namespace skep::api

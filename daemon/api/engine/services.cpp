@@ -193,15 +193,12 @@ asio::awaitable<Result<Response>> remove_service(Context& context, const Request
 
 }  // namespace
 
-std::span<const Route> service_routes() {
-  static const Route routes[] = {
-      {"POST", "/services/create", &create_service, Role::deploy},
-      {"GET", "/services", &list_services, Role::read, Fresh::required},
-      {"GET", "/services/{id}", &inspect_service, Role::read, Fresh::required},
-      {"POST", "/services/{id}/update", &update_service, Role::deploy, Fresh::required},
-      {"DELETE", "/services/{id}", &remove_service, Role::deploy, Fresh::required},
-  };
-  return routes;
-}
+const Routes kServiceRoutes = {
+    {"POST", "/services/create", &create_service, Role::deploy},
+    {"GET", "/services", &list_services, Role::read, Fresh::required},
+    {"GET", "/services/{id}", &inspect_service, Role::read, Fresh::required},
+    {"POST", "/services/{id}/update", &update_service, Role::deploy, Fresh::required},
+    {"DELETE", "/services/{id}", &remove_service, Role::deploy, Fresh::required},
+};
 
 }  // namespace skep::api

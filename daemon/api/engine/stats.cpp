@@ -168,12 +168,9 @@ asio::awaitable<Result<Response>> container_top(Context& context, const Request&
 
 }  // namespace
 
-std::span<const Route> stats_routes() {
-  static const Route routes[] = {
-      {"GET", "/containers/{id}/stats", &container_stats, Role::read},
-      {"GET", "/containers/{id}/top", &container_top, Role::read},
-  };
-  return routes;
-}
+const Routes kStatsRoutes = {
+    {"GET", "/containers/{id}/stats", &container_stats, Role::read},
+    {"GET", "/containers/{id}/top", &container_top, Role::read},
+};
 
 }  // namespace skep::api

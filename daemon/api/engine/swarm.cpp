@@ -137,17 +137,14 @@ Result<uint64_t> need_version(const Request& request) {
   return static_cast<uint64_t>(*version);
 }
 
-std::span<const Route> swarm_routes() {
-  static const Route routes[] = {
-      {"POST", "/swarm/init", &init, Role::admin},
-      {"POST", "/swarm/join", &join, Role::admin},
-      {"POST", "/swarm/leave", &leave, Role::admin},
-      {"GET", "/swarm", &inspect_swarm, Role::read, Fresh::required},
-      {"POST", "/swarm/update", &update_swarm, Role::admin, Fresh::required},
-      {"GET", "/swarm/unlockkey", &unlock_key, Role::admin, Fresh::required},
-      {"POST", "/swarm/unlock", &unlock, Role::admin},
-  };
-  return routes;
-}
+const Routes kSwarmRoutes = {
+    {"POST", "/swarm/init", &init, Role::admin},
+    {"POST", "/swarm/join", &join, Role::admin},
+    {"POST", "/swarm/leave", &leave, Role::admin},
+    {"GET", "/swarm", &inspect_swarm, Role::read, Fresh::required},
+    {"POST", "/swarm/update", &update_swarm, Role::admin, Fresh::required},
+    {"GET", "/swarm/unlockkey", &unlock_key, Role::admin, Fresh::required},
+    {"POST", "/swarm/unlock", &unlock, Role::admin},
+};
 
 }  // namespace skep::api

@@ -180,13 +180,10 @@ std::string swarm_header(const manager::Membership& membership) {
   return text;
 }
 
-std::span<const Route> system_routes() {
-  static const Route routes[] = {
-      {"GET", "/_ping", &ping, Role::read},
-      {"GET", "/version", &version, Role::read},
-      {"GET", "/info", &info_of_node, Role::read},
-  };
-  return routes;
-}
+const Routes kSystemRoutes = {
+    {"GET", "/_ping", &ping, Role::read},
+    {"GET", "/version", &version, Role::read},
+    {"GET", "/info", &info_of_node, Role::read},
+};
 
 }  // namespace skep::api

@@ -218,12 +218,9 @@ asio::awaitable<Result<Response>> inspect_task(Context& context, const Request& 
 
 }  // namespace
 
-std::span<const Route> task_routes() {
-  static const Route routes[] = {
-      {"GET", "/tasks", &list_tasks, Role::read, Fresh::required},
-      {"GET", "/tasks/{id}", &inspect_task, Role::read, Fresh::required},
-  };
-  return routes;
-}
+const Routes kTaskRoutes = {
+    {"GET", "/tasks", &list_tasks, Role::read, Fresh::required},
+    {"GET", "/tasks/{id}", &inspect_task, Role::read, Fresh::required},
+};
 
 }  // namespace skep::api

@@ -207,15 +207,12 @@ asio::awaitable<Result<Response>> prune(Context& context, const Request& request
 
 }  // namespace
 
-std::span<const Route> volume_routes() {
-  static const Route routes[] = {
-      {"POST", "/volumes/create", &create_volume, Role::deploy, Fresh::preferred},
-      {"POST", "/volumes/prune", &prune, Role::deploy},
-      {"GET", "/volumes", &list_volumes, Role::read, Fresh::preferred},
-      {"GET", "/volumes/{name...}", &inspect_volume, Role::read, Fresh::preferred},
-      {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred},
-  };
-  return routes;
-}
+const Routes kVolumeRoutes = {
+    {"POST", "/volumes/create", &create_volume, Role::deploy, Fresh::preferred},
+    {"POST", "/volumes/prune", &prune, Role::deploy},
+    {"GET", "/volumes", &list_volumes, Role::read, Fresh::preferred},
+    {"GET", "/volumes/{name...}", &inspect_volume, Role::read, Fresh::preferred},
+    {"DELETE", "/volumes/{name...}", &remove_volume, Role::deploy, Fresh::preferred},
+};
 
 }  // namespace skep::api

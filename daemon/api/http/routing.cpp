@@ -254,25 +254,17 @@ Response error_response(const Error& error) {
 }
 
 Dispatcher::Dispatcher() {
-  for (const std::span<const Route> routes : {system_routes(),        swarm_routes(),
-                                              node_routes(),          service_routes(),
-                                              task_routes(),          container_routes(),
-                                              service_log_routes(),   node_log_routes(),
-                                              stats_routes(),         service_stats_routes(),
-                                              status_routes(),        exec_routes(),
-                                              attach_routes(),        archive_routes(),
-                                              image_routes(),         event_routes(),
-                                              network_routes(),       file_routes(),
-                                              net_routes(),           cluster_volume_routes(),
-                                              volume_routes(),        snapshot_routes(),
-                                              plugin_routes(),        docker_plugin_routes(),
-                                              user_routes(),          plain_container_routes(),
-                                              held_image_routes(),    image_transfer_routes(),
-                                              disk_usage_routes(),    volume_copy_routes(),
-                                              volume_hold_routes(),   page_routes(),
-                                              stats_history_routes(), metrics_routes(),
-                                              rollout_routes(),       stack_routes(),
-                                              compose_routes(),       absent_routes()}) {
+  for (const Routes routes :
+       {kSystemRoutes,       kSwarmRoutes,          kNodeRoutes,       kServiceRoutes,
+        kTaskRoutes,         kContainerRoutes,      kServiceLogRoutes, kNodeLogRoutes,
+        kStatsRoutes,        kServiceStatsRoutes,   kStatusRoutes,     kExecRoutes,
+        kAttachRoutes,       kArchiveRoutes,        kImageRoutes,      kEventRoutes,
+        kNetworkRoutes,      kFileRoutes,           kNetRoutes,        kClusterVolumeRoutes,
+        kVolumeRoutes,       kSnapshotRoutes,       kPluginRoutes,     kDockerPluginRoutes,
+        kUserRoutes,         kPlainContainerRoutes, kHeldImageRoutes,  kImageTransferRoutes,
+        kDiskUsageRoutes,    kVolumeCopyRoutes,     kVolumeHoldRoutes, kPageRoutes,
+        kStatsHistoryRoutes, kMetricsRoutes,        kRolloutRoutes,    kStackRoutes,
+        kComposeRoutes,      kAbsentRoutes}) {
     for (const Route& route : routes) {
       SKEP_ASSERT(route.needs >= Role::read, "every route names the role that it needs");
       patterns_.push_back({split(route.pattern), route});

@@ -106,9 +106,6 @@ asio::awaitable<Result<Response>> send_node_logs(Context& context, const Request
 
 }  // namespace
 
-std::span<const Route> node_log_routes() {
-  static const Route routes[] = {{"GET", "/skep/v1/logs", &send_node_logs, Role::read}};
-  return routes;
-}
+const Routes kNodeLogRoutes = {{"GET", "/skep/v1/logs", &send_node_logs, Role::read}};
 
 }  // namespace skep::api

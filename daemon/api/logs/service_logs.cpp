@@ -324,12 +324,9 @@ asio::awaitable<Result<Response>> send_task_logs(Context& context, const Request
 
 }  // namespace
 
-std::span<const Route> service_log_routes() {
-  static const Route routes[] = {
-      {"GET", "/services/{id}/logs", &send_service_logs, Role::read, Fresh::required},
-      {"GET", "/tasks/{id}/logs", &send_task_logs, Role::read, Fresh::required},
-  };
-  return routes;
-}
+const Routes kServiceLogRoutes = {
+    {"GET", "/services/{id}/logs", &send_service_logs, Role::read, Fresh::required},
+    {"GET", "/tasks/{id}/logs", &send_task_logs, Role::read, Fresh::required},
+};
 
 }  // namespace skep::api

@@ -25,7 +25,7 @@ class MetricsListener {
   asio::awaitable<void> serve(asio::ip::tcp::socket socket, std::string source);
 
   ApiServer& server_;
-  const Dispatcher routes_{metrics_routes()};
+  const Dispatcher routes_{kMetricsRoutes};
   transport::ConnectionSlots slots_;
   size_t serving_ = 0;  // also evicted connections whose scrape hasn't ended
   TcpListener port_;

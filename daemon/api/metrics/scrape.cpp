@@ -80,12 +80,9 @@ std::vector<NodeReadings::Driver> read_drivers(Context& context) {
   return all;
 }
 
-std::span<const Route> metrics_routes() {
-  static const Route routes[] = {
-      {"GET", "/metrics", &scrape_node, Role::read},
-      {"GET", "/metrics/cadvisor", &scrape_containers, Role::read},
-  };
-  return routes;
-}
+const Routes kMetricsRoutes = {
+    {"GET", "/metrics", &scrape_node, Role::read},
+    {"GET", "/metrics/cadvisor", &scrape_containers, Role::read},
+};
 
 }  // namespace skep::api

@@ -82,7 +82,7 @@ Page::Page(asio::io_context& loop, manager::Control& control, const Options& opt
       control_(control),
       options_(options),
       api_(api),
-      open_routes_(open_page_routes()),
+      open_routes_(kOpenPageRoutes),
       file_(options.data_dir + "/page-logins.json"),
       listener_(loop, std::bind_front(&Page::serve, this)),
       strangers_(kPageStrangerSlots),

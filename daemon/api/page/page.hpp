@@ -31,7 +31,7 @@ inline constexpr char kPageSocketPath[] = "/skep/v1/ui/socket";
 inline constexpr char kPageLogoutPath[] = "/skep/v1/ui/logout";
 
 // The routes that need no token. Only the page's port has them.
-std::span<const Route> open_page_routes();
+extern const Routes kOpenPageRoutes;
 
 class Page {
  public:

@@ -232,24 +232,18 @@ asio::awaitable<Result<Response>> run_ticket(Context& context, const Request& up
 
 }  // namespace
 
-std::span<const Route> page_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/ui/links", &create_link, Role::read},
-      {"DELETE", "/skep/v1/ui", &turn_page_off, Role::admin},
-      {"POST", kPageLogoutPath, &log_out_of_page, Role::read},
-      {"POST", "/skep/v1/ui/tickets", &create_ticket, Role::read, Fresh::no, kPassRequestBytesMax},
-  };
-  return routes;
-}
+const Routes kPageRoutes = {
+    {"POST", "/skep/v1/ui/links", &create_link, Role::read},
+    {"DELETE", "/skep/v1/ui", &turn_page_off, Role::admin},
+    {"POST", kPageLogoutPath, &log_out_of_page, Role::read},
+    {"POST", "/skep/v1/ui/tickets", &create_ticket, Role::read, Fresh::no, kPassRequestBytesMax},
+};
 
-std::span<const Route> open_page_routes() {
-  static const Route routes[] = {
-      {"GET", "/", &send_page_file, Role::read},
-      {"GET", "/ui/{name}", &send_page_file, Role::read},
-      {"POST", "/skep/v1/ui/login", &log_in_to_page, Role::read, Fresh::no, kPassRequestBytesMax},
-      {"GET", kPageSocketPath, &run_ticket, Role::read},
-  };
-  return routes;
-}
+const Routes kOpenPageRoutes = {
+    {"GET", "/", &send_page_file, Role::read},
+    {"GET", "/ui/{name}", &send_page_file, Role::read},
+    {"POST", "/skep/v1/ui/login", &log_in_to_page, Role::read, Fresh::no, kPassRequestBytesMax},
+    {"GET", kPageSocketPath, &run_ticket, Role::read},
+};
 
 }  // namespace skep::api

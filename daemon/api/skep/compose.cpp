@@ -67,11 +67,8 @@ asio::awaitable<Result<Response>> translate_compose(Context& context, const Requ
 
 }  // namespace
 
-std::span<const Route> compose_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/compose", &translate_compose, Role::deploy, Fresh::no, kComposeBytesMax},
-  };
-  return routes;
-}
+const Routes kComposeRoutes = {
+    {"POST", "/skep/v1/compose", &translate_compose, Role::deploy, Fresh::no, kComposeBytesMax},
+};
 
 }  // namespace skep::api

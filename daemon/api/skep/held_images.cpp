@@ -89,14 +89,11 @@ asio::awaitable<Result<Response>> remove_held_image(Context& context, const Requ
 
 }  // namespace
 
-std::span<const Route> held_image_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/images", &list_held_images, Role::read, Fresh::required},
-      {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::admin, Fresh::required,
-       kStreamedBody},
-      {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::admin},
-  };
-  return routes;
-}
+const Routes kHeldImageRoutes = {
+    {"GET", "/skep/v1/images", &list_held_images, Role::read, Fresh::required},
+    {"POST", "/skep/v1/images/{name...}", &push_held_image, Role::admin, Fresh::required,
+     kStreamedBody},
+    {"DELETE", "/skep/v1/images/{name...}", &remove_held_image, Role::admin},
+};
 
 }  // namespace skep::api

@@ -96,13 +96,10 @@ asio::awaitable<Result<Response>> net_trace(Context& context, const Request& req
 
 }  // namespace
 
-std::span<const Route> net_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/net/check", &net_check, Role::deploy, Fresh::required},
-      {"POST", "/skep/v1/net/audit", &net_audit, Role::deploy},
-      {"POST", "/skep/v1/session/renew", &renew_session, Role::admin},
-      {"POST", "/skep/v1/net/trace", &net_trace, Role::deploy, Fresh::required}};
-  return routes;
-}
+const Routes kNetRoutes = {
+    {"POST", "/skep/v1/net/check", &net_check, Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/net/audit", &net_audit, Role::deploy},
+    {"POST", "/skep/v1/session/renew", &renew_session, Role::admin},
+    {"POST", "/skep/v1/net/trace", &net_trace, Role::deploy, Fresh::required}};
 
 }  // namespace skep::api

@@ -189,14 +189,11 @@ asio::awaitable<Result<Response>> set_log_level(Context& context, const Request&
 
 }  // namespace
 
-std::span<const Route> plugin_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/plugins", &list_plugins, Role::read},
-      {"POST", "/skep/v1/plugins/reload", &reload_balancers, Role::admin},
-      {"GET", "/skep/v1/plugins/{name}", &inspect_plugin, Role::admin},
-      {"POST", "/skep/v1/plugins/{name}/reload", &reload, Role::admin},
-      {"POST", "/skep/v1/plugins/{name}/log-level", &set_log_level, Role::admin}};
-  return routes;
-}
+const Routes kPluginRoutes = {
+    {"GET", "/skep/v1/plugins", &list_plugins, Role::read},
+    {"POST", "/skep/v1/plugins/reload", &reload_balancers, Role::admin},
+    {"GET", "/skep/v1/plugins/{name}", &inspect_plugin, Role::admin},
+    {"POST", "/skep/v1/plugins/{name}/reload", &reload, Role::admin},
+    {"POST", "/skep/v1/plugins/{name}/log-level", &set_log_level, Role::admin}};
 
 }  // namespace skep::api

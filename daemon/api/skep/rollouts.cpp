@@ -32,13 +32,9 @@ asio::awaitable<Result<Response>> rebalance_service(Context& context, const Requ
 
 }  // namespace
 
-std::span<const Route> rollout_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/services/{id}/promote", &promote_canary, Role::deploy, Fresh::required},
-      {"POST", "/skep/v1/services/{id}/rebalance", &rebalance_service, Role::deploy,
-       Fresh::required},
-  };
-  return routes;
-}
+const Routes kRolloutRoutes = {
+    {"POST", "/skep/v1/services/{id}/promote", &promote_canary, Role::deploy, Fresh::required},
+    {"POST", "/skep/v1/services/{id}/rebalance", &rebalance_service, Role::deploy, Fresh::required},
+};
 
 }  // namespace skep::api

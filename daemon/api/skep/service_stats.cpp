@@ -142,12 +142,9 @@ asio::awaitable<Result<Response>> sum_services(Context& context, const Request& 
 
 }  // namespace
 
-std::span<const Route> service_stats_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/stats", &sum_services, Role::read, Fresh::required},
-      {"GET", "/skep/v1/stats/node", &measure_services, Role::read},
-  };
-  return routes;
-}
+const Routes kServiceStatsRoutes = {
+    {"GET", "/skep/v1/stats", &sum_services, Role::read, Fresh::required},
+    {"GET", "/skep/v1/stats/node", &measure_services, Role::read},
+};
 
 }  // namespace skep::api

@@ -86,11 +86,8 @@ asio::awaitable<Result<Response>> restore(Context& context, const Request& reque
 
 }  // namespace
 
-std::span<const Route> snapshot_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/snapshot/save", &save, Role::admin},
-      {"POST", "/skep/v1/snapshot/restore", &restore, Role::admin, Fresh::no, kRestoreMax}};
-  return routes;
-}
+const Routes kSnapshotRoutes = {
+    {"POST", "/skep/v1/snapshot/save", &save, Role::admin},
+    {"POST", "/skep/v1/snapshot/restore", &restore, Role::admin, Fresh::no, kRestoreMax}};
 
 }  // namespace skep::api

@@ -189,14 +189,11 @@ asio::awaitable<Result<Response>> stack_history(Context& context, const Request&
 
 }  // namespace
 
-std::span<const Route> stack_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, Role::deploy, Fresh::required,
-       kDeployBytesMax},
-      {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, Role::deploy, Fresh::required},
-      {"GET", "/skep/v1/stacks/{name}/history", &stack_history, Role::read, Fresh::required},
-  };
-  return routes;
-}
+const Routes kStackRoutes = {
+    {"POST", "/skep/v1/stacks/{name}/deploy", &deploy_stack, Role::deploy, Fresh::required,
+     kDeployBytesMax},
+    {"POST", "/skep/v1/stacks/{name}/rollback", &roll_back_stack, Role::deploy, Fresh::required},
+    {"GET", "/skep/v1/stacks/{name}/history", &stack_history, Role::read, Fresh::required},
+};
 
 }  // namespace skep::api

@@ -120,12 +120,9 @@ asio::awaitable<Result<Response>> sum_history(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> stats_history_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/stats/history", &sum_history, Role::read, Fresh::preferred},
-      {"GET", "/skep/v1/stats/history/node", &own_history, Role::read},
-  };
-  return routes;
-}
+const Routes kStatsHistoryRoutes = {
+    {"GET", "/skep/v1/stats/history", &sum_history, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/stats/history/node", &own_history, Role::read},
+};
 
 }  // namespace skep::api

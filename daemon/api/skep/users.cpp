@@ -75,13 +75,10 @@ asio::awaitable<Result<Response>> delete_user(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> user_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/users", &list_users, Role::admin, Fresh::required},
-      {"POST", "/skep/v1/users/{name}", &create_user, Role::admin, Fresh::required},
-      {"DELETE", "/skep/v1/users/{name}", &delete_user, Role::admin},
-  };
-  return routes;
-}
+const Routes kUserRoutes = {
+    {"GET", "/skep/v1/users", &list_users, Role::admin, Fresh::required},
+    {"POST", "/skep/v1/users/{name}", &create_user, Role::admin, Fresh::required},
+    {"DELETE", "/skep/v1/users/{name}", &delete_user, Role::admin},
+};
 
 }  // namespace skep::api

@@ -98,17 +98,14 @@ asio::awaitable<Result<Response>> mark_spare(Context& context, const Request& re
 
 }  // namespace
 
-std::span<const Route> volume_copy_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/volumes/{name}/backup", &read_volume<CopyAction::backup>, Role::admin},
-      {"POST", "/skep/v1/volumes/{name}/measure", &read_volume<CopyAction::measure>, Role::admin},
-      {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
-       Fresh::no, kStreamedBody},
-      {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
-      {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
-      {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
-  };
-  return routes;
-}
+const Routes kVolumeCopyRoutes = {
+    {"POST", "/skep/v1/volumes/{name}/backup", &read_volume<CopyAction::backup>, Role::admin},
+    {"POST", "/skep/v1/volumes/{name}/measure", &read_volume<CopyAction::measure>, Role::admin},
+    {"POST", "/skep/v1/volumes/{name}/restore", &write_volume<CopyAction::restore>, Role::admin,
+     Fresh::no, kStreamedBody},
+    {"POST", "/skep/v1/volumes/{name}/check", &write_volume<CopyAction::check>, Role::admin},
+    {"POST", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
+    {"DELETE", "/skep/v1/volumes/{name}/spare", &mark_spare, Role::admin},
+};
 
 }  // namespace skep::api

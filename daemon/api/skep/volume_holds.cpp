@@ -169,17 +169,14 @@ asio::awaitable<Result<Response>> record_home(Context& context, const Request& r
 
 }  // namespace
 
-std::span<const Route> volume_hold_routes() {
-  static const Route routes[] = {
-      {"POST", "/skep/v1/volume-holds", &create_hold, Role::admin},
-      {"POST", "/skep/v1/volume-holds/{id}/keep", &keep_hold, Role::admin, Fresh::required},
-      {"GET", "/skep/v1/volume-holds/{id}", &inspect_hold, Role::admin, Fresh::preferred},
-      {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
-      {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
-      {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
-      {"POST", "/skep/v1/volume-homes", &record_home, Role::admin},
-  };
-  return routes;
-}
+const Routes kVolumeHoldRoutes = {
+    {"POST", "/skep/v1/volume-holds", &create_hold, Role::admin},
+    {"POST", "/skep/v1/volume-holds/{id}/keep", &keep_hold, Role::admin, Fresh::required},
+    {"GET", "/skep/v1/volume-holds/{id}", &inspect_hold, Role::admin, Fresh::preferred},
+    {"DELETE", "/skep/v1/volume-holds/{id}", &delete_hold, Role::admin, Fresh::required},
+    {"GET", "/skep/v1/volumes/{name}/move", &plan_move, Role::admin, Fresh::required},
+    {"GET", "/skep/v1/volume-homes", &list_homes, Role::read, Fresh::preferred},
+    {"POST", "/skep/v1/volume-homes", &record_home, Role::admin},
+};
 
 }  // namespace skep::api

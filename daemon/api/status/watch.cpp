@@ -163,13 +163,10 @@ asio::awaitable<Result<Response>> cluster_status(Context& context, const Request
 
 }  // namespace
 
-std::span<const Route> status_routes() {
-  static const Route routes[] = {
-      {"GET", "/skep/v1/watch", &watch_cluster, Role::read},
-      {"GET", "/skep/v1/status", &cluster_status, Role::read, Fresh::preferred},
-      {"GET", "/skep/v1/status/node", &own_vitals, Role::read},
-  };
-  return routes;
-}
+const Routes kStatusRoutes = {
+    {"GET", "/skep/v1/watch", &watch_cluster, Role::read},
+    {"GET", "/skep/v1/status", &cluster_status, Role::read, Fresh::preferred},
+    {"GET", "/skep/v1/status/node", &own_vitals, Role::read},
+};
 
 }  // namespace skep::api
