@@ -125,7 +125,7 @@ void add_cluster_columns(const Json& volume, Json& row) {
 }
 
 void add_cluster_volume_commands(const Command& group, const Session& session) {
-  const Positionals volume{.usage = "VOLUME", .min = 1, .max = 1};
+  const std::string_view volume = "VOLUME";
   const Command update = group.command("update", "Update or expand a cluster volume", volume);
   ClusterVolumeOptions& values = update.own<ClusterVolumeOptions>();
   values.table.declare(update, std::span(kVolumeSpecOptions).first(2));
@@ -138,7 +138,7 @@ void add_cluster_volume_commands(const Command& group, const Session& session) {
   release.run([&](const Words& names) { return release_volume(force, names[0], session); });
 
   const Command snapshot = group.group("snapshot", "Manage the snapshots of a cluster volume");
-  const Positionals both{.usage = "VOLUME SNAPSHOT", .min = 2, .max = 2};
+  const std::string_view both = "VOLUME SNAPSHOT";
   snapshot.command("create", "Take a snapshot in the volume's storage", both)
       .run([&](const Words& names) { return change_snapshot(Method::post, names, session); });
   snapshot.command("ls", "List a volume's snapshots", volume).run([&](const Words& names) {

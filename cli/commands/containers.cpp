@@ -154,8 +154,7 @@ Status done(const Result<Json>& answer) {
   return {};
 }
 
-const Positionals kContainers = {
-    .usage = "CONTAINER [CONTAINER...]", .min = 1, .max = Positionals::kAnyNumber};
+const std::string_view kContainers = "CONTAINER [CONTAINER...]";
 
 void add_stop(const Command& parent, const Session& session) {
   struct Options {
@@ -211,7 +210,7 @@ Result<int> wait_for(const Words& names, const Session& session) {
 }  // namespace
 
 void add_container_list(Command parent, std::string_view name, const Session& session) {
-  const Command command = parent.command(name, "List containers", {});
+  const Command command = parent.command(name, "List containers");
   if (name == "ls") command.alias("list").alias("ps");
   ContainerListOptions& options = command.own<ContainerListOptions>();
   command.flag("-a,--all", options.all, "Show all containers (default shows just running)");
@@ -221,8 +220,7 @@ void add_container_list(Command parent, std::string_view name, const Session& se
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.integer("-n,--last", options.last, "Show n last created containers");
   command.filters(options.filters);
-  command.text("--format", options.listing.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.listing.format);
   command.run([&](const Words&) { return list(options, session); });
 }
 

@@ -70,7 +70,7 @@ Result<int> watch(const EventsOptions& options, const Session& session) {
 }  // namespace
 
 void add_event_commands(Command root, const Session& session) {
-  const Command command = root.command("events", "Get real time events from the server", {});
+  const Command command = root.command("events", "Get real time events from the server");
   EventsOptions& options = command.own<EventsOptions>();
   command.filters(options.filters);
   command.text("--since", options.since, "string", "Show all events created since timestamp");

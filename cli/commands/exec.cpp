@@ -49,10 +49,7 @@ Result<int> exec(const ProcessOptions& options, const Words& words, const Sessio
 
 void add_exec_command(Command parent, const Session& session) {
   const Command command = parent.command("exec", "Execute a command in a running container",
-                                         {.usage = "CONTAINER COMMAND [ARG...]",
-                                          .min = 2,
-                                          .max = Positionals::kAnyNumber,
-                                          .options_end_at_first = true});
+                                         "CONTAINER COMMAND [ARG...]");
   ProcessOptions& options = command.own<ProcessOptions>();
   options.declare(command);
   command.run([&](const Words& words) { return exec(options, words, session); });

@@ -44,7 +44,7 @@ void add_file_create(const Command& group, const model::FileKind& kind, const Se
   };
   const Command command = group.command(
       "create", "Create a " + std::string(kind.noun) + " from a file or the standard input",
-      {.usage = "NAME FILE|-", .min = 2, .max = 2});
+      "NAME FILE|-");
   Options& options = command.own<Options>();
   command.list("-l,--label", options.labels, "list", "Labels", check_label);
   command.text("--template-driver", options.templating, "string", "Template driver (\"golang\")");
@@ -78,13 +78,11 @@ void add_file_list(const Command& group, const model::FileKind& kind, const Sess
     ListingOptions listing;
     Words filters;
   };
-  const Command command =
-      group.command("ls", "List " + std::string(kind.noun) + "s", {}).alias("list");
+  const Command command = group.command("ls", "List " + std::string(kind.noun) + "s").alias("list");
   Options& options = command.own<Options>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
   command.filters(options.filters);
-  command.text("--format", options.listing.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.listing.format);
   command.run([&](const Words&) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
@@ -102,9 +100,7 @@ void add_file_list(const Command& group, const model::FileKind& kind, const Sess
 
 void add_file_remove(const Command& group, const model::FileKind& kind, const Session& session) {
   const Command command =
-      group
-          .command("rm", "Remove one or more " + std::string(kind.noun) + "s",
-                   {.usage = "NAME [NAME...]", .min = 1, .max = Positionals::kAnyNumber})
+      group.command("rm", "Remove one or more " + std::string(kind.noun) + "s", "NAME [NAME...]")
           .alias("remove");
   command.run([&](const Words& names) -> Result<int> {
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());

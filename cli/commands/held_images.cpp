@@ -88,8 +88,8 @@ Status push_image(const Daemon& daemon, const std::string& from, const std::stri
 }
 
 void add_image_push(const Command& group, const Session& session) {
-  const Command command = group.command("push", "Give an image to the managers, for all nodes",
-                                        {.usage = "NAME[:TAG]", .min = 1, .max = 1});
+  const Command command =
+      group.command("push", "Give an image to the managers, for all nodes", "NAME[:TAG]");
   ImagePushOptions& options = command.own<ImagePushOptions>();
   command.text("-i,--input", options.input, "string",
                "Read an archive as `docker save` writes it (- for standard input)");

@@ -204,22 +204,20 @@ Result<int> remove(bool force, bool no_prune, const Words& names, const Session&
 }
 
 void add_list(const Command& parent, std::string_view name, const Session& session) {
-  const Command command =
-      parent.command(name, "List images", {.usage = "[REPOSITORY[:TAG]]", .min = 0, .max = 1});
+  const Command command = parent.command(name, "List images", "[REPOSITORY[:TAG]]");
   ImageListOptions& options = command.own<ImageListOptions>();
   command.flag("-a,--all", options.all, "Show all images (default hides intermediate images)");
   command.flag("-q,--quiet", options.listing.quiet, "Only show image IDs");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.flag("--cluster", options.cluster, "List the images that the managers hold");
   command.filters(options.filters);
-  command.text("--format", options.listing.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.listing.format);
   command.run([&](const Words& words) { return list(options, words, session); });
 }
 
 void add_pull(const Command& parent, const Session& session) {
-  const Command command = parent.command("pull", "Download an image from a registry",
-                                         {.usage = "NAME[:TAG|@DIGEST]", .min = 1, .max = 1});
+  const Command command =
+      parent.command("pull", "Download an image from a registry", "NAME[:TAG|@DIGEST]");
   PullOptions& options = command.own<PullOptions>();
   command.flag("-q,--quiet", options.quiet, "Suppress verbose output");
   command.flag("-a,--all-tags", options.all_tags, "Download all tagged images in the repository");
@@ -235,9 +233,7 @@ void add_remove(const Command& parent, std::string_view name, const Session& ses
     bool no_prune = false;
     bool cluster = false;
   };
-  const Command command =
-      parent.command(name, "Remove one or more images",
-                     {.usage = "IMAGE [IMAGE...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command command = parent.command(name, "Remove one or more images", "IMAGE [IMAGE...]");
   Options& options = command.own<Options>();
   command.flag("-f,--force", options.force, "Force removal of the image");
   command.flag("--no-prune", options.no_prune, "Do not delete untagged parents");

@@ -78,9 +78,9 @@ void add_inspect_of(Command parent, std::string_view kind_word, const Session& s
   const std::string kind(kind_word);
   std::string word = kind;
   for (char& c : word) c = static_cast<char>(c - 32);
-  const Command command = parent.command(
-      "inspect", "Display detailed information on one or more " + kind + "s",
-      {.usage = word + " [" + word + "...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command command =
+      parent.command("inspect", "Display detailed information on one or more " + kind + "s",
+                     word + " [" + word + "...]");
   InspectOptions& options = command.own<InspectOptions>();
   options.type = kind;
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
@@ -89,8 +89,7 @@ void add_inspect_of(Command parent, std::string_view kind_word, const Session& s
 
 void add_inspect_commands(Command root, const Session& session) {
   const Command command =
-      root.command("inspect", "Return low-level information on objects",
-                   {.usage = "NAME|ID [NAME|ID...]", .min = 1, .max = Positionals::kAnyNumber});
+      root.command("inspect", "Return low-level information on objects", "NAME|ID [NAME|ID...]");
   InspectOptions& options = command.own<InspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.text("--type", options.type, "string", "Only inspect objects of the given type");

@@ -168,8 +168,7 @@ Result<int> service_logs(const LogOptions& options, const std::string& name,
 }  // namespace
 
 void add_log_command(Command parent, const Session& session) {
-  const Command command = parent.command("logs", "Fetch the logs of a container",
-                                         {.usage = "CONTAINER", .min = 1, .max = 1});
+  const Command command = parent.command("logs", "Fetch the logs of a container", "CONTAINER");
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.text("--until", options.until, "string",
@@ -178,8 +177,8 @@ void add_log_command(Command parent, const Session& session) {
 }
 
 void add_service_logs(const Command& group, const Session& session) {
-  const Command command = group.command("logs", "Fetch the logs of a service or task",
-                                        {.usage = "SERVICE|TASK", .min = 1, .max = 1});
+  const Command command =
+      group.command("logs", "Fetch the logs of a service or task", "SERVICE|TASK");
   command.run(declare_service_logs(command, session));
 }
 

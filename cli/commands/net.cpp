@@ -110,13 +110,13 @@ Result<int> net_trace(const Session& session, const Words& ends) {
 void add_net_commands(Command root, const Session& session) {
   const Command group = root.group("net", "Diagnose the cluster's networks");
   const Command check =
-      group.command("check", "Compare the nodes' networks with the store, and repair them", {});
+      group.command("check", "Compare the nodes' networks with the store, and repair them");
   NetCheckOptions& options = check.own<NetCheckOptions>();
   check.flag("--flows", options.flows, "Also show how full the balancers' tables of flows are");
   check.run([&](const Words&) { return net_check(options, session); });
   group
       .command("trace", "Say where a connection goes and where it ends",
-               {.usage = "SERVICE|TASK|NODE HOST[:PORT]|PORT", .min = 2, .max = 2})
+               "SERVICE|TASK|NODE HOST[:PORT]|PORT")
       .run([&](const Words& ends) { return net_trace(session, ends); });
 }
 

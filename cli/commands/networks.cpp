@@ -18,9 +18,7 @@
 namespace skep::cli {
 namespace {
 
-Positionals some_networks() {
-  return {.usage = "NETWORK [NETWORK...]", .min = 1, .max = Positionals::kAnyNumber};
-}
+constexpr char kSomeNetworks[] = "NETWORK [NETWORK...]";
 
 constexpr OptionRow kNetworkOptions[] = {
     {"-d,--driver", Takes::text, "/Driver",
@@ -97,8 +95,7 @@ Result<int> create(const NetworkCreateOptions& options, const std::string& name,
 }
 
 void add_network_create(const Command& group, const Session& session) {
-  const Command command =
-      group.command("create", "Create a network", {.usage = "NETWORK", .min = 1, .max = 1});
+  const Command command = group.command("create", "Create a network", "NETWORK");
   NetworkCreateOptions& options = command.own<NetworkCreateOptions>();
   options.table.declare(command, kNetworkOptions);
   command.list("--label", options.labels, "list", "Labels of the network", check_label);
@@ -113,7 +110,7 @@ void add_network_create(const Command& group, const Session& session) {
 
 void add_network_remove(const Command& group, const Session& session) {
   const Command command =
-      group.command("rm", "Remove one or more networks", some_networks()).alias("remove");
+      group.command("rm", "Remove one or more networks", kSomeNetworks).alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Ignore networks that don't exist");
   command.run([&](const Words& names) -> Result<int> {
@@ -134,7 +131,7 @@ void add_network_remove(const Command& group, const Session& session) {
 }
 
 void add_network_prune(const Command& group, const Session& session) {
-  const Command command = group.command("prune", "Remove all unused networks", {});
+  const Command command = group.command("prune", "Remove all unused networks");
   bool& force = command.own<bool>();
   Words& filters = command.own<Words>();
   command.flag("-f,--force", force, "Do not prompt for confirmation");
@@ -189,13 +186,12 @@ Result<int> list(const NetworkListOptions& options, const Session& session) {
 }
 
 void add_network_list(const Command& group, const Session& session) {
-  const Command ls = group.command("ls", "List networks", {}).alias("list");
+  const Command ls = group.command("ls", "List networks").alias("list");
   NetworkListOptions& options = ls.own<NetworkListOptions>();
   ls.flag("-q,--quiet", options.listing.quiet, "Only display network IDs");
   ls.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
   ls.filters(options.filters);
-  ls.text("--format", options.listing.format, "string",
-          "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  ls.list_format(options.listing.format);
   ls.run([&](const Words&) { return list(options, session); });
 }
 
@@ -205,7 +201,7 @@ void add_network_inspect(const Command& group, const Session& session) {
     bool verbose = false;
   };
   const Command show = group.command(
-      "inspect", "Display detailed information on one or more networks", some_networks());
+      "inspect", "Display detailed information on one or more networks", kSomeNetworks);
   InspectOptions& show_options = show.own<InspectOptions>();
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
   show.flag("-v,--verbose", show_options.verbose, "Verbose output for diagnostics");

@@ -240,18 +240,16 @@ Result<int> list_node_tasks(const TaskListOptions& options, Words names, const S
 }
 
 void add_node_list(const Command& group, const Session& session) {
-  const Command command = group.command("ls", "List nodes in the swarm", {}).alias("list");
+  const Command command = group.command("ls", "List nodes in the swarm").alias("list");
   NodeListOptions& options = command.own<NodeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
   command.filters(options.filters);
-  command.text("--format", options.listing.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.listing.format);
   command.run([&](const Words&) { return list(options, session); });
 }
 
 void add_update(const Command& group, const Session& session) {
-  const Command command =
-      group.command("update", "Update a node", {.usage = "NODE", .min = 1, .max = 1});
+  const Command command = group.command("update", "Update a node", "NODE");
   UpdateOptions& options = command.own<UpdateOptions>();
   command.text("--availability", options.availability, "string",
                "Availability of the node (\"active\", \"pause\", \"drain\")");
@@ -264,9 +262,7 @@ void add_update(const Command& group, const Session& session) {
 
 void add_node_remove(const Command& group, const Session& session) {
   const Command command =
-      group
-          .command("rm", "Remove one or more nodes from the swarm",
-                   {.usage = "NODE [NODE...]", .min = 1, .max = Positionals::kAnyNumber})
+      group.command("rm", "Remove one or more nodes from the swarm", "NODE [NODE...]")
           .alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Force remove a node from the swarm");
@@ -288,22 +284,20 @@ void add_node_commands(Command root, const Session& session) {
   add_update(group, session);
   add_node_remove(group, session);
 
-  const Command show =
-      group.command("inspect", "Display detailed information on one or more nodes",
-                    {.usage = "self|NODE [NODE...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command show = group.command("inspect", "Display detailed information on one or more nodes",
+                                     "self|NODE [NODE...]");
   NodeInspectOptions& show_options = show.own<NodeInspectOptions>();
   show.flag("--pretty", show_options.pretty, "Print the information in a human friendly format");
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
   show.run([&](const Words& names) { return inspect(show_options, names, session); });
 
-  const Command tasks =
-      group.command("ps", "List tasks running on one or more nodes, defaults to current node",
-                    {.usage = "[NODE...]", .min = 0, .max = Positionals::kAnyNumber});
+  const Command tasks = group.command(
+      "ps", "List tasks running on one or more nodes, defaults to current node", "[NODE...]");
   TaskListOptions& task_options = tasks.own<TaskListOptions>();
   task_options.declare(tasks);
   tasks.run([&](const Words& names) { return list_node_tasks(task_options, names, session); });
 
-  const Positionals nodes = {.usage = "NODE [NODE...]", .min = 1, .max = Positionals::kAnyNumber};
+  const std::string_view nodes = "NODE [NODE...]";
   group.command("promote", "Promote one or more nodes to manager in the swarm", nodes)
       .run([&](const Words& names) { return set_role("manager", names, session); });
   group.command("demote", "Demote one or more nodes from manager in the swarm", nodes)

@@ -47,12 +47,11 @@ Result<int> list(const PluginListOptions& options, const Session& session) {
 
 void add_plugin_list(const Command& group, const Session& session) {
   const Command command =
-      group.command("ls", "List the plugins of the node's daemon", {}).alias("list");
+      group.command("ls", "List the plugins of the node's daemon").alias("list");
   PluginListOptions& options = command.own<PluginListOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
-  command.text("--format", options.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.format);
   command.run([&](const Words&) { return list(options, session); });
 }
 
@@ -97,13 +96,12 @@ void add_plugin_commands(Command root, const Session& session) {
   group
       .command("reload",
                "Reload a plugin's file and configuration, or without NAME the list of balancers",
-               {.usage = "[NAME]", .min = 0, .max = 1})
+               "[NAME]")
       .run([&](const Words& words) {
         return words.empty() ? reload_balancers(session) : reload(words[0], session);
       });
   group
-      .command("log-level", "Set a plugin's log level: debug, info, warning or error",
-               {.usage = "NAME LEVEL", .min = 2, .max = 2})
+      .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")
       .run([&](const Words& words) { return set_log_level(words, session); });
   add_plugin_new(group);
   add_plugin_run(group);

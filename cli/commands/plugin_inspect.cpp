@@ -51,7 +51,7 @@ Result<int> inspect_running(const PluginInspectOptions& options, const std::stri
 void add_plugin_inspect(const Command& group, const Session& session) {
   const Command command = group.command(
       "inspect", "Show details of a plugin file (without running it) or of a daemon's plugin",
-      {.usage = "FILE|NAME", .min = 1, .max = 1});
+      "FILE|NAME");
   PluginInspectOptions& options = command.own<PluginInspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.flag("--json", options.json, "Print a JSON document");

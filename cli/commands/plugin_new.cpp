@@ -29,9 +29,8 @@ Result<int> make(const PluginNewOptions& options, const Words& words) {
 }  // namespace
 
 void add_plugin_new(const Command& group) {
-  const Command command =
-      group.command("new", "Create a project for a new plugin, in a folder named after it",
-                    {.usage = "KIND NAME", .min = 2, .max = 2});
+  const Command command = group.command(
+      "new", "Create a project for a new plugin, in a folder named after it", "KIND NAME");
   PluginNewOptions& options = command.own<PluginNewOptions>();
   command.text("--lang", options.language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
   command.run([&](const Words& words) { return make(options, words); });

@@ -54,8 +54,7 @@ Result<int> run(const PluginRunOptions& given, const Words& words) {
 
 void add_plugin_run(const Command& group) {
   const Command command =
-      group.command("run", "Load a plugin and call it, from the keyboard or a script",
-                    {.usage = "FILE", .min = 1, .max = 1});
+      group.command("run", "Load a plugin and call it, from the keyboard or a script", "FILE");
   PluginRunOptions& options = command.own<PluginRunOptions>();
   command.text("--config", options.config, "string",
                "Its configuration: a JSON object, or a file that holds one (default: its schema's "

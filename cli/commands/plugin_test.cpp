@@ -55,9 +55,8 @@ int start_kit(const PluginTestOptions& given, Words words) {
 }  // namespace
 
 void add_plugin_test(const Command& group) {
-  const Command command =
-      group.command("test", "Run plugins through the conformance cases of their kinds",
-                    {.usage = "FILE [FILE...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command command = group.command(
+      "test", "Run plugins through the conformance cases of their kinds", "FILE [FILE...]");
   PluginTestOptions& options = command.own<PluginTestOptions>();
   const auto text = [&](const char* name, const char* about) {
     command.text(name, options.texts[name], "string", about);

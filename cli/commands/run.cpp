@@ -158,10 +158,7 @@ Result<int> run_container(const RunOptions& options, const Words& words, const S
 
 void add_run_command(Command parent, const Session& session) {
   const Command command = parent.command("run", "Create and run a new container from an image",
-                                         {.usage = "IMAGE [COMMAND] [ARG...]",
-                                          .min = 1,
-                                          .max = Positionals::kAnyNumber,
-                                          .options_end_at_first = true});
+                                         "IMAGE [COMMAND] [ARG...]");
   RunOptions& options = command.own<RunOptions>();
   options.process.declare(command);
   options.table.declare(command, kRunOptions);

@@ -375,16 +375,14 @@ Result<int> remove(const Words& names, const Session& session) {
 }
 
 void add_looking(const Command& group, const Session& session) {
-  const Command ls = group.command("ls", "List services", {}).alias("list");
+  const Command ls = group.command("ls", "List services").alias("list");
   ServiceListOptions& list_options = ls.own<ServiceListOptions>();
   ls.flag("-q,--quiet", list_options.listing.quiet, "Only display IDs");
   ls.filters(list_options.filters);
-  ls.text("--format", list_options.listing.format, "string",
-          "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  ls.list_format(list_options.listing.format);
   ls.run([&](const Words&) { return list(list_options, session); });
 
-  const Positionals services = {
-      .usage = "SERVICE [SERVICE...]", .min = 1, .max = Positionals::kAnyNumber};
+  const std::string_view services = "SERVICE [SERVICE...]";
   const Command ps = group.command("ps", "List the tasks of one or more services", services);
   TaskListOptions& task_options = ps.own<TaskListOptions>();
   task_options.declare(ps);
@@ -399,8 +397,7 @@ void add_looking(const Command& group, const Session& session) {
 }
 
 void add_changing(const Command& group, const Session& session) {
-  const Command change =
-      group.command("update", "Update a service", {.usage = "SERVICE", .min = 1, .max = 1});
+  const Command change = group.command("update", "Update a service", "SERVICE");
   ServiceOptions& edit = change.own<ServiceOptions>();
   edit.declare(change, ServiceOptions::For::update);
   change.run([&, change](const Words& words) {
@@ -408,16 +405,14 @@ void add_changing(const Command& group, const Session& session) {
   });
 
   const Command sizing = group.command("scale", "Scale one or multiple replicated services",
-                                       {.usage = "SERVICE=REPLICAS [SERVICE=REPLICAS...]",
-                                        .min = 1,
-                                        .max = Positionals::kAnyNumber});
+                                       "SERVICE=REPLICAS [SERVICE=REPLICAS...]");
   bool& detach = sizing.own<bool>();
   sizing.flag("-d,--detach", detach,
               "Exit immediately instead of waiting for the service to converge");
   sizing.run([&](const Words& words) { return scale(detach, words, session); });
 
   const auto add_steering = [&](std::string_view name, std::string_view about, Steering request) {
-    const Command command = group.command(name, about, {.usage = "SERVICE", .min = 1, .max = 1});
+    const Command command = group.command(name, about, "SERVICE");
     SteeringOptions& options = command.own<SteeringOptions>();
     command.flag("-d,--detach", options.detach,
                  "Exit immediately instead of waiting for the service to converge");
@@ -432,9 +427,7 @@ void add_changing(const Command& group, const Session& session) {
   add_steering("abort", "Roll back an update that has canaries", &abort_canary);
   add_steering("rebalance", "Move tasks until a service is spread evenly", &rebalance);
 
-  group
-      .command("rm", "Remove one or more services",
-               {.usage = "SERVICE [SERVICE...]", .min = 1, .max = Positionals::kAnyNumber})
+  group.command("rm", "Remove one or more services", "SERVICE [SERVICE...]")
       .alias("remove")
       .run([&](const Words& names) { return remove(names, session); });
 }
@@ -448,11 +441,7 @@ Result<int> list_services(const ListingOptions& listing, const Words& filters,
 
 void add_service_commands(Command root, const Session& session) {
   const Command group = root.group("service", "Manage Swarm services");
-  const Command make = group.command("create", "Create a new service",
-                                     {.usage = "IMAGE [COMMAND] [ARG...]",
-                                      .min = 1,
-                                      .max = Positionals::kAnyNumber,
-                                      .options_end_at_first = true});
+  const Command make = group.command("create", "Create a new service", "IMAGE [COMMAND] [ARG...]");
   ServiceOptions& options = make.own<ServiceOptions>();
   options.declare(make, ServiceOptions::For::create);
   make.run([&](const Words& words) { return create(options, words, session); });

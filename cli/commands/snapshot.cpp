@@ -155,8 +155,7 @@ Result<int> restore(const RestoreOptions& options, const std::string& path,
 void add_snapshot_commands(Command root, const Session& session) {
   const Command group = root.group("snapshot", "Save and restore the whole cluster");
 
-  const Command saving = group.command("save", "Save the cluster's state to a file",
-                                       {.usage = "FILE", .min = 1, .max = 1});
+  const Command saving = group.command("save", "Save the cluster's state to a file", "FILE");
   SecretOptions& secret = saving.own<SecretOptions>();
   saving.text("--passphrase-file", secret.passphrase_file, "string",
               "Take the passphrase from the first line of this file (- for standard input)");
@@ -165,8 +164,7 @@ void add_snapshot_commands(Command root, const Session& session) {
   saving.run([&](const Words& words) { return save(secret, words[0], session); });
 
   const Command restoring =
-      group.command("restore", "Make this machine the only manager of a saved cluster",
-                    {.usage = "FILE", .min = 1, .max = 1});
+      group.command("restore", "Make this machine the only manager of a saved cluster", "FILE");
   RestoreOptions& options = restoring.own<RestoreOptions>();
   restoring.text("--passphrase-file", options.secret.passphrase_file, "string",
                  "Take the passphrase from the first line of this file (- for standard input)");

@@ -86,9 +86,8 @@ Result<int> show_stats(const StatsOptions& options, const Words& services, const
 }  // namespace
 
 void add_stats_command(Command root, const Session& session) {
-  const Command command =
-      root.command("stats", "Display the live resource usage of services, over all nodes",
-                   {.usage = "[SERVICE...]", .min = 0, .max = Positionals::kAnyNumber});
+  const Command command = root.command(
+      "stats", "Display the live resource usage of services, over all nodes", "[SERVICE...]");
   StatsOptions& options = command.own<StatsOptions>();
   command.flag("--no-stream", options.no_stream, "Print one result and exit");
   command.text("--format", options.format, "string", "Pretty-print services using a Go template");

@@ -73,8 +73,7 @@ Result<int> show_status(const StatusOptions& options, const Session& session) {
 
 void add_status_command(Command root, const Session& session) {
   const Command command = root.command(
-      "status", "Say what is wrong (exit code 0: nothing, 1: warning, 2: critical, 3: unknown)",
-      {});
+      "status", "Say what is wrong (exit code 0: nothing, 1: warning, 2: critical, 3: unknown)");
   StatusOptions& options = command.own<StatusOptions>();
   command.flag("-a,--all", options.all, "List all problems, not only each check's worst");
   command.text("--format", options.format, "string", "Format output: 'json', or a Go template");

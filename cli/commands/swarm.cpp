@@ -215,7 +215,7 @@ Result<int> update(const OptionTable& settings, bool rotates_keys, const Session
 }
 
 void add_init(const Command& group, const Session& session) {
-  const Command command = group.command("init", "Initialize a swarm", {});
+  const Command command = group.command("init", "Initialize a swarm");
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kAddressOptions);
   options.declare(command, kClusterOptions, "/Spec");
@@ -225,8 +225,8 @@ void add_init(const Command& group, const Session& session) {
 }
 
 void add_join(const Command& group, const Session& session) {
-  const Command command = group.command("join", "Join a swarm as a node and/or manager",
-                                        {.usage = "HOST:PORT", .min = 1, .max = 1});
+  const Command command =
+      group.command("join", "Join a swarm as a node and/or manager", "HOST:PORT");
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kJoinOptions);
   options.declare(command, kAddressOptions);
@@ -240,8 +240,7 @@ void add_swarm_commands(Command root, const Session& session) {
   add_init(group, session);
   add_join(group, session);
 
-  const Command token = group.command("join-token", "Manage join tokens",
-                                      {.usage = "(worker|manager)", .min = 1, .max = 1});
+  const Command token = group.command("join-token", "Manage join tokens", "(worker|manager)");
   TokenOptions& token_options = token.own<TokenOptions>();
   token.flag("--rotate", token_options.rotate, "Rotate join token");
   token.flag("-q,--quiet", token_options.quiet, "Only display token");
@@ -250,7 +249,7 @@ void add_swarm_commands(Command root, const Session& session) {
   add_swarm_ca(group, session);
   add_swarm_lock(group, session);
 
-  const Command leave = group.command("leave", "Leave the swarm", {});
+  const Command leave = group.command("leave", "Leave the swarm");
   bool& force = leave.own<bool>();
   leave.flag("-f,--force", force, "Force this node to leave the swarm, ignoring warnings");
   leave.run([&](const Words&) -> Result<int> {
@@ -260,7 +259,7 @@ void add_swarm_commands(Command root, const Session& session) {
     return 0;
   });
 
-  const Command change = group.command("update", "Update the swarm", {});
+  const Command change = group.command("update", "Update the swarm");
   OptionTable& settings = change.own<OptionTable>();
   settings.declare(change, kClusterOptions);
   change.hide_options({"--max-snapshots"});

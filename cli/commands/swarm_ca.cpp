@@ -146,7 +146,7 @@ Result<int> ca(const CaOptions& options, const Session& session) {
 }  // namespace
 
 void add_swarm_ca(const Command& group, const Session& session) {
-  const Command command = group.command("ca", "Display and rotate the root CA", {});
+  const Command command = group.command("ca", "Display and rotate the root CA");
   CaOptions& options = command.own<CaOptions>();
   command.text("--ca-cert", options.certificate_file, "pem-file",
                "Path to the PEM-formatted root CA certificate to use for the new cluster");

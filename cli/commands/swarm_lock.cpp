@@ -91,10 +91,10 @@ Result<std::string> read_unlock_key(int file) {
 }
 
 void add_swarm_lock(const Command& group, const Session& session) {
-  const Command open = group.command("unlock", "Unlock swarm", {});
+  const Command open = group.command("unlock", "Unlock swarm");
   open.run([&](const Words&) { return unlock(session); });
 
-  const Command key = group.command("unlock-key", "Manage the unlock key", {});
+  const Command key = group.command("unlock-key", "Manage the unlock key");
   KeyOptions& options = key.own<KeyOptions>();
   key.flag("--rotate", options.rotate, "Rotate unlock key");
   key.flag("-q,--quiet", options.quiet, "Only display token");

@@ -47,8 +47,7 @@ Result<int> print_link(const Daemon& daemon, const UiOptions& options) {
 }  // namespace
 
 void add_ui_command(Command root, const Session& session) {
-  const Command command =
-      root.command("ui", "Serve the web page, and print a link that logs in", {});
+  const Command command = root.command("ui", "Serve the web page, and print a link that logs in");
   UiOptions& options = command.own<UiOptions>();
   command.text("--role", options.role, "string", "Log in with a lower role: read or deploy");
   command.text("--user", options.user, "string", "Log in as this user of `skep user ls`");

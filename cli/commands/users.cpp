@@ -60,8 +60,8 @@ void add_user_add(const Command& group, const Session& session) {
     std::optional<std::string> role;
     std::optional<std::string> output;
   };
-  const Command command = group.command("add", "Add a user, and write a docker context for it",
-                                        {.usage = "NAME", .min = 1, .max = 1});
+  const Command command =
+      group.command("add", "Add a user, and write a docker context for it", "NAME");
   Options& options = command.own<Options>();
   command.text("--role", options.role, "string", "read, deploy or admin (required)");
   command.text("-o,--output", options.output, "string",
@@ -90,11 +90,10 @@ void add_user_add(const Command& group, const Session& session) {
 }
 
 void add_user_list(const Command& group, const Session& session) {
-  const Command command = group.command("ls", "List users", {}).alias("list");
+  const Command command = group.command("ls", "List users").alias("list");
   ListingOptions& options = command.own<ListingOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
-  command.text("--format", options.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.format);
   command.run([&](const Words&) -> Result<int> {
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json users, daemon.get(kUsersPath));
@@ -118,9 +117,7 @@ void add_user_commands(Command root, const Session& session) {
   add_user_add(group, session);
   add_user_list(group, session);
   const Command command =
-      group
-          .command("rm", "Remove users, and end their connections",
-                   {.usage = "NAME [NAME...]", .min = 1, .max = Positionals::kAnyNumber})
+      group.command("rm", "Remove users, and end their connections", "NAME [NAME...]")
           .alias("remove");
   command.run([&](const Words& names) -> Result<int> {
     SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());

@@ -309,7 +309,7 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
 void add_volume_copy_commands(const Command& group, const Session& session) {
   CopyOptions& options = group.own<CopyOptions>();
   const auto add = [&](const char* name, const char* usage, auto action, const char* about) {
-    const Command command = group.command(name, about, {.usage = usage, .min = 2, .max = 2});
+    const Command command = group.command(name, about, usage);
     command.text("--node", options.node, "string",
                  "The volume's node (default: the one that has it)");
     command.run([&options, &session, action](const Words& words) -> Result<int> {

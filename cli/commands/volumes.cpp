@@ -253,8 +253,7 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
 }
 
 void add_create(const Command& group, const Session& session) {
-  const Command command =
-      group.command("create", "Create a volume", {.usage = "[VOLUME]", .min = 0, .max = 1});
+  const Command command = group.command("create", "Create a volume", "[VOLUME]");
   VolumeCreateOptions& options = command.own<VolumeCreateOptions>();
   command.text("-d,--driver", options.driver, "string",
                "Specify volume driver name (default \"local\")");
@@ -265,15 +264,14 @@ void add_create(const Command& group, const Session& session) {
 }
 
 void add_volume_list(const Command& group, const Session& session) {
-  const Command command = group.command("ls", "List volumes", {}).alias("list");
+  const Command command = group.command("ls", "List volumes").alias("list");
   VolumeListOptions& options = command.own<VolumeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display volume names");
   command.filters(options.filters);
   command.flag("--all-nodes", options.all_nodes,
                "List the volumes of every node, with their sizes and users");
   command.flag("--cluster", options.cluster, "List only cluster volumes, with their states");
-  command.text("--format", options.listing.format, "string",
-               "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
+  command.list_format(options.listing.format);
   command.run([&](const Words&) { return list(options, session); });
 }
 
@@ -286,7 +284,7 @@ void add_volume_remove(const Command& group, const Session& session) {
           .command("rm",
                    "Remove one or more volumes. You cannot remove a volume that is in use by a "
                    "container.",
-                   {.usage = "VOLUME [VOLUME...]", .min = 1, .max = Positionals::kAnyNumber})
+                   "VOLUME [VOLUME...]")
           .alias("remove");
   Options& options = command.own<Options>();
   command.flag("-f,--force", options.force, "Force the removal of one or more volumes");
@@ -294,7 +292,7 @@ void add_volume_remove(const Command& group, const Session& session) {
 }
 
 void add_prune(const Command& group, const Session& session) {
-  const Command command = group.command("prune", "Remove unused local volumes", {});
+  const Command command = group.command("prune", "Remove unused local volumes");
   PruneOptions& options = command.own<PruneOptions>();
   command.flag("-a,--all", options.all, "Remove all unused volumes, not just anonymous ones");
   command.flag("-f,--force", options.force, "Do not prompt for confirmation");

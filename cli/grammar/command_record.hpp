@@ -20,6 +20,14 @@ struct OptionRecord {
   bool hidden = false;
 };
 
+// How many positional arguments a command takes, and how its usage line names them.
+struct Positionals {
+  std::string usage;  // "SERVICE [SERVICE...]"
+  size_t min = 0;
+  size_t max = 0;
+  bool options_end_at_first = false;
+};
+
 struct CommandRecord {
   CLI::App* app = nullptr;  // owned by its parent; the root's by `owned_app`
   std::shared_ptr<CLI::App> owned_app;

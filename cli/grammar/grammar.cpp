@@ -72,6 +72,18 @@ Result<T> parse_number(std::string_view text) {
   return fail(ErrorKind::invalid, "not a number that fits here");
 }
 
+Positionals positionals_of(std::string_view usage) {
+  Positionals takes{.usage = std::string(usage),
+                    .options_end_at_first = usage.ends_with("[ARG...]")};
+  for (const std::string& name : CLI::detail::split(takes.usage, ' ')) {
+    if (name.empty()) continue;
+    ++takes.max;
+    if (!name.starts_with('[')) ++takes.min;
+  }
+  if (usage.find("...") != usage.npos) takes.max = SIZE_MAX;
+  return takes;
+}
+
 std::unique_ptr<CommandRecord> child_record(CommandRecord& parent, std::string_view name,
                                             std::string_view about) {
   auto child = std::make_unique<CommandRecord>();
@@ -247,9 +259,9 @@ Command Command::group(std::string_view name, std::string_view about) const {
 }
 
 Command Command::command(std::string_view name, std::string_view about,
-                         Positionals positionals) const {
+                         std::string_view usage) const {
   auto child = child_record(*record_, name, about);
-  child->takes = std::move(positionals);
+  child->takes = positionals_of(usage);
   if (child->takes.options_end_at_first) {
     child->app->prefix_command();
   } else {
@@ -312,6 +324,11 @@ void Command::filters(Words& into) const {
          if (filter.find('=') != std::string::npos && !filter.starts_with('=')) return {};
          return fail(ErrorKind::invalid, "bad format of filter (expected name=value)");
        });
+}
+
+void Command::list_format(std::optional<std::string>& into) const {
+  text("--format", into, "string",
+       "Format output: 'table', 'table TEMPLATE', 'json', or a Go template");
 }
 
 void Command::number(std::string_view names, std::optional<uint64_t>& into,

@@ -11,7 +11,6 @@
 
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,17 +29,6 @@ namespace skep::cli {
 using model::nearest_word, model::shell_words;
 using Words = std::vector<std::string>;
 
-// How many positional arguments a command takes, and how its usage line names them.
-struct Positionals {
-  std::string usage;  // "SERVICE [SERVICE...]"
-  size_t min = 0;
-  size_t max = 0;
-  // The options end at the first positional: the rest belongs to the program that will be run.
-  bool options_end_at_first = false;
-
-  static constexpr size_t kAnyNumber = std::numeric_limits<size_t>::max();
-};
-
 // A command's implementation. Returns the program's exit code.
 using Action = std::function<Result<int>(const Words& positionals)>;
 
@@ -56,7 +44,10 @@ struct CommandRecord;
 class Command {
  public:
   Command group(std::string_view name, std::string_view about) const;
-  Command command(std::string_view name, std::string_view about, Positionals positionals) const;
+  // `usage` names the positional arguments, and so says how many there are: "SERVICE [SERVICE...]".
+  // Those in brackets may be left out, and "..." allows any number. With a final "[ARG...]" the options
+  // end at the first positional: the rest belongs to the program that will be run.
+  Command command(std::string_view name, std::string_view about, std::string_view usage = "") const;
 
   // Another name for this command: "list" for "ls".
   const Command& alias(std::string_view name) const;
@@ -69,6 +60,8 @@ class Command {
             Check check = nullptr) const;
   // The repeatable option that every list command has: -f, --filter NAME=VALUE.
   void filters(Words& into) const;
+  // The --format option of every list command.
+  void list_format(std::optional<std::string>& into) const;
   void number(std::string_view names, std::optional<uint64_t>& into, std::string_view about) const;
   void integer(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
   void ratio(std::string_view names, std::optional<double>& into, std::string_view about) const;

@@ -305,7 +305,7 @@ Status update_spec(const Daemon& skep, const std::string& kind, const Json& obje
 }
 
 void add_import_commands(Command root, const Session& session) {
-  const Command command = root.command("import", "Move a running Docker Swarm to this cluster", {});
+  const Command command = root.command("import", "Move a running Docker Swarm to this cluster");
   ImportOptions& options = command.own<ImportOptions>();
   command.text("--from", options.from, "string", "Docker's socket (default /var/run/docker.sock)");
   command.flag("--dry-run", options.dry_run, "Only print the plan");

@@ -51,8 +51,8 @@ Result<int> print_text(const Result<std::string>& text) {
 }
 
 void add_config(const Command& group) {
-  const Command command = group.command(
-      "config", "Print a Compose file after merging and variables", {.usage = "[STACK]", .max = 1});
+  const Command command =
+      group.command("config", "Print a Compose file after merging and variables", "[STACK]");
   ProjectOptions& options = command.own<ProjectOptions>();
   auto& format = command.own<std::optional<std::string>>();
   options.declare(command);
@@ -114,13 +114,13 @@ Result<int> export_found(const FoundStack& stack) {
 
 void add_stack_commands(Command root, const Session& session) {
   const Command group = root.group("stack", "Manage stacks, from Compose files");
-  const Positionals one{.usage = "[STACK]", .max = 1};
+  const std::string_view one = "[STACK]";
   add_stack_changes(group, session);
   add_config(group);
   run_on_stack(group.command("export", "Print a running stack as a Compose file", one), session,
                &export_found);
 
-  const Command ls = group.command("ls", "List stacks", {});
+  const Command ls = group.command("ls", "List stacks");
   ls.alias("list").run([&session, &listing = declare_format(ls)](const Words&) {
     return list_stacks(listing, session);
   });
@@ -152,8 +152,7 @@ void add_stack_commands(Command root, const Session& session) {
   });
 
   const Command logs =
-      group.command("logs", "Fetch the logs of a stack's services",
-                    {.usage = "[STACK [SERVICE...]]", .max = Positionals::kAnyNumber});
+      group.command("logs", "Fetch the logs of a stack's services", "[STACK [SERVICE...]]");
   run_on_stack(
       logs, session, [print = declare_service_logs(logs, session)](const FoundStack& stack) {
         std::set<std::string> names;

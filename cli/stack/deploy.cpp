@@ -322,8 +322,7 @@ Result<int> deploy_project(const DeployOptions& options, const Words& words,
 
 void add_deploy(const Command& group, const Session& session) {
   const Command command =
-      group.command("deploy", "Deploy a Compose file, or roll it back if it fails",
-                    {.usage = "[STACK]", .max = 1});
+      group.command("deploy", "Deploy a Compose file, or roll it back if it fails", "[STACK]");
   command.alias("up");
   DeployOptions& options = command.own<DeployOptions>();
   options.project.declare(command);
@@ -345,8 +344,8 @@ void add_deploy(const Command& group, const Session& session) {
 
 void add_stack_changes(const Command& group, const Session& session) {
   add_deploy(group, session);
-  const Command rollback = group.command("rollback", "Return a stack to an earlier revision",
-                                         {.usage = "[STACK]", .max = 1});
+  const Command rollback =
+      group.command("rollback", "Return a stack to an earlier revision", "[STACK]");
   WaitOptions& options = rollback.own<WaitOptions>();
   auto& to = rollback.own<std::optional<uint64_t>>();
   options.declare(rollback);
@@ -361,8 +360,7 @@ void add_stack_changes(const Command& group, const Session& session) {
   });
 
   const Command remove =
-      group.command("rm", "Remove stacks, but not their volumes",
-                    {.usage = "STACK [STACK...]", .min = 1, .max = Positionals::kAnyNumber});
+      group.command("rm", "Remove stacks, but not their volumes", "STACK [STACK...]");
   remove.alias("remove").alias("down");
   options.declare(remove);
   remove.run([&](const Words& names) -> Result<int> {

@@ -25,9 +25,7 @@ struct Seen {
 Seen parse(Words arguments) {
   Seen seen;
   Grammar grammar("skep", "test", "skep version 0");
-  const Command run = grammar.root().command(
-      "run", "",
-      {.usage = "IMAGE", .min = 1, .max = Positionals::kAnyNumber, .options_end_at_first = true});
+  const Command run = grammar.root().command("run", "", "IMAGE [ARG...]");
   run.list("-e,--env", seen.env, "list", "");
   run.number("--replicas", seen.replicas, "");
   const auto note = [&](const Words& words) -> skep::Result<int> {
@@ -36,9 +34,7 @@ Seen parse(Words arguments) {
     return 0;
   };
   run.run(note);
-  const Command list = grammar.root()
-                           .group("service", "")
-                           .command("ls", "", {.usage = "[A [B]]", .min = 0, .max = 2});
+  const Command list = grammar.root().group("service", "").command("ls", "", "[A [B]]");
   list.alias("list");
   list.flag("-a,--all", seen.all, "");
   list.flag("-q,--quiet", seen.quiet, "");

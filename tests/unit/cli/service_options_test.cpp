@@ -31,8 +31,7 @@ Json full_spec() {
 // The spec after `service update WORDS`, or `service create WORDS` if `spec` is null. Null if refused.
 Json spec_after(const std::string& words, Json spec) {
   Grammar grammar("skep", "", "");
-  const Command command = grammar.root().command(
-      "set", "", {.usage = "NAME [ARG...]", .min = 1, .max = Positionals::kAnyNumber});
+  const Command command = grammar.root().command("set", "", "NAME...");
   ServiceOptions options;
   options.declare(command,
                   spec.is_null() ? ServiceOptions::For::create : ServiceOptions::For::update);
