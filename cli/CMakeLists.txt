@@ -54,14 +54,13 @@ skep_library(skep_cli_plugin
 
 skep_library(skep_cli_commands
   SOURCES clock.cpp client/daemon.cpp client/registry_login.cpp
-    commands/container_options.cpp commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
-    commands/exec.cpp commands/process_options.cpp commands/run.cpp
+    commands/containers.cpp commands/endpoint_options.cpp commands/events.cpp
+    commands/run.cpp
     commands/files.cpp commands/images.cpp commands/inspect.cpp commands/logs.cpp commands/mount_option.cpp
     commands/net.cpp commands/networks.cpp commands/nodes.cpp commands/option_fields.cpp commands/plugin.cpp
-    commands/plugin_inspect.cpp commands/plugin_new.cpp commands/plugin_run.cpp commands/plugin_test.cpp
     commands/option_table.cpp commands/service_options.cpp commands/service_pretty.cpp commands/services.cpp
-    commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_ca.cpp commands/swarm_lock.cpp
-    commands/cluster_volumes.cpp commands/ui.cpp
+    commands/snapshot.cpp commands/spec_lists.cpp commands/swarm.cpp commands/swarm_lock.cpp
+    commands/ui.cpp
     commands/stats.cpp commands/status.cpp
     commands/system.cpp commands/task_rows.cpp commands/users.cpp commands/held_images.cpp commands/volumes.cpp
     client/volume_data.cpp commands/volume_copies.cpp output/new_file.cpp output/converge.cpp output/terminal.cpp

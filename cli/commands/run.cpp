@@ -1,23 +1,165 @@
-// `skep run`: creates a plain container and starts it. Only the everyday options are here.
-//
-// Without --detach, it attaches and asks for the exit before the start. So no output is lost, and the
-// exit code is known even if --rm removes the container at once.
+// `skep run` and `skep exec`: start a process in a container, with our input and output.
 // SPDX-License-Identifier: Apache-2.0
+#include <signal.h>
+#include <sys/signalfd.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <string>
 
+#include "cli/client/daemon.hpp"
+#include "cli/client/framed_stream.hpp"
+#include "cli/client/hijacked_connection.hpp"
 #include "cli/commands/commands.hpp"
 #include "cli/commands/mount_option.hpp"
-#include "cli/commands/process_options.hpp"
+#include "cli/commands/option_table.hpp"
+#include "cli/commands/service_options.hpp"
 #include "cli/output/terminal.hpp"
 #include "core/model/words.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::cli {
 namespace {
+
+// --- shared
+//
+// What `skep exec` and `skep run` share: the options of a process, and the copying between it and our
+// own input and output.
+// Signals arrive through a descriptor, so that one poll waits for them and for the streams.
+
+struct ProcessOptions {
+  void declare(const Command& command);
+  // The fields that both requests have. `arguments`: the container or image, then the command.
+  Result<Json> body(const Words& arguments) const;
+  Status check_terminal() const;  // invalid if it needs a terminal and our input isn't one
+
+  bool interactive = false;
+  bool tty = false;
+  bool detach = false;
+  bool privileged = false;
+  Words env;
+  Words env_files;
+  OptionTable table;
+};
+
+constexpr OptionRow kProcessOptions[] = {
+    {"-u,--user", Takes::text, "/User", "Username or UID (format: \"<name|uid>[:<group|gid>]\")"},
+    {"-w,--workdir", Takes::text, "/WorkingDir", "Working directory inside the container"},
+};
+
+Status write_output(int file, std::string_view bytes) {
+  if (os::write_all(file, bytes, "the output")) return {};
+  return fail(ErrorKind::cancelled, "the output was closed");
+}
+
+void send_size(const Daemon& daemon, const std::string& object) {
+  const auto size = terminal_size(STDOUT_FILENO);
+  if (!size || size->rows == 0) return;
+  // A failed resize only affects the layout, so it doesn't fail the command.
+  const Result<Json> told = daemon.post(object + "/resize?h=" + std::to_string(size->rows) +
+                                        "&w=" + std::to_string(size->columns));
+  (void)told;
+}
+
+void send_signal(const Daemon& daemon, const std::string& object, uint32_t number) {
+  const Result<Json> sent = daemon.post(object + "/kill?signal=" + std::to_string(number));
+  if (!sent) std::fprintf(stderr, "%s\n", sent.error().message.c_str());
+}
+
+void ProcessOptions::declare(const Command& command) {
+  table.declare(command, kProcessOptions);
+  command.flag("-i,--interactive", interactive, "Keep STDIN open even if not attached");
+  command.flag("-t,--tty", tty, "Allocate a pseudo-TTY");
+  command.flag("-d,--detach", detach, "Detached mode: run command in the background");
+  command.flag("--privileged", privileged, "Give extended privileges to the command");
+  command.list("-e,--env", env, "list", "Set environment variables");
+  command.list("--env-file", env_files, "list", "Read in a file of environment variables");
+}
+
+Result<Json> ProcessOptions::body(const Words& arguments) const {
+  Words all;  // the variables of the files, then the others
+  for (const std::string& file : env_files) {
+    SKEP_TRY_ASSIGN(const Words some, variables_of_file(file));
+    all.insert(all.end(), some.begin(), some.end());
+  }
+  for (const std::string& variable : env) all.push_back(resolved_variable(variable));
+  Json json = {{"Cmd", Words(arguments.begin() + 1, arguments.end())},
+               {"Env", all},
+               {"User", ""},
+               {"WorkingDir", ""},
+               {"Tty", tty},
+               {"AttachStdin", interactive && !detach},
+               {"AttachStdout", !detach},
+               {"AttachStderr", !detach}};
+  SKEP_TRY(table.apply(json));
+  return json;
+}
+
+Status ProcessOptions::check_terminal() const {
+  if (!tty || !interactive || detach || is_terminal(STDIN_FILENO)) return {};
+  return fail(ErrorKind::invalid, "the input device is not a TTY");
+}
+
+// Copies until the daemon closes the connection, and returns whether the user has pressed the detach
+// keys. `object` is "/exec/ID" or "/containers/ID": it gets our terminal's size, and a container
+// without a terminal gets our signals. Our terminal is restored on return.
+Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
+                          const std::string& object, HijackedConnection& connection) {
+  std::optional<RawMode> raw;
+  if (options.tty && options.interactive) {
+    SKEP_TRY_ASSIGN(RawMode entered, RawMode::enter(STDIN_FILENO));
+    raw.emplace(std::move(entered));
+  }
+  sigset_t taken;
+  sigemptyset(&taken);
+  if (options.tty) sigaddset(&taken, SIGWINCH);
+  if (!raw && object.starts_with("/containers/")) {
+    for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) sigaddset(&taken, number);
+  }
+  const Descriptor signals(signalfd(-1, &taken, SFD_NONBLOCK | SFD_CLOEXEC));
+  if (!signals) return fail(ErrorKind::internal, "can't watch for signals");
+  sigprocmask(SIG_BLOCK, &taken, nullptr);
+  if (options.tty) send_size(daemon, object);
+  FramedStream frames;
+  std::string typed;  // the last piece of input, and the byte before it
+  HijackedConnection::Pump pump;
+  pump.input_file = options.interactive ? STDIN_FILENO : -1;
+  pump.alarm_file = signals.get();
+  pump.on_alarm = [&] {
+    for (signalfd_siginfo got{}; ::read(signals.get(), &got, sizeof(got)) > 0;) {
+      if (got.ssi_signo == SIGWINCH) send_size(daemon, object);
+      if (got.ssi_signo != SIGWINCH) send_signal(daemon, object, got.ssi_signo);
+    }
+  };
+  bool detached = false;
+  pump.on_input = [&](std::string_view bytes) {
+    typed = typed.substr(typed.empty() ? 0 : typed.size() - 1) + std::string(bytes);
+    detached = detached || (raw && typed.find("\x10\x11") != std::string::npos);
+  };
+  pump.on_output = [&](std::string_view bytes) -> Status {
+    if (options.tty) return write_output(STDOUT_FILENO, bytes);
+    Status written;
+    SKEP_TRY(frames.feed(bytes, [&](OutputStream stream, std::string_view payload) {
+      const int file = stream == OutputStream::standard_error ? STDERR_FILENO : STDOUT_FILENO;
+      if (written) written = write_output(file, payload);
+    }));
+    return written;
+  };
+  const Status ended = connection.run(pump);
+  sigprocmask(SIG_UNBLOCK, &taken, nullptr);
+  SKEP_TRY(ended);
+  return detached;
+}
+
+// --- run
+//
+// `skep run`: creates a plain container and starts it. Only the everyday options are here.
+//
+// Without --detach, it attaches and asks for the exit before the start. So no output is lost, and the
+// exit code is known even if --rm removes the container at once.
 
 constexpr int kRunFailed = 125;  // as in docker: no exit code of the program
 
@@ -175,6 +317,56 @@ void add_run_command(Command parent, const Session& session) {
     return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
                                                                                        : 127;
   });
+}
+
+// --- exec
+//
+// `skep exec`: runs a command in a container with our input and output, and exits with its code.
+//
+// The exit code is known only once the daemon has closed the connection.
+
+namespace {
+
+Result<Json> request_body(const ProcessOptions& options, const Words& words) {
+  SKEP_TRY_ASSIGN(Json body, options.body(words));
+  body["Detach"] = options.detach;
+  body["Privileged"] = options.privileged;
+  const auto size = options.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
+  if (size) body["ConsoleSize"] = {size->rows, size->columns};
+  return body;
+}
+
+Result<int> exec(const ProcessOptions& options, const Words& words, const Session& session) {
+  SKEP_TRY(options.check_terminal());
+  SKEP_TRY_ASSIGN(const Json body, request_body(options, words));
+  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+  SKEP_TRY_ASSIGN(const Json made,
+                  daemon.post("/containers/" + url_escape(words[0]) + "/exec", body));
+  const std::string exec_path = "/exec/" + url_escape(text_at(made, "/Id"));
+  if (options.detach) {
+    SKEP_TRY(daemon.post(exec_path + "/start", Json{{"Detach", true}, {"Tty", options.tty}}));
+    return 0;
+  }
+  const Json start = {{"Detach", false}, {"Tty", options.tty}};
+  SKEP_TRY_ASSIGN(HijackedConnection connection,
+                  hijack(daemon, exec_path + "/start", compact(start)));
+  SKEP_TRY_ASSIGN(const bool detached, copy_streams(daemon, options, exec_path, connection));
+  if (detached) return 0;
+  SKEP_TRY_ASSIGN(const Json ended, daemon.get(exec_path + "/json"));
+  if (!value_at(ended, "/ExitCode").is_number()) {
+    return fail(ErrorKind::unavailable, "the connection ended before the command did");
+  }
+  return static_cast<int>(integer_at(ended, "/ExitCode"));
+}
+
+}  // namespace
+
+void add_exec_command(Command parent, const Session& session) {
+  const Command command = parent.command("exec", "Execute a command in a running container",
+                                         "CONTAINER COMMAND [ARG...]");
+  ProcessOptions& options = command.own<ProcessOptions>();
+  options.declare(command);
+  command.run([&](const Words& words) { return exec(options, words, session); });
 }
 
 }  // namespace skep::cli
