@@ -7,20 +7,20 @@ add_subdirectory(docker_json)
 add_subdirectory(page)
 skep_library(skep_api
   SOURCES container_view.cpp event_log.cpp filters.cpp host_facts.cpp image_lookups.cpp large_read.cpp lookup.cpp
-    progress_lines.cpp image_view.cpp task_views.cpp time_query.cpp process_streams.cpp engine/archive.cpp engine/cluster_volumes.cpp engine/attach.cpp
+    progress_lines.cpp image_view.cpp task_views.cpp time_query.cpp process_streams.cpp engine/archive.cpp engine/attach.cpp
     logs/log_format.cpp logs/log_merge.cpp logs/node_logs.cpp logs/service_logs.cpp logs/task_line.cpp
     usage/container_usage.cpp usage/process_table.cpp engine/stats.cpp skep/service_stats.cpp
-    usage/disks.cpp usage/usage_history.cpp skep/stats_history.cpp metrics/cluster_metrics.cpp metrics/container_metrics.cpp
-    metrics/exposition.cpp metrics/metrics_listener.cpp metrics/node_metrics.cpp metrics/records.cpp metrics/scrape.cpp
+    usage/disks.cpp usage/usage_history.cpp
+    metrics/exposition.cpp metrics/metrics_listener.cpp metrics/families.cpp metrics/records.cpp metrics/scrape.cpp
     engine/absent.cpp engine/containers.cpp engine/events.cpp engine/exec.cpp engine/files.cpp engine/images.cpp engine/image_transfers.cpp engine/disk_usage.cpp
     engine/networks.cpp engine/nodes.cpp engine/plugins.cpp engine/services.cpp engine/swarm.cpp engine/system.cpp
     engine/tasks.cpp engine/volumes.cpp http/connection.cpp http/http.cpp http/routing.cpp http/server.cpp
     http/stream.cpp http/tcp_listener.cpp http/tls_listener.cpp skep/users.cpp skep/held_images.cpp
-    http/stream_exchange.cpp http/websocket.cpp page/logins.cpp page/page.cpp page/routes.cpp remote/audit_feed.cpp
+    http/stream_exchange.cpp http/websocket.cpp page/logins.cpp page/page.cpp page/routes.cpp
     engine/plain_containers.cpp skep/volume_copies.cpp skep/volume_holds.cpp
-    status/picture.cpp status/vitals.cpp status/watch.cpp service_specs.cpp subnet_rights.cpp
-    skep/compose.cpp skep/rollouts.cpp skep/stack_preview.cpp skep/stacks.cpp
-    remote/forwarding.cpp remote/node_client.cpp skep/net_check.cpp
+    status/picture.cpp status/watch.cpp service_specs.cpp subnet_rights.cpp
+    skep/compose.cpp skep/rollouts.cpp skep/stacks.cpp
+    remote/forwarding.cpp remote/node_client.cpp
     skep/net.cpp skep/net_trace.cpp skep/plugins.cpp skep/snapshots.cpp socket/api_socket.cpp
   LINK skep_transport skep_netcheck skep_drivers skep_rpc skep_store skep_model Threads::Threads
   PRIVATE_LINK skep_agent skep_compose skep_planner skep_status skep_update skep_dns_names skep_storage skep_docker_json nlohmann_json::nlohmann_json

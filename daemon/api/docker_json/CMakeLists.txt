@@ -3,6 +3,6 @@ find_package(nlohmann_json REQUIRED)
 # Printing long lists takes a quarter less time with the optimiser of the core (`./dev bench api`).
 set(SKEP_HEADERS std)
 skep_library(skep_docker_json
-  SOURCES answers.cpp as_given.cpp cluster_volume.cpp difference.cpp endpoint.cpp file.cpp mounts.cpp network.cpp node.cpp requests.cpp
-    service.cpp stack.cpp swarm.cpp task.cpp task_template.cpp unsupported.cpp writer.cpp plain_container.cpp
+  SOURCES field_table.cpp cluster_volume.cpp difference.cpp endpoint.cpp file.cpp mounts.cpp network.cpp node.cpp requests.cpp
+    service.cpp stack.cpp swarm.cpp task.cpp task_template.cpp unsupported.cpp plain_container.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)

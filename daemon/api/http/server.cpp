@@ -12,19 +12,55 @@
 #include <cerrno>
 #include <exception>
 #include <list>
+#include <memory>
 #include <unordered_set>
 
 #include "daemon/api/context.hpp"
 #include "daemon/api/http/connection.hpp"
 #include "daemon/api/http/routing.hpp"
+#include "daemon/api/http/stream.hpp"
 #include "daemon/api/page/page.hpp"
-#include "daemon/api/remote/tunnel_stream.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
+#include "daemon/transport/tunnel.hpp"
 #include "sdk/os/descriptor.hpp"
 
 namespace skep::api {
 namespace {
+
+// --- tunnels
+//
+// The node's end of a tunnel, as a stream on which the API can serve a connection.
+
+class TunnelStream final : public Stream {
+ public:
+  explicit TunnelStream(transport::OwnedTunnel tunnel) : tunnel_(std::move(tunnel)) {
+    tunnel_->widen(transport::Tunnel::kWindowBytes);
+  }
+
+  asio::awaitable<size_t> read_some(asio::mutable_buffer into) override {
+    const Result<std::optional<std::string>> piece = co_await tunnel_->read(into.size());
+    if (!piece || !*piece) co_return 0;
+    co_return asio::buffer_copy(into, asio::buffer(**piece));
+  }
+  asio::awaitable<bool> write(std::string_view bytes) override {
+    const Status written = co_await tunnel_->write(bytes);
+    co_return written.has_value();
+  }
+  asio::awaitable<void> wait_until_gone() override { return tunnel_->wait_until_gone(); }
+  // Unlike a socket, a tunnel delivers its output even if it is closed with unread input.
+  asio::awaitable<void> linger() override {
+    tunnel_->end_output();
+    co_return;
+  }
+  void close() override { tunnel_->close(); }
+  bool is_open() const override { return !tunnel_->closed(); }
+
+ private:
+  const transport::OwnedTunnel tunnel_;
+};
+
+// --- the server
 
 using Protocol = asio::local::stream_protocol;
 using boost::system::error_code;

@@ -1,21 +1,247 @@
 // skep's own endpoints for network diagnostics. All are POST, because they trigger repairs.
 //
 //   POST /skep/v1/net/check             {"nodes": [REPORT..]}; on a manager, of all nodes
-//   POST /skep/v1/net/audit?peers=ID,.. this node's REPORT (net_check.hpp); it probes those nodes
+//   POST /skep/v1/net/audit?peers=ID,.. this node's REPORT (report_to_json); it probes those nodes
 //   POST /skep/v1/session/renew         makes this node fetch its whole state again
 //   POST /skep/v1/net/trace?from=&to=   {"steps": [TEXT..], "outcome": OUTCOME}; managers only
 //
 // OUTCOME is "arrives", "leaves", "fails" or "uncertain".
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
+#include <string>
 
+#include "core/model/printable.hpp"
 #include "daemon/api/context.hpp"
 #include "daemon/api/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
-#include "daemon/api/skep/net_check.hpp"
 #include "daemon/api/skep/net_trace.hpp"
+#include "daemon/netcheck/report.hpp"
+#include "daemon/netcheck/view_digest.hpp"
+#include "sdk/os/json.hpp"
+
+namespace skep::netcheck {
+// An unknown word reads as the first.
+NLOHMANN_JSON_SERIALIZE_ENUM(Finding::State, {{Finding::State::unchecked, "unchecked"},
+                                              {Finding::State::present, "present"},
+                                              {Finding::State::repaired, "repaired"},
+                                              {Finding::State::unreachable, "unreachable"},
+                                              {Finding::State::small_mtu, "small_mtu"}})
+}  // namespace skep::netcheck
 
 namespace skep::api {
+namespace {
+
+// --- the check
+//
+// `skep net check` across nodes: the asking manager has each node audit itself, and compares the
+// node's view of the networks with the store.
+//
+// A node whose view contradicts the store is told to open a new session, which begins with the full
+// state. Nothing is written to the log.
+// The store is read before the nodes are asked and after they have answered. Only a topic that
+// stayed the same, and that the node had to follow both times, can contradict.
+
+using netcheck::Finding;
+
+constexpr size_t kReportBytesMax = 256 * 1024;  // of one node; usually less than 1 KiB
+constexpr size_t kReportsBytesMax = 64 << 20;   // of all nodes
+constexpr size_t kPeersNamedMax = 64;           // in a request's line
+
+struct NodeCheck {
+  netcheck::NodeReport report;
+  std::set<endpoints::Topic> own_topics;  // the networks of its tasks, before it was asked
+  bool contradicts = false;
+};
+
+struct ClusterCheck {
+  Context& context;
+  Request asker;
+  std::vector<NodeCheck> nodes;
+  size_t bytes = 0;
+  std::set<model::NodeId> answered{};
+  std::string audit_target = "/skep/v1/net/audit?peers=";
+};
+
+std::set<endpoints::Topic> topics_of_tasks(const store::View& store, model::NodeId node) {
+  std::set<endpoints::Topic> topics;
+  store.each_task_of_node(node, [&](const store::Row<model::Task>& task) {
+    for (const model::NetworkAddress& address : task->addresses) topics.insert(address.network);
+  });
+  return topics;
+}
+
+// Clients print a node's text as it is, so it must not forge lines or control the terminal.
+Status read_report(const std::string& text, netcheck::NodeReport& into) {
+  std::vector<Finding> findings;
+  netcheck::ViewDigests views;
+  netcheck::TableUses tables;
+  try {
+    const nlohmann::json json = parse_json(text);
+    for (const nlohmann::json& one : json.at("findings")) {
+      findings.push_back({model::printable(one.at("network").get<std::string>()),
+                          model::printable(one.at("text").get<std::string>()),
+                          one.at("state").get<Finding::State>(),
+                          std::chrono::milliseconds(one.at("age_ms").get<uint32_t>()),
+                          model::NodeId::parse(one.value("peer", "")).value_or(model::NodeId()),
+                          one.value("encrypted", false)});
+    }
+    if (json.contains("views")) {
+      for (const auto& view : json.at("views").items()) {
+        const auto topic = model::NetworkId::parse(view.key());
+        if (topic) views[*topic] = view.value().get<uint64_t>();
+      }
+    }
+    for (const nlohmann::json& one : json.value("tables", nlohmann::json::array())) {
+      netcheck::TableUse& table = tables[model::printable(one.at("name").get<std::string>())];
+      table.used = one.at("used").get<int64_t>();
+      if (one.contains("capacity")) table.capacity = one.at("capacity").get<int64_t>();
+      if (one.contains("evicted")) table.evicted = one.at("evicted").get<int64_t>();
+    }
+  } catch (const nlohmann::json::exception&) {
+    return fail(ErrorKind::invalid,
+                "the node is faulty: its report can't be read; see its log, or remove the node");
+  }
+  into.findings = std::move(findings);
+  into.views = std::move(views);
+  into.tables = std::move(tables);
+  return {};
+}
+
+asio::awaitable<Result<std::string>> post_to_node(ClusterCheck& check, model::NodeId node,
+                                                  const char* target) {
+  return fetch_from_node(check.context, check.asker, node, "POST", target, kReportBytesMax);
+}
+
+// The node's name has a column of its own.
+void note_unchecked(netcheck::NodeReport& report, const std::string& why) {
+  const std::string noun = "node " + report.name + ": ";
+  report.findings.push_back(
+      {"", why.substr(why.starts_with(noun) ? noun.size() : 0), Finding::State::unchecked});
+}
+
+asio::awaitable<void> audit_node(ClusterCheck& check, NodeCheck& node) {
+  const Result<std::string> text =
+      co_await post_to_node(check, node.report.node, check.audit_target.c_str());
+  node.report.findings.clear();
+  if (!text) co_return note_unchecked(node.report, text.error().message);
+  check.answered.insert(node.report.node);
+  check.bytes += text->size();
+  Status read = fail(ErrorKind::too_large, "too much to list: run the check on this node");
+  if (check.bytes <= kReportsBytesMax) read = read_report(*text, node.report);
+  if (!read) note_unchecked(node.report, read.error().message);
+}
+
+asio::awaitable<void> repair_view(ClusterCheck& check, NodeCheck& node) {
+  const Result<std::string> done =
+      co_await post_to_node(check, node.report.node, "/skep/v1/session/renew");
+  if (!done) note_unchecked(node.report, "it can't be repaired: " + done.error().message);
+}
+
+// Every node follows the directory and the ingress topic.
+void compare_views(const store::View& store, const netcheck::StoreDigests& digests,
+                   NodeCheck& node) {
+  const std::set<endpoints::Topic> own_now = topics_of_tasks(store, node.report.node);
+  for (const auto& [topic, digest] : digests.before) {
+    if (!digests.contradict(node.report.views, topic)) continue;
+    const store::Row<model::Network> network = topic ? store.network(topic) : nullptr;
+    const bool is_own = node.own_topics.contains(topic) && own_now.contains(topic);
+    if (network && !network->ingress && !is_own) continue;
+    const std::string what = network ? "services and tasks" : "nodes and networks";
+    node.report.findings.push_back({network ? network->spec.name : "",
+                                    "the node's list of " + what + " differs from the store"});
+    node.contradicts = true;
+  }
+  node.report.views.clear();
+}
+
+asio::awaitable<Status> read_fresh_store(Context& context,
+                                         const std::function<void(const store::View&)>& work) {
+  SKEP_CO_TRY(co_await context.control.fresh());
+  LargeRead read = co_await LargeRead::begin(context);
+  SKEP_CO_TRY_ASSIGN(const store::View* store, read.store());
+  const auto run = [&] {
+    work(*store);
+    return Status();
+  };
+  co_return co_await read.run(run);
+}
+
+// {"id", "name", "findings": [FINDING..]}, and "views": {TOPIC: DIGEST} if it has any. FINDING is
+// {"network", "text", "state": a Finding::State, "age_ms"}, with "peer" and "encrypted" if it has a
+// peer. "tables" lists the balancer's, if it has any: [{"name", "used", "capacity"?, "evicted"?}].
+std::string report_to_json(const netcheck::NodeReport& report) {
+  nlohmann::json json = {{"id", report.node ? report.node.str() : ""},
+                         {"name", report.name},
+                         {"findings", nlohmann::json::array()}};
+  for (const Finding& one : report.findings) {
+    json["findings"].push_back({{"network", one.network},
+                                {"text", one.text},
+                                {"state", one.state},
+                                {"age_ms", one.age.count()}});
+    if (!one.peer) continue;
+    json["findings"].back()["peer"] = one.peer.str();
+    json["findings"].back()["encrypted"] = one.encrypted;
+  }
+  for (const auto& [topic, digest] : report.views) json["views"][topic.str()] = digest;
+  for (const auto& [name, table] : report.tables) {
+    nlohmann::json entry = {{"name", name}, {"used", table.used}};
+    if (table.capacity) entry["capacity"] = *table.capacity;
+    if (table.evicted) entry["evicted"] = *table.evicted;
+    json["tables"].push_back(std::move(entry));
+  }
+  return json_text(json);
+}
+
+// A report for each of these nodes, including those that don't answer, within about 20 s. Errors:
+// those of need_store() and Control::fresh().
+asio::awaitable<Result<netcheck::Reports>> check_nodes(Context& context, const Request& asker,
+                                                       netcheck::NodeChoice nodes) {
+  ClusterCheck check{context, asker};
+  size_t named = 0;
+  for (const model::NodeId id : nodes) {
+    if (++named <= kPeersNamedMax) check.audit_target += id.str() + ",";
+  }
+  netcheck::StoreDigests digests;
+  const std::function<void(const store::View&)> before = [&](const store::View& store) {
+    digests.before = netcheck::digests_of(store);
+    store.each_node([&](const store::Row<model::Node>& row) {
+      if (!nodes.empty() && !nodes.contains(row->id)) return;
+      check.nodes.push_back(
+          {{row->id, row->description.hostname}, topics_of_tasks(store, row->id)});
+      note_unchecked(check.nodes.back().report, "the node didn't answer in time");
+    });
+  };
+  const std::function<void(const store::View&)> after = [&](const store::View& store) {
+    digests.after = netcheck::digests_of(store);
+    for (NodeCheck& node : check.nodes) compare_views(store, digests, node);
+  };
+  SKEP_CO_TRY(co_await read_fresh_store(context, before));
+  const auto audit_one = [&check](size_t at) { return audit_node(check, check.nodes[at]); };
+  co_await for_many_nodes(context, check.nodes.size(), audit_one);
+  SKEP_CO_TRY(co_await read_fresh_store(context, after));
+  check.asker.principal.role = Role::admin;  // the repair is this manager's decision
+  std::vector<NodeCheck*> wrong;
+  for (NodeCheck& node : check.nodes) {
+    if (node.contradicts) wrong.push_back(&node);
+  }
+  const auto repair_one = [&](size_t at) { return repair_view(check, *wrong[at]); };
+  co_await for_many_nodes(context, wrong.size(), repair_one);
+  netcheck::Reports reports;
+  // A node that answers neither probes nor this manager is off, which says nothing of its ports. A
+  // trace keeps the finding, because its connection fails either way.
+  const auto is_off = [&](const Finding& one) {
+    return nodes.empty() && one.peer && !check.answered.contains(one.peer);
+  };
+  for (NodeCheck& node : check.nodes) {
+    std::erase_if(node.report.findings, is_off);
+    reports.push_back(std::move(node.report));
+  }
+  co_return reports;
+}
+
+}  // namespace
+
+// --- handlers
 
 NLOHMANN_JSON_SERIALIZE_ENUM(Trace::Outcome, {{Trace::Outcome::arrives, "arrives"},
                                               {Trace::Outcome::leaves, "leaves"},

@@ -1,0 +1,270 @@
+// The name, value and help text of every metric.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/metrics/families.hpp"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <ctime>
+#include <fstream>
+
+#include "core/model/stack.hpp"
+#include "core/status/services.hpp"
+#include "daemon/api/container_view.hpp"
+#include "daemon/api/lookup.hpp"
+#include "daemon/api/usage/container_usage.hpp"
+
+namespace skep::api {
+
+// --- the cluster
+//
+// What the leader says about the cluster. All of it follows from the store, so a new leader goes on
+// with the same values. No series belongs to a single task.
+
+namespace {
+
+void add_member_metrics(Exposition& out, const model::Node& node) {
+  const MetricLabels labels =
+      MetricLabels().with("node", node.description.hostname).with("node_id", node.id.str());
+  const model::Resources& resources = node.description.resources;
+  out.add(labels, {{"skep_node_down", node.status.state == model::NodeState::down,
+                    "1 if the node is down."},
+                   {"skep_node_active", node.spec.availability == model::NodeAvailability::active,
+                    "0 if it is paused or drained."},
+                   {"skep_node_cpus", resources.nano_cpus / 1e9, "The node's processors."},
+                   {"skep_node_memory_bytes", resources.memory_bytes, "The node's memory."}});
+  if (!node.manager) return;
+  out.add(labels,
+          {{"skep_manager_reachable", node.manager->reachability == model::Reachability::reachable,
+            "1 if the leader reaches this manager."}});
+}
+
+struct TaskTroubles {
+  size_t pending = 0;
+  model::WallTime failure;  // the last
+};
+
+void add_service_metrics(Exposition& out, const store::View& store, const model::Service& service,
+                         const model::TaskCounts& counts, const TaskTroubles& troubles) {
+  const auto& [pending, failure] = troubles;
+  MetricLabels labels = MetricLabels().with("service", service.name);
+  if (const auto spec = store.spec_of(service); spec->labels.contains(model::kStackLabel))
+    labels = labels.with("stack", spec->labels.at(model::kStackLabel));
+  out.add(
+      labels,
+      {{"skep_service_tasks_running", counts.running, "Tasks that run on nodes that aren't down."},
+       {"skep_service_tasks_pending", pending, "Tasks that the scheduler can't place."},
+       service.job
+           ? Figure("skep_service_tasks_completed", counts.completed, "Completions of a job.")
+           : Figure("skep_service_tasks_desired", counts.desired, "Tasks that should run."),
+       {"skep_service_last_failure_timestamp_seconds", failure.unix_ns / 1e9,
+        "When a task last failed or was rejected, or 0."}});
+  if (!service.rollout || service.job) return;  // a failed job is "paused" for Docker's client
+  out.add(labels.with("state", model::update_state_name(*service.rollout)),
+          {{"skep_service_update", 1, "The state of the service's latest update."}});
+}
+
+}  // namespace
+
+void add_cluster_metrics(Exposition& out, const store::View& store) {
+  store.each_node([&](const auto& node) { add_member_metrics(out, *node); });
+  std::map<model::TaskState, size_t> tasks;
+  std::map<model::ServiceId, TaskTroubles> troubles;
+  store.each_task([&](const store::Row<model::Task>& task) {
+    const model::TaskState state = task->status.state;
+    ++tasks[state];
+    if (task->wanted() && state <= model::TaskState::pending) ++troubles[task->service].pending;
+    if (state != model::TaskState::failed && state != model::TaskState::rejected) return;
+    model::WallTime& failure = troubles[task->service].failure;
+    failure = std::max(failure, task->status.applied_at);
+  });
+  for (const auto& [id, counts] : status::count_tasks(store))
+    add_service_metrics(out, store, *store.service(id), counts, troubles[id]);
+  for (const auto& [state, count] : tasks) {
+    out.add(MetricLabels().with("state", model::task_state_name(state)),
+            {{"skep_tasks", count, "Tasks by their last known state, with the history."}});
+  }
+}
+
+// --- containers
+//
+// Containers under cAdvisor's names and labels, which dashboards for Swarm already query.
+//
+// Users' labels are left out: they may hold secrets, and they multiply the text.
+
+namespace {
+
+MetricLabels cadvisor_labels(const agent::Container& container) {
+  const auto stack = container.labels.find(model::kStackLabel);
+  return MetricLabels()
+      .with("id", "/docker/" + container.id)  // dashboards select containers by this prefix
+      .with("name", container.name)
+      .with("image", container.image)
+      .with("container_label_com_docker_swarm_service_name", task_label(container, "service.name"))
+      .with("container_label_com_docker_swarm_service_id", task_label(container, "service.id"))
+      .with("container_label_com_docker_swarm_task_name", task_label(container, "task.name"))
+      .with("container_label_com_docker_swarm_node_id", task_label(container, "node.id"))
+      .with("container_label_com_docker_stack_namespace",
+            stack == container.labels.end() ? "" : stack->second);
+}
+
+void add_usage_metrics(Exposition& out, const agent::Container& container,
+                       const ContainerUsage& usage, model::WallTime now) {
+  const MetricLabels labels = cadvisor_labels(container);
+  const model::Resources limits = container.limits.value_or(model::Resources());
+  out.add(labels,
+          {{"container_cpu_usage_seconds_total", usage.cpu_ns / 1e9, "CPU time."},
+           {"container_memory_usage_bytes", usage.memory_bytes, "Memory, with all page cache."},
+           {"container_memory_working_set_bytes", usage.active_memory_bytes(),
+            "Memory, without the inactive page cache."},
+           {"container_memory_cache", usage.cache_bytes, "Bytes of page cache."},
+           {"container_memory_rss", usage.anonymous_bytes, "Bytes of anonymous memory."},
+           {"container_spec_memory_limit_bytes", limits.memory_bytes, "The limit, or 0."},
+           {"container_oom_events_total", usage.oom_kills, "Processes killed for lack of memory."},
+           {"container_start_time_seconds", container.started_at.unix_ns / 1e9, "When it started."},
+           {"container_last_seen", now.unix_ns / 1e9, "The time of this scrape."}});
+  for (const auto& [name, counters] : usage.networks) {
+    out.add(labels.with("interface", name),
+            {{"container_network_receive_bytes_total", counters.at("rx_bytes"), "Bytes received."},
+             {"container_network_transmit_bytes_total", counters.at("tx_bytes"), "Bytes sent."}});
+  }
+  for (const ContainerUsage::Disk& disk : usage.disks) {
+    out.add(labels.with("device",
+                        fmt::format("/dev/block/{}:{}", disk.major_number, disk.minor_number)),
+            {{"container_fs_reads_bytes_total", disk.read_bytes, "Bytes read from a disk."},
+             {"container_fs_writes_bytes_total", disk.written_bytes, "Bytes written to a disk."}});
+  }
+}
+
+}  // namespace
+
+void add_container_metrics(Exposition& out, const ContainerRows& containers, model::WallTime now) {
+  for (const std::shared_ptr<const agent::Container>& container : containers) {
+    if (const auto usage = read_container_usage(*container, UsageDetail::metrics))
+      add_usage_metrics(out, *container, *usage, now);
+  }
+}
+
+// --- the node
+//
+// What each node says about itself: the daemon, its manager, its drivers, networks and containers.
+
+namespace {
+
+void add_daemon_metrics(Exposition& out, const NodeReadings& node) {
+  const model::NodeId id = node.membership.node;
+  out.add(MetricLabels().with("version", node.version).with("node_id", id ? id.str() : ""),
+          {{"skep_info", 1, "The version of skepd, and the node's id."}});
+  int64_t size_pages = 0;
+  int64_t resident_pages = 0;
+  std::ifstream("/proc/self/statm") >> size_pages >> resident_pages;
+  out.add(
+      {},
+      {{"process_cpu_seconds_total", 1.0 * std::clock() / CLOCKS_PER_SEC, "CPU time of skepd."},
+       {"process_resident_memory_bytes", resident_pages * getpagesize(), "Memory of skepd."},
+       {"skep_session_up", node.figures.connected, "1 if the node is connected to the leader."},
+       {"skep_network_drift", node.figures.drift.open, "Unrepaired differences in its networks."},
+       {"skep_network_repairs_total", node.figures.drift.repaired, "Repaired differences."}});
+  out.add_histogram("skep_event_loop_lag_seconds", node.loop_lag, "How late a timer ran.");
+  if (const auto& life = node.figures.certificate) {
+    out.add({}, {{"skep_certificate_start_timestamp_seconds", life->not_before.unix_ns / 1e9,
+                  "When the node's certificate became valid."},
+                 {"skep_certificate_expiry_timestamp_seconds", life->not_after.unix_ns / 1e9,
+                  "When the node's certificate expires."}});
+  }
+  for (const auto& [name, disk] : node.disks) {
+    out.add(MetricLabels().with("disk", name),
+            {{"skep_disk_used_bytes", disk.used_bytes, "Used space of the whole disk."},
+             {"skep_disk_free_bytes", disk.free_bytes, "Free space of the disk."}});
+  }
+}
+
+void add_manager_metrics(Exposition& out, const manager::ManagerFigures& own) {
+  out.add({},
+          {{"skep_raft_is_leader", own.leads, "1 if this manager leads."},
+           {"skep_raft_has_leader", own.has_leader, "1 if this manager knows a leader."},
+           {"skep_raft_term", own.term, "Grows with each election."},
+           {"skep_raft_commit_index", own.commit_index, "The last entry known to be committed."},
+           {"skep_raft_snapshot_index", own.snapshot_index, "The last entry in the snapshot."},
+           {"skep_raft_voters", own.voters, "Managers that vote."},
+           {"skep_scheduler_waiting_writes", own.writes_waiting, "Requests not yet planned."},
+           {"skep_sessions", own.sessions, "Nodes that are connected to this manager."},
+           {"skep_lease_renewals_total", own.leases_renewed, "Renewals of the nodes' leases."},
+           {"skep_lease_expiries_total", own.leases_expired, "Leases that ran out."}});
+  out.add_histogram("skep_scheduler_plan_seconds", own.planning, "Planning of a batch of writes.");
+  out.add_histogram("skep_raft_commit_seconds", own.commits, "From a proposal until it applies.");
+}
+
+void add_driver_metrics(Exposition& out, const NodeReadings::Driver& driver) {
+  const drivers::DriverState& state = driver.state;
+  const MetricLabels labels = MetricLabels().with("driver", state.name);
+  if (driver.needed)
+    out.add(labels, {{"skep_driver_up", driver.is_up(), "1 if the driver is ready."}});
+  out.add(labels, {{"skep_driver_restarts_total", state.run.restarts, "Restarts of its process."}});
+  for (const auto& [name, calls] : driver.operations) {
+    const MetricLabels operation = labels.with("operation", name);
+    out.add(
+        operation,
+        {{"skep_driver_calls_total", calls.ended, "Calls that have ended."},
+         {"skep_driver_call_seconds_total", calls.time.count() / 1e6, "The time that they took."},
+         {"skep_driver_calls_in_flight", calls.in_flight, "Calls that haven't ended."}});
+    for (const auto& [kind, count] : calls.errors) {
+      out.add(operation.with("kind", info(kind).name),
+              {{"skep_driver_errors_total", count, "Calls that ended with an error."}});
+    }
+  }
+}
+
+void add_traffic_metrics(Exposition& out, const netcheck::Traffic& traffic) {
+  for (const auto& [service, network, count] : traffic.connections) {
+    out.add(MetricLabels().with("service", service).with("network", network),
+            {{"skep_service_connections", count, "Open TCP connections that this node balances."}});
+  }
+  for (const auto& [name, table] : traffic.tables) {
+    const MetricLabels labels = MetricLabels().with("table", name);
+    out.add(labels, {{"skep_flows", table.used, "Entries in a table of the balancer."}});
+    if (table.capacity)
+      out.add(labels, {{"skep_flows_capacity", *table.capacity, "Room for entries."}});
+    // Not a counter: a driver's estimate can go down, which rate() would take for a restart.
+    if (table.evicted)
+      out.add(labels,
+              {{"skep_flows_evicted", *table.evicted, "Entries dropped for lack of room."}});
+  }
+}
+
+void add_health_metrics(Exposition& out, const ContainerRows& containers) {
+  struct Sums {
+    size_t running = 0;
+    size_t failing = 0;
+    model::WallTime oom;
+  };
+  std::map<std::string, Sums> services;
+  for (const std::shared_ptr<const agent::Container>& container : containers) {
+    Sums& sums = services[task_label(*container, "service.name")];
+    if (container->oom_killed) sums.oom = std::max(sums.oom, container->finished_at);
+    if (container->state != agent::ContainerState::running) continue;
+    ++sums.running;
+    sums.failing += container->health && container->health->failures > 0;
+  }
+  for (const auto& [name, sums] : services) {
+    out.add(
+        MetricLabels().with("service", name),
+        {{"skep_containers_running", sums.running, "Running containers on this node."},
+         {"skep_containers_failing_checks", sums.failing, "Those whose last health check failed."},
+         {"skep_containers_last_oom_timestamp_seconds", sums.oom.unix_ns / 1e9,
+          "When one last ended for lack of memory, or 0."}});
+  }
+}
+
+}  // namespace
+
+void add_node_metrics(Exposition& out, const NodeReadings& node) {
+  add_daemon_metrics(out, node);
+  if (node.figures.manager) add_manager_metrics(out, *node.figures.manager);
+  for (const NodeReadings::Driver& driver : node.drivers) add_driver_metrics(out, driver);
+  add_traffic_metrics(out, node.traffic);
+  add_health_metrics(out, node.containers);
+}
+
+}  // namespace skep::api
