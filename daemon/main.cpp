@@ -23,9 +23,9 @@
 #include <filesystem>
 #include <iostream>
 
-#include "daemon/api/http/server.hpp"
-#include "daemon/api/http/tls_listener.hpp"
 #include "daemon/api/metrics/metrics_listener.hpp"
+#include "daemon/api/server/server.hpp"
+#include "daemon/api/server/tls_listener.hpp"
 #include "daemon/api/socket/api_socket.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"

@@ -2,7 +2,7 @@
 //
 // Any other path is not a Docker endpoint and gets "page not found".
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 namespace {

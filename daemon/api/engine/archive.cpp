@@ -8,8 +8,8 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/base64.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/process_streams.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/process_streams.hpp"
 
 namespace skep::api {
 namespace {

@@ -4,8 +4,8 @@
 // Docker, the end of its input is the end of the process's only with StdinOnce and without a
 // terminal. Otherwise it ends the session.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/api/handler/process_streams.hpp"
 #include "daemon/api/http/framing.hpp"
-#include "daemon/api/process_streams.hpp"
 
 namespace skep::api {
 namespace {

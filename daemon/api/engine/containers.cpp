@@ -7,11 +7,11 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/roles.hpp"
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/logs/log_format.hpp"
+#include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {
 namespace {

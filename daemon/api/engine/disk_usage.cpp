@@ -7,12 +7,12 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/time_text.hpp"
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/image_view.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/time_query.hpp"
+#include "daemon/api/views/container_view.hpp"
+#include "daemon/api/views/image_view.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

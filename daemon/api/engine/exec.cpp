@@ -8,12 +8,12 @@
 #include <utility>
 
 #include "core/model/roles.hpp"
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/process_streams.hpp"
 #include "daemon/api/http/framing.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/process_streams.hpp"
+#include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {
 namespace {

@@ -4,10 +4,10 @@
 // config's for the role `read`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/lookup.hpp"
 
 namespace skep::api {
 namespace {

@@ -7,10 +7,10 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/image_reference.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/progress_lines.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/progress_lines.hpp"
 
 namespace skep::api {
 namespace {

@@ -13,12 +13,12 @@
 #include "core/model/roles.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/lookup.hpp"
-#include "daemon/api/subnet_rights.hpp"
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/subnet_rights.hpp"
+#include "daemon/api/handler/time_query.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {

@@ -3,11 +3,11 @@
 #include <nlohmann/json.hpp>
 
 #include "core/scheduler/homes.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
 
 namespace skep::api {
 namespace {

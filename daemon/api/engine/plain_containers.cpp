@@ -16,13 +16,13 @@
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/process_streams.hpp"
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/process_streams.hpp"
+#include "daemon/api/handler/time_query.hpp"
 
 namespace skep::api {
 namespace {

@@ -6,9 +6,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
-#include "daemon/api/context.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
 #include "daemon/drivers/driver_set.hpp"
 

@@ -12,12 +12,12 @@
 #include "core/model/roles.hpp"
 #include "core/model/validate.hpp"
 #include "core/status/services.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/lookup.hpp"
-#include "daemon/api/service_specs.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/service_specs.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

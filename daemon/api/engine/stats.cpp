@@ -9,9 +9,9 @@
 
 #include "core/model/roles.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/host_facts.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/host_facts.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/usage/container_usage.hpp"
 #include "daemon/api/usage/process_table.hpp"
 #include "daemon/base/async/sleep.hpp"

@@ -1,9 +1,9 @@
 // Cluster endpoints: init, join, leave, inspect, rotate tokens and the unlock key, unlock.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/lookup.hpp"
 
 #include "daemon/agent/containers/log_request.hpp"
 

@@ -7,11 +7,11 @@
 #include "core/dispatcher/timing.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/host_facts.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/host_facts.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

@@ -17,11 +17,11 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/status/services.hpp"
 #include "core/store/volumes.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
-#include "daemon/api/filters.hpp"
-#include "daemon/api/lookup.hpp"
-#include "daemon/api/task_views.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/filters.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/views/task_views.hpp"
 
 namespace skep::api {
 namespace {

@@ -8,10 +8,10 @@
 #include <set>
 #include <utility>
 
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
+#include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {
 namespace {

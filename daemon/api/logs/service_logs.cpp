@@ -18,10 +18,10 @@
 
 #include "core/model/printable.hpp"
 #include "core/model/words.hpp"
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/logs/log_format.hpp"
 #include "daemon/api/logs/log_merge.hpp"
-#include "daemon/api/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"

@@ -11,9 +11,9 @@
 
 #include "core/model/stack.hpp"
 #include "core/status/services.hpp"
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/usage/container_usage.hpp"
+#include "daemon/api/views/container_view.hpp"
 
 namespace skep::api {
 

@@ -5,9 +5,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "daemon/api/http/routing.hpp"
-#include "daemon/api/http/server.hpp"
-#include "daemon/api/http/tcp_listener.hpp"
+#include "daemon/api/server/routing.hpp"
+#include "daemon/api/server/server.hpp"
+#include "daemon/api/server/tcp_listener.hpp"
 #include "daemon/transport/connection_slots.hpp"
 
 namespace skep::api {

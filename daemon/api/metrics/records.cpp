@@ -3,9 +3,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/records.hpp"
 
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/api/usage/container_usage.hpp"
+#include "daemon/api/views/container_view.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 

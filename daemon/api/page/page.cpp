@@ -7,7 +7,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "daemon/api/docker_json/same_word.hpp"
-#include "daemon/api/http/server.hpp"
+#include "daemon/api/server/server.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"

@@ -16,10 +16,10 @@
 #include <optional>
 #include <string>
 
-#include "daemon/api/http/routing.hpp"
 #include "daemon/api/http/stream.hpp"
-#include "daemon/api/http/tcp_listener.hpp"
 #include "daemon/api/page/logins.hpp"
+#include "daemon/api/server/routing.hpp"
+#include "daemon/api/server/tcp_listener.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/transport/connection_slots.hpp"
 

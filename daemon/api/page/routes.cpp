@@ -8,9 +8,9 @@
 #include <nlohmann/json.hpp>
 
 #include "core/model/roles.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/http/stream_exchange.hpp"
 #include "daemon/api/http/websocket.hpp"
-#include "daemon/api/json_text.hpp"
 #include "daemon/api/page/files.hpp"
 #include "daemon/api/page/page.hpp"
 #include "sdk/os/json.hpp"

@@ -10,10 +10,10 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/api/docker_json/same_word.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/slot_name.hpp"
 #include "daemon/api/remote/node_client.hpp"
-#include "daemon/api/slot_name.hpp"
-#include "daemon/api/task_views.hpp"
+#include "daemon/api/views/task_views.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

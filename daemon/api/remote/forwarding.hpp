@@ -14,7 +14,7 @@
 #include <optional>
 #include <string_view>
 
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 

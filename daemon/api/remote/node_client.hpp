@@ -14,7 +14,7 @@
 #include <optional>
 #include <string>
 
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/base/clock.hpp"
 
 namespace skep::api {

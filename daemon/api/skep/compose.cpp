@@ -7,8 +7,8 @@
 #include <nlohmann/json.hpp>
 
 #include "compose/translate.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

@@ -13,8 +13,8 @@
 
 #include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 
 namespace skep::api {
 namespace {

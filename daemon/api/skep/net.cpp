@@ -11,8 +11,8 @@
 #include <string>
 
 #include "core/model/printable.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/skep/net_trace.hpp"
 #include "daemon/netcheck/report.hpp"

@@ -12,8 +12,8 @@
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "daemon/agent/networks/translate.hpp"
-#include "daemon/api/lookup.hpp"
-#include "daemon/api/slot_name.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/slot_name.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/netcheck/view_digest.hpp"
 

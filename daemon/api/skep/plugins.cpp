@@ -19,8 +19,8 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/drivers/config_view.hpp"
 #include "daemon/drivers/driver_set.hpp"
 #include "daemon/drivers/plugin.hpp"

@@ -3,9 +3,9 @@
 //   POST /services/ID/promote?version=    lets an update go on after its canaries
 //   POST /services/ID/rebalance           {"Moves"}: how many tasks will move
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/context.hpp"
-#include "daemon/api/lookup.hpp"
-#include "daemon/api/service_specs.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/lookup.hpp"
+#include "daemon/api/handler/service_specs.hpp"
 
 namespace skep::api {
 namespace {

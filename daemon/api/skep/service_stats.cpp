@@ -14,12 +14,12 @@
 #include <set>
 #include <utility>
 
-#include "daemon/api/container_view.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
+#include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/usage/container_usage.hpp"
+#include "daemon/api/views/container_view.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/json.hpp"

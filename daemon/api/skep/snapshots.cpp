@@ -9,7 +9,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <nlohmann/json.hpp>
 
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

@@ -11,8 +11,8 @@
 
 #include "core/model/roles.hpp"
 #include "core/model/time_text.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/http/tls_listener.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/server/tls_listener.hpp"
 #include "daemon/transport/pki.hpp"
 
 namespace skep::api {

@@ -16,10 +16,10 @@
 #include <nlohmann/json.hpp>
 
 #include "daemon/agent/volumes/moved_label.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/http/framing.hpp"
-#include "daemon/api/json_text.hpp"
 
 namespace skep::api {
 namespace {

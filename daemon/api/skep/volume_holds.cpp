@@ -20,9 +20,9 @@
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/store/volumes.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/stack.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::api {

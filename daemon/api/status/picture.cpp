@@ -8,7 +8,7 @@
 #include "core/model/time_text.hpp"
 #include "core/store/store.hpp"
 #include "core/update/match.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/json_text.hpp"
 
 namespace skep::api {
 namespace {

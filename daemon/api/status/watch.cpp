@@ -11,8 +11,8 @@
 #include <nlohmann/json.hpp>
 
 #include "core/status/status.hpp"
-#include "daemon/api/context.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/context.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/metrics/families.hpp"
 #include "daemon/api/remote/node_client.hpp"
 #include "daemon/api/status/picture.hpp"

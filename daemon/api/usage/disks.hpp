@@ -7,7 +7,7 @@
 #include <string>
 
 #include "core/images/removal.hpp"
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 

@@ -14,8 +14,8 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "daemon/api/http/connection.hpp"
 #include "daemon/api/page/page.hpp"
+#include "daemon/api/server/connection.hpp"
 
 namespace skep::api::test {
 namespace {

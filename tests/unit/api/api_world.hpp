@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "core/store/store.hpp"
-#include "daemon/api/http/routing.hpp"
+#include "daemon/api/server/routing.hpp"
 #include "daemon/drivers/driver_set.hpp"
 
 namespace skep::api::test {

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "daemon/api/process_streams.hpp"
+#include "daemon/api/handler/process_streams.hpp"
 
 using skep::api::DetachKeys;
 

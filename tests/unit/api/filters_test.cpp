@@ -1,6 +1,6 @@
 // Tests which objects a `filters` parameter matches.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/filters.hpp"
+#include "daemon/api/handler/filters.hpp"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

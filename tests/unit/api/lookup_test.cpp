@@ -1,6 +1,6 @@
 // Tests looking up objects by what users type, and the errors for ambiguous input.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/lookup.hpp"
 
 #include <catch2/catch.hpp>
 

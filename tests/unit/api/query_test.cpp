@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/handler/time_query.hpp"
 #include "tests/unit/api/api_world.hpp"
 
 namespace skep::api::test {

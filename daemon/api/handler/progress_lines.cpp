@@ -1,6 +1,6 @@
 // The work and the sender share the queue.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/progress_lines.hpp"
+#include "daemon/api/handler/progress_lines.hpp"
 
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>

@@ -8,7 +8,7 @@
 
 #include "core/model/result.hpp"
 #include "core/model/time.hpp"
-#include "daemon/api/filters.hpp"
+#include "daemon/api/handler/filters.hpp"
 #include "daemon/api/http/http.hpp"
 
 namespace skep::api {

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <utility>
 
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 

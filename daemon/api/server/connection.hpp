@@ -8,9 +8,9 @@
 #include <boost/asio/awaitable.hpp>
 #include <memory>
 
-#include "daemon/api/context.hpp"
-#include "daemon/api/http/routing.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/api/http/stream.hpp"
+#include "daemon/api/server/routing.hpp"
 
 namespace skep::api {
 

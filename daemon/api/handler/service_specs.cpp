@@ -1,6 +1,6 @@
 // A spec that means the same as the stored one must not replace any task.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/service_specs.hpp"
+#include "daemon/api/handler/service_specs.hpp"
 
 #include <algorithm>
 #include <utility>

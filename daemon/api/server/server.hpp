@@ -16,7 +16,7 @@
 #include "core/model/principal.hpp"
 #include "core/model/result.hpp"
 #include "daemon/agent/node_resources.hpp"
-#include "daemon/api/options.hpp"
+#include "daemon/api/handler/options.hpp"
 #include "daemon/manager/control.hpp"
 
 namespace skep::base {

@@ -10,7 +10,7 @@
 // only one line, or a request is rejected early. So we shut down the sending side first and discard
 // input until the client closes too.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http/connection.hpp"
+#include "daemon/api/server/connection.hpp"
 
 #include <fmt/format.h>
 #include <boost/asio/experimental/awaitable_operators.hpp>

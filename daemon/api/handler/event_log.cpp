@@ -1,6 +1,6 @@
 // A reader waits on a timer that never expires. Cancelling it resumes the coroutine on the loop.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/event_log.hpp"
+#include "daemon/api/handler/event_log.hpp"
 
 #include <algorithm>
 #include <boost/asio/this_coro.hpp>

@@ -16,10 +16,10 @@
 #include <string>
 #include <vector>
 
-#include "daemon/api/http/server.hpp"
+#include "daemon/api/handler/options.hpp"
 #include "daemon/api/http/stream.hpp"
-#include "daemon/api/http/tcp_listener.hpp"
-#include "daemon/api/options.hpp"
+#include "daemon/api/server/server.hpp"
+#include "daemon/api/server/tcp_listener.hpp"
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/connection_slots.hpp"

@@ -1,6 +1,6 @@
 // The memory of failed lookups, and the rules for a spec's digest and platforms.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/image_lookups.hpp"
+#include "daemon/api/handler/image_lookups.hpp"
 
 #include <algorithm>
 

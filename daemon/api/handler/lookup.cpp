@@ -1,6 +1,6 @@
 // One lookup routine for all object kinds, parameterized by how rows are found and iterated.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/lookup.hpp"
+#include "daemon/api/handler/lookup.hpp"
 
 #include <algorithm>
 #include <optional>

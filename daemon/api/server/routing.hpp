@@ -7,7 +7,7 @@
 
 #include <vector>
 
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 

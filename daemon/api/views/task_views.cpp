@@ -1,6 +1,6 @@
 // Joins a task with the rows it refers to, and builds the warning about ports in use on hosts.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/task_views.hpp"
+#include "daemon/api/views/task_views.hpp"
 
 #include <algorithm>
 #include <vector>

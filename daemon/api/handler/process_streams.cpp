@@ -1,6 +1,6 @@
 // Input and output run side by side. The output decides when the session ends.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/process_streams.hpp"
+#include "daemon/api/handler/process_streams.hpp"
 
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>

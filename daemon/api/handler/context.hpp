@@ -12,12 +12,12 @@
 #include <string_view>
 
 #include "daemon/agent/node_resources.hpp"
-#include "daemon/api/event_log.hpp"
+#include "daemon/api/handler/event_log.hpp"
+#include "daemon/api/handler/image_lookups.hpp"
+#include "daemon/api/handler/large_read.hpp"
+#include "daemon/api/handler/options.hpp"
 #include "daemon/api/http/http.hpp"
-#include "daemon/api/image_lookups.hpp"
-#include "daemon/api/large_read.hpp"
 #include "daemon/api/metrics/records.hpp"
-#include "daemon/api/options.hpp"
 #include "daemon/base/async/blocking_work.hpp"
 #include "daemon/base/async/name_locks.hpp"
 #include "daemon/manager/control.hpp"

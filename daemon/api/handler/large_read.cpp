@@ -1,12 +1,12 @@
 // Each piece of a list is one job for the workers, so lists take turns on the threads.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/large_read.hpp"
+#include "daemon/api/handler/large_read.hpp"
 
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <optional>
 
 #include <utility>
-#include "daemon/api/context.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"

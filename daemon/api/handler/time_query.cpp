@@ -1,6 +1,6 @@
 // Parses the three time formats.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/time_query.hpp"
+#include "daemon/api/handler/time_query.hpp"
 
 #include <optional>
 

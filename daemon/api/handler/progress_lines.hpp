@@ -10,8 +10,8 @@
 #include <string>
 
 #include "daemon/agent/images/images.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "daemon/api/http/http.hpp"
-#include "daemon/api/json_text.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::api {

@@ -1,6 +1,6 @@
 // Parses both encodings into the same map.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/filters.hpp"
+#include "daemon/api/handler/filters.hpp"
 
 #include <re2/re2.h>
 

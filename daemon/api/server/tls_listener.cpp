@@ -1,7 +1,7 @@
 // One timer enforces everything that ends a connection from outside. It reads the store instead of
 // following events, so it also notices a restored snapshot, a demotion and a lost log.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http/tls_listener.hpp"
+#include "daemon/api/server/tls_listener.hpp"
 
 #include <fmt/format.h>
 
@@ -9,7 +9,7 @@
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
-#include "daemon/api/http/routing.hpp"
+#include "daemon/api/server/routing.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"

@@ -1,6 +1,6 @@
 // A label that is no text is left out.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/image_view.hpp"
+#include "daemon/api/views/image_view.hpp"
 
 #include <nlohmann/json.hpp>
 

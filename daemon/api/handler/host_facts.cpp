@@ -1,6 +1,6 @@
 // uname, sysconf and os-release.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/host_facts.hpp"
+#include "daemon/api/handler/host_facts.hpp"
 
 #include <sys/utsname.h>
 #include <unistd.h>

@@ -1,6 +1,6 @@
 // Builds both formats, and the age strings that `docker ps` prints verbatim.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/container_view.hpp"
+#include "daemon/api/views/container_view.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -10,7 +10,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/api/docker_json/plain_container.hpp"
-#include "daemon/api/json_text.hpp"
+#include "daemon/api/handler/json_text.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::api {

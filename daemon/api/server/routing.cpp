@@ -1,6 +1,6 @@
 // Follows the order of request processing: prefix, query, route, permission, handler, error, audit.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http/routing.hpp"
+#include "daemon/api/server/routing.hpp"
 
 #include <fmt/format.h>
 

@@ -1,6 +1,6 @@
 // The accept loop, and the socket options of every connection.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http/tcp_listener.hpp"
+#include "daemon/api/server/tcp_listener.hpp"
 
 #include <fmt/format.h>
 #include <netinet/tcp.h>

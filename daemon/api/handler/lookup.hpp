@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "core/store/view.hpp"
-#include "daemon/api/context.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
+#include "daemon/api/handler/context.hpp"
 
 namespace skep::api {
 

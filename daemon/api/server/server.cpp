@@ -1,6 +1,6 @@
 // The accept loop, and the connections that it has made.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/http/server.hpp"
+#include "daemon/api/server/server.hpp"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -15,11 +15,11 @@
 #include <memory>
 #include <unordered_set>
 
-#include "daemon/api/context.hpp"
-#include "daemon/api/http/connection.hpp"
-#include "daemon/api/http/routing.hpp"
+#include "daemon/api/handler/context.hpp"
 #include "daemon/api/http/stream.hpp"
 #include "daemon/api/page/page.hpp"
+#include "daemon/api/server/connection.hpp"
+#include "daemon/api/server/routing.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/transport/tunnel.hpp"

@@ -1,6 +1,6 @@
 // The network's owner, which is the leader or the agent, checks for overlaps with other networks.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/api/subnet_rights.hpp"
+#include "daemon/api/handler/subnet_rights.hpp"
 
 #include <algorithm>
 #include <set>
