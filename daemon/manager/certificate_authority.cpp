@@ -1,4 +1,5 @@
-// The root and the tokens are read from the cluster's row on each call, so rotations apply at once.
+// Issues and renews the nodes' certificates. The root and the tokens are read from the cluster's row
+// on each call, so rotations apply at once.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/certificate_authority.hpp"
 

@@ -1,4 +1,5 @@
-// An update carries the old and new values of the attributes that changed.
+// Derives events and log lines from changed rows. An update carries the old and new values of the
+// attributes that changed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/cluster_events.hpp"
 

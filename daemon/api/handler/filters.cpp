@@ -1,4 +1,4 @@
-// Parses both encodings into the same map.
+// The `filters` parameter. Parses both encodings into the same map.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/filters.hpp"
 

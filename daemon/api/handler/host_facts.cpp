@@ -1,4 +1,4 @@
-// uname, sysconf and os-release.
+// Reads the machine's description from uname, sysconf and os-release.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/host_facts.hpp"
 

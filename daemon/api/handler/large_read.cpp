@@ -1,4 +1,5 @@
-// Each piece of a list is one job for the workers, so lists take turns on the threads.
+// Runs large reads in worker threads. Each piece of a list is one job for the workers, so lists take
+// turns on the threads.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/large_read.hpp"
 

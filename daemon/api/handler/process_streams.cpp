@@ -1,4 +1,5 @@
-// Input and output run side by side. The output decides when the session ends.
+// Copies between a client and a process. Input and output run side by side. The output decides when
+// the session ends.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/process_streams.hpp"
 

@@ -1,4 +1,4 @@
-// The work and the sender share the queue.
+// Sends progress lines while the work goes on. The work and the sender share the queue.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/progress_lines.hpp"
 

@@ -1,4 +1,5 @@
-// The network's owner, which is the leader or the agent, checks for overlaps with other networks.
+// Checks which subnets a role may choose. The network's owner, which is the leader or the agent,
+// checks for overlaps with other networks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/handler/subnet_rights.hpp"
 

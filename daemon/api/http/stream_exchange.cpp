@@ -1,4 +1,5 @@
-// A handler's work races with the wait for the client's departure.
+// A handler's access to its client's stream. A handler's work races with the wait for the client's
+// departure.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/http/stream_exchange.hpp"
 

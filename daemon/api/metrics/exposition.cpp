@@ -1,4 +1,4 @@
-// Version 0.0.4 of the format, which every Prometheus reads.
+// Prints metrics as text. Version 0.0.4 of the format, which every Prometheus reads.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/exposition.hpp"
 

@@ -1,4 +1,5 @@
-// Prometheus keeps one connection for each path, and opens a new one if that was closed.
+// The listener that serves only metrics. Prometheus keeps one connection for each path, and opens a
+// new one if that was closed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/metrics/metrics_listener.hpp"
 

@@ -1,4 +1,5 @@
-// Expired passes are ignored at once, and dropped when the next one is issued.
+// The logins of the web page. Expired passes are ignored at once, and dropped when the next one is
+// issued.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/logins.hpp"
 

@@ -1,4 +1,5 @@
-// In order: turning on and off, connections, the checks of a request, and the timers.
+// Serves the web page. In order: turning on and off, connections, the checks of a request, and the
+// timers.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/page/page.hpp"
 

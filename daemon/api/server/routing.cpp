@@ -1,4 +1,5 @@
-// Follows the order of request processing: prefix, query, route, permission, handler, error, audit.
+// Finds a request's route and runs its handler. Follows the order of request processing: prefix,
+// query, route, permission, handler, error, audit.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/routing.hpp"
 

@@ -1,5 +1,6 @@
-// One timer enforces everything that ends a connection from outside. It reads the store instead of
-// following events, so it also notices a restored snapshot, a demotion and a lost log.
+// The API's TLS listener. One timer enforces everything that ends a connection from outside. It reads
+// the store instead of following events, so it also notices a restored snapshot, a demotion and a lost
+// log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/server/tls_listener.hpp"
 

@@ -1,5 +1,6 @@
-// In v1 each controller has a tree of its own below /sys/fs/cgroup. In v2 that is the only tree.
-// A scrape reads a thousand small files, so they are parsed without streams.
+// Reads a container's usage from its cgroups. In v1 each controller has a tree of its own below
+// /sys/fs/cgroup. In v2 that is the only tree. A scrape reads a thousand small files, so they are
+// parsed without streams.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/container_usage.hpp"
 

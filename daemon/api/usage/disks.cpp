@@ -1,4 +1,5 @@
-// As in `df`, the blocks that are reserved for root are neither used nor free.
+// Measures this node's disks. As in `df`, the blocks that are reserved for root are neither used nor
+// free.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/usage/disks.hpp"
 

@@ -1,4 +1,5 @@
-// Builds both formats, and the age strings that `docker ps` prints verbatim.
+// A container as JSON, for lists and for `inspect`. Builds both formats, and the age strings that
+// `docker ps` prints verbatim.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/container_view.hpp"
 

@@ -1,4 +1,4 @@
-// A label that is no text is left out.
+// An image as JSON. A label that is no text is left out.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/api/views/image_view.hpp"
 

@@ -1,4 +1,5 @@
-// Each pass checks the state and takes at most one step.
+// Adds and removes the members of the raft group. Each pass checks the state and takes at most one
+// step.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/members.hpp"
 

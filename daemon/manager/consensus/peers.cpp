@@ -1,4 +1,5 @@
-// A lane is a queue, a connection, and a coroutine that sends from one to the other.
+// Sends raft messages to the other managers. A lane is a queue, a connection, and a coroutine that
+// sends from one to the other.
 //
 // Raft messages are sent one-way, since acknowledgements would double the frames and raft has its
 // own. An occasional batch does request one, to confirm that the peer is still reading. The amount

@@ -1,4 +1,4 @@
-// Only refresh() reads the store.
+// The list of managers. Only refresh() reads the store.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/roster.hpp"
 

@@ -1,4 +1,5 @@
-// One timer, set to the leases' next check. Heartbeats don't move it.
+// Declares a node down when its lease expires. One timer, set to the leases' next check. Heartbeats
+// don't move it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/failure_detector.hpp"
 

@@ -1,4 +1,5 @@
-// Lanes hold the ids of streams. Those of closed streams are skipped when their turn comes.
+// Decides which node's stream gets the next item. Lanes hold the ids of streams. Those of closed
+// streams are skipped when their turn comes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/pacer.hpp"
 

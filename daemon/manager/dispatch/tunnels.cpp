@@ -1,4 +1,4 @@
-// An entry lives as long as its user's handle or its stream.
+// The manager's open tunnels to nodes. An entry lives as long as its user's handle or its stream.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/tunnels.hpp"
 
