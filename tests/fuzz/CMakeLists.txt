@@ -48,8 +48,8 @@ skep_fuzzer(template template_fuzz.cpp
 file(GLOB compose_files RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/compose/*.cpp)
 skep_fuzzer(compose compose_fuzz.cpp FILES ${compose_files} LINK skep_model ${SKEP_YAML})
 # A node's answers to a manager's requests.
-set(readers logs/task_line.cpp remote/audit_feed.cpp remote/node_client.cpp skep/net_check.cpp skep/service_stats.cpp
-  skep/stats_history.cpp status/vitals.cpp)
+set(readers logs/task_line.cpp engine/events.cpp remote/node_client.cpp skep/net.cpp skep/service_stats.cpp
+  status/watch.cpp)
 list(TRANSFORM readers PREPEND daemon/api/)
 skep_fuzzer(node node_fuzz.cpp FILES ${readers} tests/unit/api/api_world.cpp
   LINK skep_api skep_async skep_storage skep_docker_json skep_codec fmt::fmt)

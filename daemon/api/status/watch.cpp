@@ -35,8 +35,7 @@ namespace {
 // What only a node knows about its health: its drivers, disks and networks.
 //
 // These change too often for the store, so a manager asks for them, and only when they are wanted.
-// Both functions run on the loop.
-// A worker may lie, so its answer is bounded and checked.
+// All of it runs on the loop. A worker may lie, so its answer is bounded and checked.
 
 using NodeVitals = std::map<model::NodeId, status::Vitals>;
 
