@@ -6,7 +6,7 @@
 # delimiter.
 # SPDX-License-Identifier: Apache-2.0
 set(rows "")
-foreach(pair volume-cpp=volume-dir volume-c=volume-dir-c lb-cpp=lb-null lb-c=lb-null-c network-cpp=net-ip)
+foreach(pair volume-cpp=volume-dir volume-c=volume-dir-c lb-cpp=lb-null network-cpp=net-ip)
   string(REGEX MATCH "^(.*)=(.*)$" pair ${pair})
   set(template ${CMAKE_MATCH_1})
   set(example ${CMAKE_MATCH_2})

@@ -3,6 +3,6 @@
 # it takes seconds and starts real processes.
 cmake_path(SET SKEP_PLUGIN_OUTPUT_DIRECTORY NORMALIZE ${SKEP_PLUGIN_OUTPUT_DIRECTORY}/../examples)
 set(CMAKE_DIRECTORY_LABELS integration)
-foreach(example lb-null lb-null-c net-ip volume-dir volume-dir-c)
+foreach(example lb-null net-ip volume-dir volume-dir-c)
   add_subdirectory(${example})
 endforeach()

@@ -53,7 +53,7 @@ compile() {
 
 cd "$work"
 # One compiler builds the copy from `skep plugin new`, the other the original example.
-for pair in volume-dir:volume:cpp volume-dir-c:volume:c lb-null:lb:cpp lb-null-c:lb:c net-ip:network:cpp; do
+for pair in volume-dir:volume:cpp volume-dir-c:volume:c lb-null:lb:cpp net-ip:network:cpp; do
   IFS=: read -r example kind language <<<"$pair"
   skep plugin new "$kind" "my-$example" --lang "$language"
   cp -r "$work/sdk/share/skep-sdk/examples/$example" "$work/$example"
@@ -63,7 +63,7 @@ for pair in volume-dir:volume:cpp volume-dir-c:volume:c lb-null:lb:cpp lb-null-c
   compile "$work/my-$example" "$gcc"
   compile "$work/$example" "$clang"
 done
-[[ $(ls "$work/sdk/share/skep-sdk/examples" | wc -l) == 5 ]] || fail "an example is not tested here"
+[[ $(ls "$work/sdk/share/skep-sdk/examples" | wc -l) == 4 ]] || fail "an example is not tested here"
 
 # Most of the kit's time is waiting, so several run at once.
 kit() {
