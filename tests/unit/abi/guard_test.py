@@ -2,8 +2,8 @@
 """Tests the ABI guard by breaking the contract in every way on a copy of the headers.
 
 Each case lists a change and exactly which checks ("opinions") must reject it, so one check can't mask a broken one.
-Every copy declares the next minor version. That way the change itself is rejected, not the extension of a locked
-version (one case tests that).
+Every copy declares the next minor version. That way the change itself is rejected, not the extension of a released
+version (the last three cases test that).
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 ABI = os.path.join(ROOT, "sdk", "abi")
@@ -29,8 +30,8 @@ spec.loader.exec_module(check)
 NEXT_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 0", "#define SKEP_ABI_MINOR 1")
 THIS_MINOR = ("abi.h", "#define SKEP_ABI_MINOR 1", "#define SKEP_ABI_MINOR 0")
 LAST_OF_VOLUME = "  skep_call remove_snapshot;\n"
-NONE, ALL = set(), {"lock", "coverage", "abidiff"}
-LAYOUT = {"lock", "abidiff"}
+NONE, ALL = set(), {"lock", "coverage"}
+LAYOUT = {"lock"}
 
 # (description, [(header, text, replacement)..], the checks that reject it)
 CHANGES = [
@@ -88,12 +89,14 @@ CHANGES = [
     ("give an interface another name",
      [("volume.h", '#define SKEP_VOLUME_1 "skep.volume/1"', '#define SKEP_VOLUME_1 "skep.volume/2"')], {"lock"}),
     ("raise the major", [("abi.h", "#define SKEP_ABI_MAJOR 1", "#define SKEP_ABI_MAJOR 2")], LAYOUT),
-    ("remove a constant", [("abi.h", "#define SKEP_LOG_WARNING 2\n", "")], ALL),
+    ("remove a constant", [("abi.h", "#define SKEP_LOG_WARNING 2\n", "")], LAYOUT),
     ("a new constant that nobody locked",
-     [("abi.h", "#define SKEP_PENDING 1", "#define SKEP_E_LATER (-14)\n#define SKEP_PENDING 1")], {"coverage"}),
-    ("a new struct that the probe does not name",
+     [("abi.h", "#define SKEP_PENDING 1", "#define SKEP_E_LATER (-14)\n#define SKEP_PENDING 1"), THIS_MINOR],
+     {"coverage"}),
+    ("a new struct that nobody locked",
      [("volume.h", "typedef struct skep_volume_1 {",
-       "typedef struct skep_later {\n  uint32_t struct_size;\n} skep_later;\ntypedef struct skep_volume_1 {")],
+       "typedef struct skep_later {\n  uint32_t struct_size;\n} skep_later;\ntypedef struct skep_volume_1 {"),
+      THIS_MINOR],
      {"coverage"}),
     ("append without a new minor",
      [("volume.h", LAST_OF_VOLUME, LAST_OF_VOLUME + "  skep_call later;\n"), THIS_MINOR],
@@ -136,8 +139,14 @@ class Copy:
         self.folder.cleanup()
 
 
+def as_released():
+    """A context in which version 1.0 counts as released, with its block as it is now."""
+    with open(os.path.join(ABI, "lock_1_0.c"), "rb") as file:
+        return unittest.mock.patch.dict(check.RELEASED, {"lock_1_0.c": hashlib.sha256(file.read()).hexdigest()})
+
+
 def opinions_about(edits):
-    with Copy([NEXT_MINOR, *edits]) as include:
+    with as_released(), Copy([NEXT_MINOR, *edits]) as include:
         return opinions(include)
 
 
@@ -151,36 +160,15 @@ class Headers(unittest.TestCase):
                 print(f"{name}: " + (f"refused by {', '.join(sorted(refusing))}" if refusing else "accepted"))
                 self.assertEqual(refusing, wanted, found)
 
-    def test_a_probe_without_debug_information_is_no_proof(self):
-        with tempfile.TemporaryDirectory() as folder:
-            wrapper = os.path.join(folder, "cc")
-            with open(wrapper, "w", encoding="utf-8") as file:
-                file.write(f'#!/bin/sh\nexec {check.compiler()} "$@" -g0\n')
-            os.chmod(wrapper, 0o755)
-            before = os.environ.get("CC")
-            os.environ["CC"] = wrapper
-            try:
-                accepted, reason = opinions(check.INCLUDE)["abidiff"]
-            finally:
-                del os.environ["CC"]
-                if before is not None:
-                    os.environ["CC"] = before
-        self.assertFalse(accepted)
-        self.assertIn("not in the debug information", reason)
-
     def test_a_released_block_can_not_be_edited(self):
         with tempfile.TemporaryDirectory() as locks:
             path = os.path.join(locks, "lock_1_0.c")
             shutil.copy(os.path.join(ABI, "lock_1_0.c"), path)
-            with open(path, "rb") as file:
-                check.RELEASED["lock_1_0.c"] = hashlib.sha256(file.read()).hexdigest()
-            try:
+            with as_released():
                 self.assertTrue(opinions(check.INCLUDE, locks)["lock"][0])
                 with open(path, "a", encoding="utf-8") as file:
                     file.write("\n")
                 accepted, reason = opinions(check.INCLUDE, locks)["lock"]
-            finally:
-                check.RELEASED.clear()
         self.assertFalse(accepted)
         self.assertIn("edited after its release", reason)
 
