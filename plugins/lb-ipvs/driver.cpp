@@ -31,7 +31,6 @@ class IpvsBalancer final : public sdk::BalancerDriver {
             .affinity = true,
             .keep_source = true,
             .draining = true,
-            .connection_count = true,
             .needs_fabric = true,
             .port_addresses = true,
             .allow_lists = true};
@@ -92,11 +91,6 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     return is_applied(id) ? scope(id).cut(task) : 0;
   }
 
-  int64_t connections(const sdk::LbConnections& request) override {
-    const std::scoped_lock lock(mutex_);
-    return applied_scope(request.scope).connections(request.service, request.task);
-  }
-
   sdk::LbState in_force(const std::string& id) override {
     const std::scoped_lock lock(mutex_);
     return applied_scope(id).in_force();
@@ -111,8 +105,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     const std::scoped_lock lock(mutex_);
     std::vector<sdk::LbServiceStats> all;
     for (const sdk::LbService& one : applied_scope(id).in_force().services)
-      all.push_back(
-          {.service = one.service, .connections = scope(id).connections(one.service, "")});
+      all.push_back({.service = one.service, .connections = scope(id).connections(one.service)});
     return all;
   }
 

@@ -143,15 +143,12 @@ int64_t Scope::cut(const std::string& task) {
   return count;
 }
 
-int64_t Scope::connections(const std::string& service, const std::string& task) {
+int64_t Scope::connections(const std::string& service) {
   if (!services_.contains(service)) return 0;
   const Entries& entries = services_.at(service).entries;
-  if (!task.empty() && !entries.servers_by_task.contains(task)) return 0;
   int64_t sum = 0;
   for (const auto& [frontend, settings] : entries.table) {
-    for (const auto& [server, count] : director().ipvs().connections(frontend)) {
-      if (task.empty() || entries.servers_by_task.at(task).contains(server)) sum += count;
-    }
+    for (const auto& [server, count] : director().ipvs().connections(frontend)) sum += count;
   }
   return sum;
 }

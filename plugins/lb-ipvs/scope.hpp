@@ -29,8 +29,8 @@ class Scope {
   // Whether a full state was received. The functions below require it.
   bool applied() const { return applied_; }
   int64_t cut(const std::string& task);
-  // Counts the whole service if `task` is empty.
-  int64_t connections(const std::string& service, const std::string& task);
+  // Counts the flows to all of a service's backends.
+  int64_t connections(const std::string& service);
   sdk::LbState in_force();
   std::vector<std::string> drift();
   std::vector<sdk::LbTableStats> table_stats(const std::string& id);

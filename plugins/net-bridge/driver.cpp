@@ -20,7 +20,6 @@
 #include <linux/if_link.h>
 
 #include <array>
-#include <atomic>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -215,17 +214,9 @@ class BridgeDriver : public sdk::Driver {
   json probe(const json&);
   json restore(const json& request);
   json restore_done(const json& request);
-  json drain(const json&) {
-    draining_ = true;
-    return json::object();
-  }
   json shutdown(const json&) { return json::object(); }
-  json dump(const json&);
 
-  json create(const json& request) {
-    refuse_when_draining();
-    return make_network(request);
-  }
+  json create(const json& request);
   json remove(const json& request);
   json endpoint_create(const json& request);
   json endpoint_remove(const json& request);
@@ -250,10 +241,6 @@ class BridgeDriver : public sdk::Driver {
   };
 
   Node& node();
-  void refuse_when_draining() const {
-    if (draining_) throw Failure(SKEP_E_UNAVAILABLE, "net-bridge takes no new operations");
-  }
-  json make_network(const json& request);
   NetworkEntry network_entry(const json& request);
   void raise(const NetworkEntry& network);  // under shape_
   static json network_reply(const NetworkEntry& entry);
@@ -267,7 +254,6 @@ class BridgeDriver : public sdk::Driver {
   void remove_stray_neighbours();  // under shape_
 
   std::unique_ptr<Node> node_;  // set once, by configure
-  std::atomic<bool> draining_ = false;
   std::mutex shape_;
   Networks networks_;
   net::JoinedPairs joined_;
@@ -365,7 +351,7 @@ void BridgeDriver::change_host_firewalls(HostFirewalls::Goal goal) {
     log(SKEP_LOG_WARNING, sentence);
 }
 
-json BridgeDriver::make_network(const json& request) {
+json BridgeDriver::create(const json& request) {
   const NetworkEntry entry = network_entry(request);
   const std::lock_guard lock(shape_);
   // A rollback must not remove anything that already existed.
@@ -475,7 +461,6 @@ json BridgeDriver::endpoint_reply(const EndpointEntry& endpoint) {
 }
 
 json BridgeDriver::endpoint_create(const json& request) {
-  refuse_when_draining();
   const std::string id = id_of(request, "endpoint");
   std::optional<uint32_t> wanted;
   if (const std::string address = text_of(request, "address"); !address.empty()) {
@@ -502,7 +487,6 @@ json BridgeDriver::endpoint_remove(const json& request) {
 }
 
 json BridgeDriver::join(const json& request) {
-  refuse_when_draining();
   const std::string network_id = id_of(request, "network");
   const std::string interface = request.value("interface", "eth0");
   check_interface_name(interface, "interface");
@@ -590,13 +574,6 @@ json BridgeDriver::list(const json&) {
   return {{"networks", networks}, {"endpoints", endpoints}};
 }
 
-json BridgeDriver::dump(const json& request) {
-  json all = list(request);
-  all["firewall"] = node().firewall.dump();
-  all["forwarding"] = Forwarding::enabled();
-  return all;
-}
-
 // If the bridge was removed externally, it has been recreated and its old ports are detached.
 void BridgeDriver::plug_in(const EndpointEntry& endpoint) {
   Netlink& netlink = node().netlink;
@@ -627,7 +604,7 @@ json BridgeDriver::restore(const json& request) {
     return json::object();
   }
   // A network. Its bridge and rules are recreated if the machine has rebooted.
-  make_network(handle);
+  create(handle);
   return json::object();
 }
 
@@ -679,8 +656,7 @@ const void* BridgeDriver::interface(std::string_view id) noexcept {
   static const skep_base_1 base = {sizeof base,           0,
                                    op<&Me::capabilities>, op<&Me::configure>,
                                    op<&Me::probe>,        op<&Me::restore>,
-                                   op<&Me::restore_done>, op<&Me::drain>,
-                                   op<&Me::shutdown>,     op<&Me::dump>};
+                                   op<&Me::restore_done>, op<&Me::shutdown>};
   static const skep_network_1 network = {sizeof network,
                                          0,
                                          op<&Me::create>,

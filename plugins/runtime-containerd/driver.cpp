@@ -105,16 +105,11 @@ class ContainerdDriver final : public sdk::Driver {
     session().sweep.run();
     return json::object();
   }
-  json drain(const json&) {
-    draining_ = true;
-    return json::object();
-  }
   json shutdown(const json&) {
-    draining_ = true;
+    shutting_down_ = true;
     if (session_) session_->held.abandon_all("the driver is shutting down");
     return json::object();
   }
-  json dump(const json&);
 
   void fingerprint(Call call) {
     hold(std::move(call), [this](HeldPtr held) { session_->monitor.add_fingerprint(held); });
@@ -186,7 +181,7 @@ class ContainerdDriver final : public sdk::Driver {
     return *session_;
   }
   Session& accepting() {
-    if (draining_) throw Failure(SKEP_E_UNAVAILABLE, "the driver takes no new operations");
+    if (shutting_down_) throw Failure(SKEP_E_UNAVAILABLE, "the driver takes no new operations");
     return session();
   }
   template <class Begin>
@@ -195,7 +190,7 @@ class ContainerdDriver final : public sdk::Driver {
   void end_session(std::string_view reason);
 
   std::unique_ptr<Session> session_;
-  std::atomic<bool> draining_ = false;
+  std::atomic<bool> shutting_down_ = false;
 };
 
 // Holds the call open and starts the work that will complete it. If that is rejected, fails the
@@ -254,16 +249,6 @@ json ContainerdDriver::probe(const json&) {
   return {{"state", "ready"}, {"reason", ""}};
 }
 
-json ContainerdDriver::dump(const json&) {
-  if (!session_) return {{"configured", false}};
-  const Monitor::Health health = session_->monitor.health();
-  return {
-      {"address", session_->config.address}, {"namespace", session_->config.space},
-      {"node", session_->config.node},       {"log_program", session_->config.log_program.string()},
-      {"healthy", health.healthy},           {"reason", health.reason},
-      {"version", health.version},           {"draining", draining_.load()}};
-}
-
 using Me = ContainerdDriver;
 using sdk::op;
 
@@ -271,8 +256,7 @@ const void* ContainerdDriver::interface(std::string_view id) noexcept {
   static const skep_base_1 base = {sizeof base,           0,
                                    op<&Me::capabilities>, op<&Me::configure>,
                                    op<&Me::probe>,        op<&Me::restore>,
-                                   op<&Me::restore_done>, op<&Me::drain>,
-                                   op<&Me::shutdown>,     op<&Me::dump>};
+                                   op<&Me::restore_done>, op<&Me::shutdown>};
   static const skep_runtime_1 runtime = {sizeof runtime,       0,
                                          op<&Me::fingerprint>, op<&Me::create>,
                                          op<&Me::start>,       op<&Me::wait>,

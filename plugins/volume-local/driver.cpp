@@ -188,11 +188,6 @@ class LocalVolumes final : public sdk::VolumeDriver {
     }
   }
 
-  json dump() override {
-    if (!folders_) return json::object();
-    return {{"root", folders_->root()}, {"mounts", mounts_below(folders_->root())}};
-  }
-
  private:
   static json handle() { return {{"version", 1}}; }
   // It says that the volume is a plain folder. A guess could put an empty folder in place of a mount.

@@ -64,7 +64,7 @@ LOCK_FIELD(skep_host, deadline_ms, 72, int64_t (*)(const struct skep_host*, skep
 
 LOCK_TEXT(SKEP_BASE_1, "skep.base/1");
 
-LOCK_SIZE(skep_base_1, 80);
+LOCK_SIZE(skep_base_1, 64);
 LOCK_FIELD(skep_base_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_base_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_base_1, capabilities, 8);
@@ -72,10 +72,8 @@ LOCK_SLOT(skep_base_1, configure, 16);
 LOCK_SLOT(skep_base_1, probe, 24);
 LOCK_SLOT(skep_base_1, restore, 32);
 LOCK_SLOT(skep_base_1, restore_done, 40);
-LOCK_SLOT(skep_base_1, drain, 48);
-LOCK_SLOT(skep_base_1, shutdown, 56);
-LOCK_SLOT(skep_base_1, dump, 64);
-LOCK_SLOT(skep_base_1, reconfigure, 72);
+LOCK_SLOT(skep_base_1, shutdown, 48);
+LOCK_SLOT(skep_base_1, reconfigure, 56);
 
 LOCK_TEXT(SKEP_HOST_METRIC_1, "skep.host.metric/1");
 
@@ -227,44 +225,41 @@ LOCK_SLOT(skep_network_1, reach, 112);
 LOCK_TEXT(SKEP_LB_1, "skep.lb/1");
 LOCK_VALUE(SKEP_LB_RESERVED_MARK, 0x736b6570);
 
-LOCK_SIZE(skep_lb_1, 88);
+LOCK_SIZE(skep_lb_1, 80);
 LOCK_FIELD(skep_lb_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_lb_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_lb_1, endpoint_attach, 8);
 LOCK_SLOT(skep_lb_1, endpoint_detach, 16);
 LOCK_SLOT(skep_lb_1, apply, 24);
 LOCK_SLOT(skep_lb_1, cut, 32);
-LOCK_SLOT(skep_lb_1, connections, 40);
-LOCK_SLOT(skep_lb_1, dump, 48);
-LOCK_SLOT(skep_lb_1, check, 56);
-LOCK_SLOT(skep_lb_1, stats, 64);
-LOCK_SLOT(skep_lb_1, release, 72);
-LOCK_SLOT(skep_lb_1, fabric_set, 80);
+LOCK_SLOT(skep_lb_1, dump, 40);
+LOCK_SLOT(skep_lb_1, check, 48);
+LOCK_SLOT(skep_lb_1, stats, 56);
+LOCK_SLOT(skep_lb_1, release, 64);
+LOCK_SLOT(skep_lb_1, fabric_set, 72);
 
 /* ---- skep/volume.h */
 
 LOCK_TEXT(SKEP_VOLUME_1, "skep.volume/1");
 
-LOCK_SIZE(skep_volume_1, 168);
+LOCK_SIZE(skep_volume_1, 152);
 LOCK_FIELD(skep_volume_1, struct_size, 0, uint32_t);
 LOCK_FIELD(skep_volume_1, reserved, 4, uint32_t);
 LOCK_SLOT(skep_volume_1, create, 8);
 LOCK_SLOT(skep_volume_1, remove, 16);
 LOCK_SLOT(skep_volume_1, get, 24);
 LOCK_SLOT(skep_volume_1, list, 32);
-LOCK_SLOT(skep_volume_1, validate, 40);
-LOCK_SLOT(skep_volume_1, publish, 48);
-LOCK_SLOT(skep_volume_1, unpublish, 56);
-LOCK_SLOT(skep_volume_1, usage, 64);
-LOCK_SLOT(skep_volume_1, mounts, 72);
-LOCK_SLOT(skep_volume_1, stage, 80);
-LOCK_SLOT(skep_volume_1, unstage, 88);
-LOCK_SLOT(skep_volume_1, node_info, 96);
-LOCK_SLOT(skep_volume_1, attach, 104);
-LOCK_SLOT(skep_volume_1, detach, 112);
-LOCK_SLOT(skep_volume_1, expand, 120);
-LOCK_SLOT(skep_volume_1, capacity, 128);
-LOCK_SLOT(skep_volume_1, fence, 136);
-LOCK_SLOT(skep_volume_1, unfence, 144);
-LOCK_SLOT(skep_volume_1, snapshot, 152);
-LOCK_SLOT(skep_volume_1, remove_snapshot, 160);
+LOCK_SLOT(skep_volume_1, publish, 40);
+LOCK_SLOT(skep_volume_1, unpublish, 48);
+LOCK_SLOT(skep_volume_1, usage, 56);
+LOCK_SLOT(skep_volume_1, mounts, 64);
+LOCK_SLOT(skep_volume_1, stage, 72);
+LOCK_SLOT(skep_volume_1, unstage, 80);
+LOCK_SLOT(skep_volume_1, node_info, 88);
+LOCK_SLOT(skep_volume_1, attach, 96);
+LOCK_SLOT(skep_volume_1, detach, 104);
+LOCK_SLOT(skep_volume_1, expand, 112);
+LOCK_SLOT(skep_volume_1, fence, 120);
+LOCK_SLOT(skep_volume_1, unfence, 128);
+LOCK_SLOT(skep_volume_1, snapshot, 136);
+LOCK_SLOT(skep_volume_1, remove_snapshot, 144);

@@ -44,9 +44,7 @@ constexpr std::array kBaseOperations{
     BASE(probe, "", reads, kRequired, kProbeMs),
     BASE(restore, "id", changes, kRequired, kUsualMs),
     BASE(restore_done, "", changes, kRequired, kUsualMs),
-    BASE(drain, "", changes, kRequired, kUsualMs),
     BASE(shutdown, "", changes, kRequired, kShutdownMs),
-    BASE(dump, "", reads, kRequired, kUsualMs),
     BASE(reconfigure, "", changes, kOptional, kUsualMs),
 };
 
@@ -140,7 +138,6 @@ constexpr std::array kLbOperations{
     LB(endpoint_detach, "scope", changes, kRequired, kAttachMs),
     LB(apply, "scope", changes, kRequired, kApplyMs),
     LB(cut, "scope", changes, kRequired, kUsualMs),
-    LB(connections, "scope", reads, kRequired, kUsualMs),
     LB(dump, "scope", reads, kRequired, kUsualMs),
     LB(check, "scope", reads, kRequired, kUsualMs),
     LB(stats, "scope", reads, kRequired, kUsualMs),
@@ -154,7 +151,6 @@ constexpr std::array kVolumeOperations{
     VOLUME(remove, "volume", changes, kRequired, kVolumeMs),
     VOLUME(get, "volume", reads, kRequired, kUsualMs),
     VOLUME(list, "", reads, kRequired, kUsualMs),
-    VOLUME(validate, "", reads, kRequired, kUsualMs),
     VOLUME(publish, "volume", changes, kRequired, kPublishMs),
     VOLUME(unpublish, "volume", changes, kRequired, kPublishMs),
     VOLUME(usage, "volume", reads, kRequired, kUsualMs),
@@ -165,7 +161,6 @@ constexpr std::array kVolumeOperations{
     VOLUME(attach, "volume", changes, kOptional, kVolumeMs),
     VOLUME(detach, "volume", changes, kOptional, kVolumeMs),
     VOLUME(expand, "volume", changes, kOptional, kVolumeMs),
-    VOLUME(capacity, "", reads, kOptional, kUsualMs),
     VOLUME(fence, "volume", changes, kOptional, kUsualMs),
     VOLUME(unfence, "volume", changes, kOptional, kUsualMs),
     VOLUME(snapshot, "volume", changes, kOptional, kVolumeMs),

@@ -33,7 +33,7 @@ each member's meaning, unit and default, and its header states the contract.
 **Order** shows how calls may overlap. With *changes NAME*, calls for the same NAME run one at a time, in the host's
 order. *changes* without a name, *reads*, *waits* and *streams* may run at any time. **Time** is the host's default
 deadline. Besides the errors listed, any operation may fail with INVALID (a malformed request), UNAVAILABLE (a
-dependency is down, or after drain), CANCELLED, DEADLINE or INTERNAL.
+dependency is down), CANCELLED, DEADLINE or INTERNAL.
 )";
 
 const json& resolved(const json& file, const json& schema) {

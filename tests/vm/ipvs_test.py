@@ -75,7 +75,7 @@ class Ipvs:
     def test_cut_ends_the_flows_of_a_backend_that_stays(self):
         connection = self.connect(TCP)
         who(connection)
-        self.assertGreater(self.node.balancer("connections", scope=self.scope, service="web")["connections"], 0)
+        self.assertGreater(self.node.balancer("stats", scope=self.scope)["services"][0]["connections"], 0)
         self.assertGreater(self.cut(self.far), 0)
         self.assertRaises(ConnectionResetError, who, connection)
         self.assertEqual(who(self.connect(TCP))[0], self.far.name)

@@ -127,17 +127,6 @@ class NullBalancer final : public BalancerDriver {
     scopes_.erase(scope);
   }
 
-  json dump() override {
-    const std::scoped_lock lock(lock_);
-    json document = json::object();
-    for (const auto& [id, scope] : scopes_) {
-      document[id] = {{"generation", scope.generation},
-                      {"services", scope.services.size()},
-                      {"endpoints", scope.endpoints.size()}};
-    }
-    return document;
-  }
-
  private:
   int64_t max_backends_ = 0;
   std::mutex lock_;

@@ -43,7 +43,7 @@ struct driver {
 
 /* ---- requests ---- */
 
-/* Checks shared by create and validate. *options is {} or points into the request. */
+/* Checks the arguments of create. *options is {} or points into the request. */
 static skep_status check_arguments(const cJSON* request, const cJSON** options, skep_failure* why) {
   const cJSON* sharing = skep_member(request, "sharing");
   if (sharing != NULL && !cJSON_IsString(sharing)) {
@@ -199,14 +199,6 @@ static void set_holders(struct driver* self, const char* volume, const cJSON* ho
 }
 
 /* ---- skep.volume/1 ---- */
-
-static skep_status validate(struct driver* self, const cJSON* request, cJSON* reply,
-                            skep_failure* why) {
-  (void)self;
-  (void)reply;
-  const cJSON* options;
-  return check_arguments(request, &options, why);
-}
 
 /* Creates the directory under a temporary name, then renames it. */
 static skep_status make_folder(struct driver* self, const char* volume, const char* options,
@@ -470,17 +462,6 @@ static skep_status restore_done(struct driver* self, const cJSON* request, cJSON
   return status;
 }
 
-static skep_status dump(struct driver* self, const cJSON* request, cJSON* reply,
-                        skep_failure* why) {
-  (void)request;
-  (void)why;
-  cJSON_AddStringToObject(reply, "root", self->root);
-  pthread_mutex_lock(&self->lock);
-  cJSON_AddItemToObject(reply, "holders", cJSON_Duplicate(self->holders, 1));
-  pthread_mutex_unlock(&self->lock);
-  return SKEP_OK;
-}
-
 /* ---- tables and identity ---- */
 
 SKEP_CALL(capabilities, 0)
@@ -488,12 +469,10 @@ SKEP_CALL(configure, 0)
 SKEP_CALL(probe, 0)
 SKEP_CALL(restore, 1)
 SKEP_CALL(restore_done, 1)
-SKEP_CALL(dump, 0)
 SKEP_CALL(create, 1)
 SKEP_CALL(remove_volume, 1)
 SKEP_CALL(get, 1)
 SKEP_CALL(list, 1)
-SKEP_CALL(validate, 1)
 SKEP_CALL(publish, 1)
 SKEP_CALL(unpublish, 1)
 SKEP_CALL(usage, 1)
@@ -506,9 +485,7 @@ static const skep_base_1 base_table = {
     .probe = call_probe,
     .restore = call_restore,
     .restore_done = call_restore_done,
-    .drain = skep_call_drain,
     .shutdown = skep_call_shutdown,
-    .dump = call_dump,
 };
 
 static const skep_volume_1 volume_table = {
@@ -517,7 +494,6 @@ static const skep_volume_1 volume_table = {
     .remove = call_remove_volume,
     .get = call_get,
     .list = call_list,
-    .validate = call_validate,
     .publish = call_publish,
     .unpublish = call_unpublish,
     .usage = call_usage,

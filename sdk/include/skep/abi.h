@@ -156,12 +156,8 @@ typedef struct skep_base_1 {
   /* {"ids": [ID...]} -> {}. Ends the restore phase. Only now may the driver delete objects that
    * it owns and the host did not name. An empty list is meaningful. */
   skep_call restore_done;
-  /* {} -> {}. Stops accepting new operations: later ones fail with SKEP_E_UNAVAILABLE. */
-  skep_call drain;
   /* {} -> {}. Best effort: never guaranteed to be called. */
   skep_call shutdown;
-  /* {} -> any JSON, for debugging. */
-  skep_call dump;
   /* Optional. {"config": {...}} -> {}. The operator changed the configuration. SKEP_E_PRECONDITION when
    * that needs a restart of the driver; the old configuration then stays in force. */
   skep_call reconfigure;

@@ -24,7 +24,7 @@
  * not disturb state that is already correct.
  *
  * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
- * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL, "connection_count"?: BOOL,
+ * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL,
  * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "max_backends"?: N}.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
@@ -85,8 +85,6 @@ typedef struct skep_lb_1 {
   /* {"scope", "task": ID} -> {"cut": N}. Ends the flows to this backend immediately. Succeeds if
    * it is unknown. */
   skep_call cut;
-  /* {"scope", "service", "task"?: ID} -> {"connections": N}. */
-  skep_call connections;
   /* {"scope"} -> {"generation": N, "services": [SERVICE..]}: the state now in force, read from
    * the data plane. SKEP_E_NOTFOUND if nothing was ever applied. */
   skep_call dump;

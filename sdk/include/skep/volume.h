@@ -67,9 +67,6 @@ typedef struct skep_volume_1 {
    * volumes (default: all), continuing from token. A volume that exists throughout a paged
    * listing appears once. Leaves out cluster volumes; never called on a "single" driver. */
   skep_call list;
-  /* {"options"?, "capacity_bytes"?, "sharing"?} -> {}. Checks whether create would accept these.
-   * Changes nothing. */
-  skep_call validate;
   /* {"volume", "handle"?, "holder": ID, "holders": [ID..] (all the others), "read_only"?: BOOL,
    * "secrets"?: {}} -> {"path": PATH}. Repeating the request returns the same path. If the
    * volume's sharing mode forbids another holder: SKEP_E_PRECONDITION, naming the current one.
@@ -106,9 +103,6 @@ typedef struct skep_volume_1 {
   /* Optional. {"volume", "handle", "capacity_bytes"} -> {"capacity_bytes": N}. Never shrinks. 120 s.
    * [controller] */
   skep_call expand;
-  /* Optional. {} -> {"total_bytes"?: N, "available_bytes": N}: the capacity left for new
-   * volumes. */
-  skep_call capacity;
   /* Optional, with the capability "fence". {"volume", "handle", "node", "epoch"} -> {}. Once it has
    * succeeded, no write of that node can land after the next stage elsewhere. Must not need that
    * node. [controller] */

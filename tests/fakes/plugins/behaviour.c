@@ -183,8 +183,7 @@ static skep_status probe(void* me, skep_op* op, skep_str request) {
 }
 
 static const void* get_interface(void* me, const char* id) {
-  static const skep_base_1 base = {sizeof base, 0,    NULL, configure, probe,
-                                   NULL,        NULL, NULL, NULL,      NULL};
+  static const skep_base_1 base = {sizeof base, 0, NULL, configure, probe, NULL, NULL, NULL};
   static const skep_test_behaviour behaviour = {
       sizeof behaviour, 0,      echo,  echo_later, fails, lies, twice,
       until_cancelled,  sleeps, items, order};

@@ -23,7 +23,7 @@ class ConsoleRuntime : public Driver {
     return json::object();
   }
   json probe(const json&) { return {{"state", "not_ready"}, {"reason", "only a fake"}}; }
-  json dump(const json&) { return configured_with_; }
+  json capabilities(const json&) { return configured_with_; }
   json nothing(const json&) { return json::object(); }
   json inspect(const json&) { std::abort(); }
   json list(const json&) {
@@ -46,11 +46,10 @@ class ConsoleRuntime : public Driver {
 
   const void* interface(std::string_view id) noexcept override {
     using Me = ConsoleRuntime;
-    static const skep_base_1 base = {sizeof base,      0,
-                                     op<&Me::nothing>, op<&Me::configure>,
-                                     op<&Me::probe>,   op<&Me::nothing>,
-                                     op<&Me::nothing>, nullptr,
-                                     op<&Me::nothing>, op<&Me::dump>};
+    static const skep_base_1 base = {sizeof base,           0,
+                                     op<&Me::capabilities>, op<&Me::configure>,
+                                     op<&Me::probe>,        op<&Me::nothing>,
+                                     op<&Me::nothing>,      op<&Me::nothing>};
     static const skep_runtime_1 runtime = {sizeof runtime, 0,
                                            nullptr,        nullptr,
                                            nullptr,        nullptr,

@@ -346,8 +346,8 @@ std::array<skep_call, kSlotsMax> misbehave_everywhere() {
 }
 
 const void* get_interface(void*, const char* id) {
-  static const skep_base_1 base = {sizeof base, 0,       nothing, nothing, probe,  nothing,
-                                   nothing,     nothing, nothing, nothing, nothing};
+  static const skep_base_1 base = {sizeof base, 0,       nothing, nothing, probe,
+                                   nothing,     nothing, nothing, nothing};
   static const skep_test_crashes crashes = {sizeof crashes, 0, echo, misbehave};
   // Also provides any other requested interface, with every operation misbehaving as instructed.
   static const AnyTable any = {sizeof any, 0, misbehave_everywhere()};

@@ -240,10 +240,10 @@ static skep_status shut_down(void* me, skep_op* op, skep_str request) {
 }
 
 static const void* get_interface(void* me, const char* id) {
-  static const skep_base_1 base = {sizeof base,  0,       nothing,   configure, probe,      restore,
-                                   restore_done, nothing, shut_down, nothing,   reconfigure};
+  static const skep_base_1 base = {sizeof base,  0,         nothing,    configure, probe, restore,
+                                   restore_done, shut_down, reconfigure};
   static const skep_test_keeper keeper = {sizeof keeper, 0,    history, die, hang,
-                                          wait_forever, count};
+                                          wait_forever,  count};
   /* An empty table is enough to count as a driver of that kind. */
   static const uint32_t empty[2] = {8, 0};
   (void)me;

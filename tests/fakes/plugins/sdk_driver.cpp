@@ -66,8 +66,7 @@ class CannedRuntime : public skep::sdk::Driver {
     static const skep_base_1 base = {sizeof base,      0,
                                      op<&Me::nothing>, op<&Me::nothing>,
                                      op<&Me::probe>,   op<&Me::nothing>,
-                                     op<&Me::nothing>, nullptr,
-                                     op<&Me::nothing>, nullptr};
+                                     op<&Me::nothing>, op<&Me::nothing>};
     static const skep_runtime_1 runtime = {sizeof runtime,
                                            0,
                                            op<&Me::fingerprint>,

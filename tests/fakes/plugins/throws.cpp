@@ -16,8 +16,8 @@ skep_status throws_a_number(void*, skep_op*, skep_str) {
 }
 
 const void* get_interface(void*, const char* id) {
-  static const skep_base_1 base = {sizeof base, 0,       throws,  nullptr, throws_a_number,
-                                   nullptr,     nullptr, nullptr, nullptr, nullptr};
+  static const skep_base_1 base = {sizeof base,     0,       throws,  nullptr,
+                                   throws_a_number, nullptr, nullptr, nullptr};
   if (std::strcmp(id, SKEP_BASE_1) != 0) throw std::runtime_error("what is that?");
   return &base;
 }

@@ -59,19 +59,13 @@ class Volumes {
   json probe(const json&);
   json restore(const json& request);
   json restore_done(const json& request);
-  json drain(const json&) {
-    draining_ = !wrong("works-while-drained");
-    return json::object();
-  }
   json shutdown(const json&);
-  json dump(const json&) { return {{"volumes", volumes_.size()}}; }
   json reconfigure(const json& request);
 
   json create(const json& request);
   json remove(const json& request);
   json get(const json& request);
   json list(const json& request);
-  json validate(const json& request);
   json publish(const json& request);
   json unpublish(const json& request);
   json usage(const json& request);
@@ -133,9 +127,7 @@ class Volumes {
   static void check_options(const json& request);
   void take_config(const json& request, bool checked);
   static json args_of(const json& request);
-  void check_in_service() const {
-    if (draining_) throw Failure{SKEP_E_UNAVAILABLE, "the driver is drained"};
-  }
+  void check_in_service() const {}
 
   // ---- volumes
   std::string folder(const std::string& name) const { return data_dir_ + "/" + name; }
@@ -159,7 +151,6 @@ class Volumes {
   std::string data_dir_;
   std::string store_;  // must exist, unless empty
   bool mounts_ = false;
-  bool draining_ = false;
   int probes_ = 0;
   int asked_ = 0;
   std::map<std::string, Volume> volumes_;

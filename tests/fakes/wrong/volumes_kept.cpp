@@ -172,14 +172,6 @@ json Volumes::list(const json& request) {
   return reply;
 }
 
-json Volumes::validate(const json& request) {
-  check_options(request);
-  if (wrong("validate-makes") && !volumes_.contains("validated")) {
-    make("validated", json::object(), json::object());
-  }
-  return json::object();
-}
-
 void Volumes::mount_once(const std::string& name) {
   if (!mounts_) return;
   const std::string place = target(name);

@@ -69,9 +69,7 @@ static const void* get_interface(void* me, const char* id) {
     .probe = probe,
     .restore = nothing,
     .restore_done = nothing,
-    .drain = nothing,
     .shutdown = nothing,
-    .dump = nothing,
 #if SKEP_ABI_MINOR >= 1
     .added = added_to_base,
 #endif
@@ -82,7 +80,6 @@ static const void* get_interface(void* me, const char* id) {
     .remove = nothing,
     .get = get,
     .list = list,
-    .validate = nothing,
     .publish = publish,
     .unpublish = nothing,
     .usage = usage,

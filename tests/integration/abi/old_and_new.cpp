@@ -59,9 +59,7 @@ class OldAndNew : public skep::sdk::Driver {
       .probe = op<&Me::probe>,
       .restore = op<&Me::nothing>,
       .restore_done = op<&Me::nothing>,
-      .drain = op<&Me::nothing>,
       .shutdown = op<&Me::nothing>,
-      .dump = op<&Me::nothing>,
 #if SKEP_ABI_MINOR >= 1
       .added = op<&Me::added_to_base>,
 #endif
@@ -72,7 +70,6 @@ class OldAndNew : public skep::sdk::Driver {
       .remove = op<&Me::nothing>,
       .get = op<&Me::get>,
       .list = op<&Me::list>,
-      .validate = op<&Me::nothing>,
       .publish = op<&Me::publish>,
       .unpublish = op<&Me::nothing>,
       .usage = op<&Me::usage>,

@@ -224,12 +224,10 @@ TEST_CASE("every document from the driver matches the schemas") {
   CHECK(host.ask(NETWORK(list), "{}").at("endpoints").size() == 1);
   host.ask(BASE(capabilities), "{}");
   CHECK(host.ask(BASE(probe), "{}").at("state") == "ready");
-  host.ask(BASE(dump), "{}");
   host.ask(NETWORK(leave), endpoint);
   host.ask(NETWORK(endpoint_remove), endpoint);
   host.ask(NETWORK(remove), R"({"network":"net1"})");
   host.ask(BASE(restore_done), R"({"ids":[]})");
-  host.ask(BASE(drain), "{}");
   host.ask(BASE(shutdown), "{}");
 }
 

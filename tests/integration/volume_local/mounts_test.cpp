@@ -318,9 +318,7 @@ TEST_CASE("a limit that the file system can't enforce is rejected, not ignored")
   CHECK_THAT(size.error, Catch::StartsWith("\"options.size\": the file system of ") &&
                              Catch::Contains("no project quota"));
   const json capacity = {{"volume", "v"}, {"capacity_bytes", 1 << 20}};
-  for (const auto member : {&skep_volume_1::create, &skep_volume_1::validate}) {
-    CHECK(host.volume(member, capacity).status == SKEP_E_INVALID);
-  }
+  CHECK(host.volume(&skep_volume_1::create, capacity).status == SKEP_E_INVALID);
   CHECK_FALSE(fs::exists(ground.data() + "/volumes/v"));
 }
 

@@ -54,7 +54,6 @@ TEST_CASE(
   CHECK(full_name(*call("create", kRuntime).operation) == "runtime.create");
   CHECK(full_name(*call("runtime.exec.create", kRuntime).operation) == "runtime.exec.create");
   CHECK(full_name(*call("dump", {"skep.base/1", "skep.lb/1"}).operation) == "lb.dump");
-  CHECK(full_name(*call("base.dump", {"skep.base/1", "skep.lb/1"}).operation) == "base.dump");
 }
 
 TEST_CASE("empty lines and comments are ignored, and console commands are recognised") {

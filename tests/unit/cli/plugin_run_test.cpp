@@ -212,9 +212,9 @@ TEST_CASE("driver logs at or above the requested level are shown with the reply"
 }
 
 TEST_CASE("the configuration reaches the driver, and an invalid one is rejected") {
-  const Ran ran = runtime("dump\n", {.config = R"({"a": [1]})"});
+  const Ran ran = runtime("capabilities\n", {.config = R"({"a": [1]})"});
   CHECK(code(ran) == 0);
-  CHECK_THAT(ran.output, Contains("> dump\n{\n    \"a\": ["));
+  CHECK_THAT(ran.output, Contains("> capabilities\n{\n    \"a\": ["));
   CHECK_FALSE(volume("", {.config = "[]"}).outcome);
   const Ran refused = volume("", {.config = R"({"root": 5})"});
   REQUIRE_FALSE(refused.outcome);

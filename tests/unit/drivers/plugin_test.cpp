@@ -99,7 +99,7 @@ TEST_CASE_METHOD(OnePlugin,
                  "a driver's error keeps its kind, and a contract violation is internal") {
   CHECK(call(fails).error().kind == ErrorKind::busy);
   CHECK(call(lies).error().kind == ErrorKind::internal);
-  CHECK(call(SKEP_OPERATION(SKEP_BASE_1, skep_base_1, dump)).error().kind ==
+  CHECK(call(SKEP_OPERATION(SKEP_BASE_1, skep_base_1, shutdown)).error().kind ==
         ErrorKind::unimplemented);
   const std::string large(SKEP_REQUEST_MAX + 1, 'x');
   CHECK(run(loop, plugin->call(echo, "", large, {})).error().kind == ErrorKind::too_large);

@@ -80,7 +80,6 @@ inline constexpr Canned kCanned[] = {
     {"skep.network/1", "reach", R"({"answers":[{"node":"node2","mtu":1350,"note":""}]})"},
     {"skep.lb/1", "apply", R"({"generation":1})"},
     {"skep.lb/1", "cut", R"({"cut":0})"},
-    {"skep.lb/1", "connections", R"({"connections":0})"},
     {"skep.lb/1", "dump", R"({"generation":1,"services":[]})"},
     {"skep.lb/1", "check", R"({"drift":[]})"},
     {"skep.lb/1", "stats", R"({"services":[]})"},
@@ -92,7 +91,6 @@ inline constexpr Canned kCanned[] = {
     {"skep.volume/1", "mounts", R"({"mounts":[]})"},
     {"skep.volume/1", "node_info", R"({"node":"n"})"},
     {"skep.volume/1", "expand", R"({"capacity_bytes":1})"},
-    {"skep.volume/1", "capacity", R"({"available_bytes":0})"},
 };
 
 }  // namespace skep::test

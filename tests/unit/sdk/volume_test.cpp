@@ -108,16 +108,16 @@ TEST_CASE("removing a missing volume succeeds") {
   CHECK(host.unpublish("nobody").status == SKEP_OK);
 }
 
-TEST_CASE("create and validate refuse the same options and sharing modes") {
+TEST_CASE("create refuses unknown options and sharing modes") {
   Volumes host;
-  for (const auto member : {&skep_volume_1::create, &skep_volume_1::validate}) {
-    const auto option = host.volume(member, {{"volume", "v"}, {"options", {{"odd", "1"}}}});
-    CHECK(option.status == SKEP_E_INVALID);
-    CHECK(option.error == "there is no option \"odd\"");
-    CHECK(host.volume(member, {{"volume", "v"}, {"sharing", "onewriter"}}).status ==
-          SKEP_E_UNIMPLEMENTED);
-    CHECK(host.volume(member, {{"volume", "v"}, {"sharing", "none"}}).status == SKEP_OK);
-  }
+  const auto option =
+      host.volume(&skep_volume_1::create, {{"volume", "v"}, {"options", {{"odd", "1"}}}});
+  CHECK(option.status == SKEP_E_INVALID);
+  CHECK(option.error == "there is no option \"odd\"");
+  CHECK(host.volume(&skep_volume_1::create, {{"volume", "v"}, {"sharing", "onewriter"}}).status ==
+        SKEP_E_UNIMPLEMENTED);
+  CHECK(host.volume(&skep_volume_1::create, {{"volume", "v"}, {"sharing", "none"}}).status ==
+        SKEP_OK);
   CHECK(host.base(&skep_base_1::capabilities).reply ==
         json{{"scope", "local"}, {"sharing", {"all", "none"}}});
 }

@@ -199,14 +199,12 @@ TEST_CASE("secrets reach the driver, and the request's own copy is overwritten a
   CHECK(document.at("volume") == "v");
 }
 
-TEST_CASE("an operation before configure, or after drain, is refused; probe still answers") {
+TEST_CASE("an operation before configure is refused; probe still answers") {
   Host host;
   CHECK(create(host).status == SKEP_E_PRECONDITION);
   CHECK(host.base(&skep_base_1::probe).reply == json{{"state", "ready"}, {"reason", ""}});
   REQUIRE(host.configure().status == SKEP_OK);
   CHECK(create(host).status == SKEP_OK);
-  CHECK(host.base(&skep_base_1::drain).status == SKEP_OK);
-  CHECK(create(host).status == SKEP_E_UNAVAILABLE);
   CHECK(host.base(&skep_base_1::probe).status == SKEP_OK);
   CHECK(host.base(&skep_base_1::shutdown).status == SKEP_OK);
 }
@@ -232,11 +230,11 @@ TEST_CASE("a class's table has only the methods that it overrides") {
   const HostOf<Obedient> plain;
   const auto& few = plain.table<skep_volume_1>(SKEP_VOLUME_1);
   for (const skep_call optional :
-       {few.stage, few.unstage, few.node_info, few.attach, few.detach, few.expand, few.capacity}) {
+       {few.stage, few.unstage, few.node_info, few.attach, few.detach, few.expand}) {
     CHECK(optional == nullptr);
   }
-  for (const skep_call needed : {few.create, few.remove, few.get, few.list, few.validate,
-                                 few.publish, few.unpublish, few.usage, few.mounts}) {
+  for (const skep_call needed : {few.create, few.remove, few.get, few.list, few.publish,
+                                 few.unpublish, few.usage, few.mounts}) {
     CHECK(needed != nullptr);
   }
   CHECK(plain.table<skep_base_1>(SKEP_BASE_1).reconfigure == nullptr);

@@ -8,7 +8,7 @@
  *
  * which fills in the reply or returns skep_fail(why, SKEP_E_..., "message"). SKEP_CALL(create,
  * 1) wraps it as call_create, for the table. The wrapper rejects requests that aren't UTF-8 JSON
- * objects and calls before configure or after drain. It completes exactly once and overwrites
+ * objects and calls before configure. It completes exactly once and overwrites
  * the request's secrets.
  *
  * JSON is handled by cJSON (Debian: libcjson-dev), which reads numbers as double: integers up to
@@ -37,7 +37,6 @@ typedef struct skep_driver {
   skep_instance instance;
   const skep_host* host;
   atomic_int configured; /* set by the driver's configure */
-  atomic_int draining;
 } skep_driver;
 
 typedef skep_status skep_operation(void* self, const cJSON* request, cJSON* reply,
@@ -261,8 +260,6 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
   if (request == NULL) {
     status = skep_fail(&why, SKEP_E_INVALID,
                        "the request is not a JSON object in UTF-8 of at most 1 MiB without NUL");
-  } else if (serves && self->draining) {
-    status = skep_fail(&why, SKEP_E_UNAVAILABLE, "the driver is being drained");
   } else if (serves && !self->configured) {
     status = skep_fail(&why, SKEP_E_PRECONDITION, "configure must precede any operation");
   } else {
@@ -295,20 +292,11 @@ static inline skep_status skep_run(skep_driver* self, skep_op* op, skep_str text
     return skep_run(self, op, request, body_##NAME, SERVES);                     \
   }
 
-/* Default drain and shutdown, for a driver that needs no extra work in them. */
-static inline skep_status skep_do_drain(void* self, const cJSON* request, cJSON* reply,
-                                        skep_failure* why) {
-  (void)request, (void)reply, (void)why;
-  ((skep_driver*)self)->draining = 1;
-  return SKEP_OK;
-}
+/* Default shutdown, for a driver that needs no extra work in it. */
 static inline skep_status skep_do_nothing(void* self, const cJSON* request, cJSON* reply,
                                           skep_failure* why) {
   (void)self, (void)request, (void)reply, (void)why;
   return SKEP_OK;
-}
-static inline skep_status skep_call_drain(void* self, skep_op* op, skep_str request) {
-  return skep_run((skep_driver*)self, op, request, skep_do_drain, 0);
 }
 static inline skep_status skep_call_shutdown(void* self, skep_op* op, skep_str request) {
   return skep_run((skep_driver*)self, op, request, skep_do_nothing, 0);

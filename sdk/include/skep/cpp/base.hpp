@@ -6,8 +6,7 @@
 //
 // A driver class overrides the operations it implements. An optional operation that it doesn't
 // override is detected at compile time and left out of its table, so the host knows it is missing.
-// Operations fail with SKEP_E_PRECONDITION before configure and with SKEP_E_UNAVAILABLE after
-// drain.
+// Operations fail with SKEP_E_PRECONDITION before configure.
 //
 // Methods run on the host's threads: concurrently for different objects, one at a time for the same
 // object (skep/abi.h has the exact rules). The driver must lock state that objects share.
@@ -58,11 +57,7 @@ class BaseDriver : public Driver {
   // Called after the last restore. Only now may the driver delete objects that the host did not
   // name.
   virtual void restore_done(const std::vector<std::string>& ids) { (void)ids; }
-  // From here on, new operations are refused automatically.
-  virtual void drain() {}
   virtual void shutdown() {}
-  // State for debugging. Must not contain secrets.
-  virtual json dump() { return json::object(); }
   // Optional. If the change needs a restart, fail with SKEP_E_PRECONDITION and change nothing.
   virtual void reconfigure(const Members& config) {
     (void)config;
@@ -74,7 +69,6 @@ class BaseDriver : public Driver {
  protected:
   // A kind's operations call this first.
   void check_in_service() const {
-    if (draining_) throw Failure(SKEP_E_UNAVAILABLE, "the driver is being drained");
     if (!configured_) throw Failure(SKEP_E_PRECONDITION, "configure must precede any operation");
   }
   // Removing something that doesn't exist succeeds.
@@ -106,9 +100,7 @@ class BaseDriver : public Driver {
         op<&BaseDriver::call_probe>,
         op<&BaseDriver::call_restore>,
         op<&BaseDriver::call_restore_done>,
-        op<&BaseDriver::call_drain>,
         op<&BaseDriver::call_shutdown>,
-        op<&BaseDriver::call_dump>,
         if_overridden<&D::reconfigure, &BaseDriver::reconfigure, &BaseDriver::call_reconfigure>()};
     return &table;
   }
@@ -150,16 +142,10 @@ class BaseDriver : public Driver {
     restore_done(ids);
     return json::object();
   }
-  json call_drain(const json&) {
-    draining_ = true;
-    drain();
-    return json::object();
-  }
   json call_shutdown(const json&) {
     shutdown();
     return json::object();
   }
-  json call_dump(const json&) { return dump(); }
   json call_reconfigure(const json& request) {
     check_in_service();
     reconfigure(Members(request).with({"config"}).object("config"));
@@ -169,7 +155,6 @@ class BaseDriver : public Driver {
   std::mutex configuring_;
   json configured_with_;
   std::atomic<bool> configured_ = false;
-  std::atomic<bool> draining_ = false;
 };
 
 // The named options that SKEP_PLUGIN accepts after the version. All strings are literals.

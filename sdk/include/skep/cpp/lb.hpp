@@ -35,7 +35,6 @@ struct BalancerCapabilities {
   bool affinity = false;
   bool keep_source = false;
   bool draining = false;
-  bool connection_count = false;
   bool needs_fabric = false;
   std::optional<int64_t> max_backends = std::nullopt;
   bool port_addresses = false;  // it honours LbPort::address
@@ -149,12 +148,6 @@ struct LbTableStats {
   std::optional<int64_t> evicted = std::nullopt;  // for lack of room, since the table was made
 };
 
-struct LbConnections {
-  std::string scope = {};
-  std::string service = {};
-  std::string task = {};  // empty: the whole service
-};
-
 class BalancerDriver : public BaseDriver {
  public:
   static constexpr const char* plugin_interfaces = SKEP_BASE_1 " " SKEP_LB_1;
@@ -166,10 +159,6 @@ class BalancerDriver : public BaseDriver {
   virtual int64_t apply(const LbApply& request) = 0;
   // Ends the flows to this backend and returns how many there were.
   virtual int64_t cut(const std::string& scope, const std::string& task) = 0;
-  // Optional (capability connection_count).
-  virtual int64_t connections(const LbConnections&) {
-    throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not count connections");
-  }
   // The state in force, read from the data plane. SKEP_E_NOTFOUND if nothing was ever applied.
   virtual LbState in_force(const std::string& scope) = 0;
   // One message per difference between the state in force and the applied state. Read-only: the
@@ -204,7 +193,6 @@ class BalancerDriver : public BaseDriver {
         op<&Me::call_detach>,
         op<&Me::call_apply>,
         op<&Me::call_cut>,
-        op<&Me::call_connections>,
         op<&Me::call_dump>,
         op<&Me::call_check>,
         op<&Me::call_stats>,
@@ -223,7 +211,6 @@ class BalancerDriver : public BaseDriver {
                      {"affinity", has.affinity},
                      {"keep_source", has.keep_source},
                      {"draining", has.draining},
-                     {"connection_count", has.connection_count},
                      {"needs_fabric", has.needs_fabric}};
     if (has.port_addresses) document["port_addresses"] = true;
     if (has.allow_lists) document["allow_lists"] = true;
@@ -393,12 +380,6 @@ class BalancerDriver : public BaseDriver {
     const Members members(document);
     const std::string scope = members.id("scope");
     return {{"cut", cut(scope, members.id("task"))}};
-  }
-  json call_connections(const json& document) {
-    check_in_service();
-    const Members members(document);
-    return {{"connections",
-             connections({members.id("scope"), members.id("service"), members.text("task", "")})}};
   }
   json call_dump(const json& document) {
     check_in_service();

@@ -155,11 +155,6 @@ struct ExpandVolume {
   int64_t capacity_bytes = 0;
 };
 
-struct VolumeSpace {
-  std::optional<int64_t> total_bytes = std::nullopt;
-  int64_t available_bytes = 0;
-};
-
 // The space used by the files under `path`, and the space available on their file system. Hard
 // links count once, and files that vanish during the scan don't count. Throws std::system_error for
 // unreadable entries instead of underreporting. Also throws like end_if_unwanted() if the calling
@@ -204,7 +199,7 @@ class VolumeDriver : public BaseDriver {
   static constexpr const char* plugin_interfaces = SKEP_BASE_1 " " SKEP_VOLUME_1;
 
   virtual VolumeCapabilities capabilities() { return {}; }
-  // Checks whether create would accept these arguments; changes nothing. It also runs before every
+  // Checks whether create would accept these arguments; changes nothing. It runs before every
   // create, so it is the only place that rejects options. The default accepts no options and no
   // capacity.
   virtual void validate(const ValidateVolume& request) {
@@ -251,7 +246,6 @@ class VolumeDriver : public BaseDriver {
   // force requires fenced; otherwise the operation is rejected before it gets here.
   virtual void detach(const DetachVolume&) { unimplemented(); }
   virtual int64_t expand(const ExpandVolume&) { unimplemented(); }  // returns the new capacity
-  virtual VolumeSpace capacity() { unimplemented(); }
   virtual void fence(const AttachVolume&) { unimplemented(); }
   virtual void unfence(const AttachVolume&) { unimplemented(); }
   virtual void snapshot(const SnapshotVolume&) { unimplemented(); }
@@ -283,7 +277,6 @@ class VolumeDriver : public BaseDriver {
         op<&Me::call_remove>,
         op<&Me::call_get>,
         op<&Me::call_list>,
-        op<&Me::call_validate>,
         op<&Me::call_publish>,
         op<&Me::call_unpublish>,
         op<&Me::call_usage>,
@@ -294,7 +287,6 @@ class VolumeDriver : public BaseDriver {
         if_overridden<&D::attach, &Me::attach, &Me::call_attach>(),
         if_overridden<&D::detach, &Me::detach, &Me::call_detach>(),
         if_overridden<&D::expand, &Me::expand, &Me::call_expand>(),
-        if_overridden<&D::capacity, &Me::capacity, &Me::call_capacity>(),
         if_overridden<&D::fence, &Me::fence, &Me::call_fence>(),
         if_overridden<&D::unfence, &Me::unfence, &Me::call_unfence>(),
         if_overridden<&D::snapshot, &Me::snapshot, &Me::call_snapshot>(),
@@ -338,11 +330,6 @@ class VolumeDriver : public BaseDriver {
     }
     validate(request);
     return request;
-  }
-  json call_validate(const json& document) {
-    check_in_service();
-    checked(Members(document));
-    return json::object();
   }
   json call_create(const json& document) {
     check_in_service();
@@ -507,13 +494,6 @@ class VolumeDriver : public BaseDriver {
         {"capacity_bytes", expand({members.id("volume"), members.any("handle"),
                                    members.integer_within("capacity_bytes", 1,
                                                           std::numeric_limits<int64_t>::max())})}};
-  }
-  json call_capacity(const json&) {
-    check_in_service();
-    const VolumeSpace space = capacity();
-    json reply = {{"available_bytes", space.available_bytes}};
-    if (space.total_bytes) reply["total_bytes"] = *space.total_bytes;
-    return reply;
   }
   json call_fence(const json& document) {
     check_in_service();
