@@ -1,13 +1,29 @@
 # The driver contract. Nothing here depends on core or daemon, so it can be installed alone (cmake/install.cmake).
 #
-# include/ is the contract itself, with convenience layers in skep/cpp/ and skep/c/. schema/ describes its documents,
+# include/ is the contract itself, with convenience layers in skep/cpp/ and skep/c/. schema/ generates code from it,
 # abi/ rejects incompatible header changes, and conformance/ tests drivers against it. examples/ are the templates of
 # `skep plugin new`. cmake/ builds a driver the same way in this tree and against an installed SDK (`./dev sdk PREFIX`).
+find_package(Python3 REQUIRED COMPONENTS Interpreter)
+set(SKEP_GENERATED ${CMAKE_BINARY_DIR}/contract CACHE INTERNAL "the files that are generated from the driver contract")
+set(SKEP_GENERATOR_PYTHON ${Python3_EXECUTABLE} CACHE INTERNAL "")
+
+# skep_generate(script): runs a generator on the C headers. It runs when CMake configures, so no target has to wait for
+# it. An edit of a header or a generator makes CMake configure again.
+function(skep_generate script)
+  set(sdk ${CMAKE_CURRENT_FUNCTION_LIST_DIR})
+  file(GLOB inputs ${sdk}/include/skep/*.h ${sdk}/schema/*.py)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${inputs} ${script})
+  execute_process(COMMAND ${SKEP_GENERATOR_PYTHON} -B ${script} ${sdk}/include ${SKEP_GENERATED}
+    WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR} COMMAND_ERROR_IS_FATAL ANY)
+endfunction()
+skep_generate(schema/generate.py)
+
 add_library(skep_sdk INTERFACE)
 add_library(skep::sdk ALIAS skep_sdk)
 set_target_properties(skep_sdk PROPERTIES EXPORT_NAME sdk)
 target_include_directories(skep_sdk INTERFACE
-  $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
+  $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<BUILD_INTERFACE:${SKEP_GENERATED}/include>
+  $<INSTALL_INTERFACE:include>)
 
 include(cmake/skep_add_plugin.cmake)
 

@@ -72,7 +72,7 @@ LAYERS = [
 HEAVY = re.compile(r"nlohmann/json\.hpp|boost/beast|spdlog/|grpc")
 HEAVY_ALLOWED = {
     "cmake/common_templates.hpp": "only part of precompiled headers",
-    "sdk/include/skep/cpp/driver.hpp": "header-only for authors; never included by daemon or cli",
+    "sdk/include/skep/cpp/driver.hpp": "header-only for authors; in skepd only drivers/client.cpp includes it",
     "sdk/conformance/outcome.hpp": "only cases include it, and they need JSON; other code uses kit.hpp",
     "daemon/api/docker_json/field_table.hpp": "templates over JSON, used inside that folder only",
 }

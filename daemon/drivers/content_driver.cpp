@@ -1,4 +1,4 @@
-// The documents, and the FIFO of each transfer.
+// ContentDriver and FilesDriver: the runtime's calls that move bytes, each through its own FIFO.
 //
 // We hold both ends of the FIFO from before the call. So the driver can open it at any time without
 // losing bytes, and sees its end only when we close ours.
@@ -14,14 +14,12 @@
 #include <boost/asio/posix/stream_descriptor.hpp>
 #include <boost/asio/write.hpp>
 #include <cstring>
-#include <nlohmann/json.hpp>
 #include <variant>
 
 #include "core/model/ids.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/drivers/runtime_documents.hpp"
-#include "daemon/drivers/typed_call.hpp"
+#include "daemon/drivers/files_driver.hpp"
 
 namespace skep::drivers {
 namespace {
@@ -71,9 +69,8 @@ asio::awaitable<Error> fill_fifo(TransferFifo& fifo, const Source& source) {
 }
 
 // Returns only if the call fails.
-asio::awaitable<Error> call_then_close(TransferFifo& fifo,
-                                       asio::awaitable<Result<std::string>> call) {
-  const Result<std::string> reply = co_await std::move(call);
+asio::awaitable<Error> call_then_close(TransferFifo& fifo, asio::awaitable<Status> call) {
+  const Status reply = co_await std::move(call);
   if (reply) co_await fifo.close_and_wait();
   co_return reply.error();
 }
@@ -91,138 +88,105 @@ asio::awaitable<Status> empty_fifo(TransferFifo& fifo, const Sink& sink) {
   }
 }
 
-CallOptions without_deadline() {
-  CallOptions options;
-  options.deadline_ms = kNoDeadline;
-  return options;
-}
+// Starts a call, given the path of its FIFO.
+template <class T>
+using FifoCall = std::function<Client::Reply<T>(const std::string& fifo)>;
 
-Blob read_blob(const json& document) {
-  return {document.at("digest").get<std::string>(), document.at("size").get<int64_t>(),
-          document.value("media_type", "")};
-}
-
-std::vector<Blob> read_blobs(const json& document) {
-  std::vector<Blob> blobs;
-  for (const json& entry : document.at("blobs")) blobs.push_back(read_blob(entry));
-  return blobs;
-}
-
-ImageManifest read_manifest(const json& document) {
-  return {read_blob(document.at("manifest")), read_blobs(document)};
-}
-
-images::DiskSpace read_space(const json& document) {
-  return {document.at("used_bytes").get<int64_t>(), document.at("free_bytes").get<int64_t>()};
-}
-
-}  // namespace
-
-#define CONTENT_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_CONTENT_1, skep_runtime_content_1, field)
-
-Status ContentDriver::check_offered(std::string_view interface) const {
-  if (plugin_ != nullptr && plugin_->has(interface)) return {};
-  return fail(ErrorKind::unimplemented, "the runtime driver lacks " + std::string(interface));
-}
-
-asio::awaitable<Result<std::string>> ContentDriver::feed(const host::Operation& operation,
-                                                         json request, Source source) {
+// Makes a call that reads the bytes of `source`.
+template <class T>
+Client::Reply<T> feed(std::string folder, Source source, FifoCall<T> call) {
   using namespace asio::experimental::awaitable_operators;
-  SKEP_CO_TRY(check_offered(operation.interface));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   TransferFifo fifo(loop);
-  SKEP_CO_TRY(fifo.make_in(folder_));
-  request["fifo"] = fifo.path;
-  asio::awaitable<Result<std::string>> call =
-      plugin_->call(operation, std::string(), to_text(request), without_deadline());
-  std::variant<Result<std::string>, Error> first =
-      co_await (std::move(call) || fill_fifo(fifo, source));
+  SKEP_CO_TRY(fifo.make_in(folder));
+  std::variant<Result<T>, Error> first = co_await (call(fifo.path) || fill_fifo(fifo, source));
   if (first.index() == 1) co_return fail(std::get<1>(first));
   co_return std::get<0>(std::move(first));
 }
 
-asio::awaitable<Status> ContentDriver::drain(const host::Operation& operation, json request,
-                                             Sink sink) {
+// Makes a call that writes bytes for `sink`.
+asio::awaitable<Status> drain(std::string folder, Sink sink, FifoCall<void> call) {
   using namespace asio::experimental::awaitable_operators;
-  SKEP_CO_TRY(check_offered(operation.interface));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   TransferFifo fifo(loop);
-  SKEP_CO_TRY(fifo.make_in(folder_));
-  request["fifo"] = fifo.path;
-  asio::awaitable<Result<std::string>> call =
-      plugin_->call(operation, std::string(), to_text(request), without_deadline());
+  SKEP_CO_TRY(fifo.make_in(folder));
   const std::variant<Status, Error> first =
-      co_await (empty_fifo(fifo, sink) || call_then_close(fifo, std::move(call)));
+      co_await (empty_fifo(fifo, sink) || call_then_close(fifo, call(fifo.path)));
   if (first.index() == 1) co_return fail(std::get<1>(first));
   co_return std::get<0>(first);
 }
 
+std::optional<std::vector<Mount>> mounts_of(const ContainerPath& where) {
+  return where.mounts ? std::optional(driver_mounts(*where.mounts)) : std::nullopt;
+}
+
+}  // namespace
+
 asio::awaitable<Result<std::vector<Blob>>> ContentDriver::stat(std::vector<std::string> digests) {
-  SKEP_CO_TRY(check_offered());
-  const json request = {{"digests", digests}};
-  co_return co_await ask(*plugin_, CONTENT_CALL(stat), std::string(), to_text(request),
-                         CallOptions(), &read_blobs);
+  return runtime_.content_stat(std::move(digests));
 }
 
 asio::awaitable<Result<ImageManifest>> ContentDriver::manifest(std::string reference_or_id) {
-  SKEP_CO_TRY(check_offered());
-  const json request = {{"image", reference_or_id}};
-  co_return co_await ask(*plugin_, CONTENT_CALL(manifest), std::string(), to_text(request),
-                         CallOptions(), &read_manifest);
+  return runtime_.content_manifest(std::move(reference_or_id));
 }
 
 asio::awaitable<Status> ContentDriver::read(std::string digest, int64_t offset, Sink sink) {
-  const json request = {{"digest", digest}, {"offset", offset}};
-  return drain(CONTENT_CALL(read), request, std::move(sink));
+  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+    return runtime_.content_read(digest, offset, fifo);
+  });
 }
 
 asio::awaitable<Status> ContentDriver::write(std::string digest, Source source) {
-  const json request = {{"digest", digest}};
-  SKEP_CO_TRY(co_await feed(CONTENT_CALL(write), request, std::move(source)));
-  co_return Status();
+  return feed<void>(folder_, std::move(source), [=, this](const std::string& fifo) {
+    return runtime_.content_write(digest, fifo);
+  });
 }
 
 asio::awaitable<Status> ContentDriver::tag(std::string image, std::string name, Keep keep) {
-  SKEP_CO_TRY(check_offered());
-  const json request = {{"image", image}, {"name", name}, {"keep", keep == Keep::yes}};
-  co_return co_await call_for_status(*plugin_, CONTENT_CALL(tag), std::string(), to_text(request),
-                                     without_deadline());
+  return runtime_.content_tag(std::move(image), std::move(name), keep == Keep::yes);
 }
 
 asio::awaitable<Result<std::vector<LoadedImage>>> ContentDriver::load(Source source, Keep keep) {
-  const json request = {{"unnamed", keep == Keep::no}};
-  SKEP_CO_TRY_ASSIGN(const std::string reply,
-                     co_await feed(CONTENT_CALL(load), request, std::move(source)));
-  std::vector<LoadedImage> images;
-  const auto decode = [&images](const json& document) {
-    for (const json& entry : document.at("images")) {
-      images.push_back({entry.at("id").get<std::string>(), entry.value("name", "")});
-    }
-  };
-  SKEP_CO_TRY(read_document(*plugin_, reply, decode));
-  co_return images;
+  return feed<std::vector<LoadedImage>>(
+      folder_, std::move(source), [=, this](const std::string& fifo) {
+        return runtime_.content_load(fifo, /*unnamed=*/keep == Keep::no);
+      });
 }
 
 asio::awaitable<Status> ContentDriver::save(std::vector<std::string> references_or_ids, Sink sink) {
-  const json request = {{"images", references_or_ids}};
-  return drain(CONTENT_CALL(save), request, std::move(sink));
+  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+    return runtime_.content_save(references_or_ids, fifo);
+  });
 }
 
 asio::awaitable<Result<Blob>> ContentDriver::push(std::string reference,
                                                   std::optional<RegistryAuth> auth,
                                                   std::function<void(PullProgress)> on_progress) {
-  SKEP_CO_TRY(check_offered());
-  json request = {{"image", reference}};
-  if (auth) request["auth"] = to_json(*auth);
-  CallOptions options = stream_of(*plugin_, &pull_progress, std::move(on_progress));
-  co_return co_await ask(*plugin_, CONTENT_CALL(push), std::string(), to_text(request),
-                         std::move(options), &read_blob);
+  return runtime_.content_push(reference, auth, [on_progress](const PushProgress& item) {
+    if (on_progress) on_progress({item.layer, item.status, item.current, item.total});
+  });
 }
 
 asio::awaitable<Result<images::DiskSpace>> ContentDriver::space() {
-  SKEP_CO_TRY(check_offered());
-  co_return co_await ask(*plugin_, CONTENT_CALL(space), std::string(), "{}", CallOptions(),
-                         &read_space);
+  SKEP_CO_TRY_ASSIGN(const ImageSpace disk, co_await runtime_.content_space());
+  co_return images::DiskSpace{disk.used_bytes, disk.free_bytes};
+}
+
+asio::awaitable<Result<FileFacts>> FilesDriver::stat(ContainerPath where) {
+  return runtime_.file_stat(where.id, where.path, mounts_of(where));
+}
+
+asio::awaitable<Status> FilesDriver::read(ContainerPath where, Sink sink) {
+  return drain(folder_, std::move(sink), [=, this](const std::string& fifo) {
+    return runtime_.file_read(where.id, where.path, mounts_of(where), fifo);
+  });
+}
+
+asio::awaitable<Status> FilesDriver::write(ContainerPath where, ExtractRules rules, Source source) {
+  return feed<void>(folder_, std::move(source), [=, this](const std::string& fifo) {
+    return runtime_.file_write(where.id, where.path, mounts_of(where), fifo, rules.as_user,
+                               rules.keep_kinds);
+  });
 }
 
 }  // namespace skep::drivers

@@ -2,21 +2,15 @@
 //
 // Bytes travel through a FIFO that lives as long as the call. Each side waits for the other, so a
 // transfer holds one piece in memory, whatever its size. Transfers have no deadline: cancel the
-// coroutine to give up. skep/runtime.h has the contract of each call.
+// coroutine to give up. skep/runtime_optional.h has the contract of each call.
 //
 // All calls run on the loop. Errors: the driver's own; a Source's; ErrorKind::cancelled if a Sink
 // declines; ErrorKind::unimplemented if the driver lacks the interface.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <nlohmann/json_fwd.hpp>
-
 #include "core/images/removal.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
-
-namespace skep::host {
-struct Operation;
-}
 
 namespace skep::drivers {
 
@@ -24,23 +18,6 @@ namespace skep::drivers {
 using Source = std::function<boost::asio::awaitable<Result<std::optional<std::string>>>()>;
 // Takes the next piece, of 64 KiB at most. Returns false to end the transfer.
 using Sink = std::function<boost::asio::awaitable<bool>(std::string)>;
-
-struct Blob {
-  std::string digest;        // "sha256:.."
-  int64_t size = 0;          // bytes
-  std::string media_type{};  // empty in stat()
-};
-
-// An image for this node's platform.
-struct ImageManifest {
-  Blob manifest;
-  std::vector<Blob> blobs;  // its config, then its layers
-};
-
-struct LoadedImage {
-  std::string id;
-  std::string name;  // fully qualified; empty: the archive gives it none
-};
 
 // Whether an image may be removed when the disk fills.
 enum class Keep : uint8_t { no, yes };
@@ -51,7 +28,8 @@ class ContentDriver {
   using Reply = boost::asio::awaitable<Result<T>>;
 
   // `plugin` must outlive this object; null offers nothing. `folder` exists, and holds the FIFOs.
-  ContentDriver(Plugin* plugin, std::string folder) : plugin_(plugin), folder_(std::move(folder)) {}
+  ContentDriver(Plugin* plugin, std::string folder)
+      : runtime_(plugin), folder_(std::move(folder)) {}
 
   // Those of `digests` that the node has.
   Reply<std::vector<Blob>> stat(std::vector<std::string> digests);
@@ -75,14 +53,8 @@ class ContentDriver {
   // Of the file system that holds the images.
   Reply<images::DiskSpace> space();
 
-  // These three also serve files_driver.hpp.
-  Status check_offered(std::string_view interface = "skep.runtime.content/1") const;
-  // Each adds "fifo" to the request and makes the call.
-  Reply<std::string> feed(const host::Operation& operation, nlohmann::json request, Source source);
-  Reply<void> drain(const host::Operation& operation, nlohmann::json request, Sink sink);
-
  private:
-  Plugin* plugin_;
+  RuntimeClient runtime_;
   std::string folder_;
 };
 

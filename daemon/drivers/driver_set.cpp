@@ -16,8 +16,8 @@
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
+#include "daemon/drivers/client.hpp"
 #include "daemon/drivers/plugin.hpp"
-#include "daemon/drivers/typed_call.hpp"
 
 namespace skep::drivers {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
-#include "daemon/drivers/typed_call.hpp"
+#include "daemon/drivers/client.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/schema/json_schema.hpp"
 #include "skep/abi.h"

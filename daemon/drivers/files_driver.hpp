@@ -16,14 +16,6 @@ struct ContainerPath {
   std::optional<std::vector<ContainerMount>> mounts{};
 };
 
-struct FileFacts {
-  std::string name;
-  int64_t size = 0;   // bytes
-  uint32_t mode = 0;  // as st_mode
-  std::string modified_at;
-  std::string link_target;  // empty unless it is a symbolic link
-};
-
 struct ExtractRules {
   bool as_user = false;     // the container's user owns the files, whatever the archive says
   bool keep_kinds = false;  // a folder and a file never replace each other
@@ -32,16 +24,15 @@ struct ExtractRules {
 class FilesDriver {
  public:
   // As ContentDriver's.
-  FilesDriver(Plugin* plugin, std::string folder)
-      : plugin_(plugin), transfers_(plugin, std::move(folder)) {}
+  FilesDriver(Plugin* plugin, std::string folder) : runtime_(plugin), folder_(std::move(folder)) {}
 
   boost::asio::awaitable<Result<FileFacts>> stat(ContainerPath where);
   boost::asio::awaitable<Status> read(ContainerPath where, Sink sink);
   boost::asio::awaitable<Status> write(ContainerPath where, ExtractRules rules, Source source);
 
  private:
-  Plugin* plugin_;
-  ContentDriver transfers_;
+  RuntimeClient runtime_;
+  std::string folder_;
 };
 
 }  // namespace skep::drivers

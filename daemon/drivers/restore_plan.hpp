@@ -24,7 +24,7 @@ struct RestorePlan {
   };
   std::vector<Object> objects;
   // All known objects, including those with no handle yet. If absent, the full set isn't known yet
-  // and the driver must not clean up anything. The owner then ends the phase later (end_restore).
+  // and the driver must not clean up anything. The owner then ends the phase later (restore_done).
   std::optional<std::vector<std::string>> ids;
   // Called on the loop with each object's outcome; may be empty. ErrorKind::not_found means that
   // the object no longer exists.

@@ -1,297 +1,223 @@
-// Defines each operation's key and deadline.
-//
-// Mutations that must be ordered (create, start, stop, remove) are keyed by container. Reads and
-// waits have no key. Neither does signal, because `kill` must get through during a `stop` with a
-// long grace period.
+// Translates between the model's containers and the documents of skep/runtime.h.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/runtime_driver.hpp"
 
 #include <algorithm>
-#include <nlohmann/json.hpp>
+#include <array>
 #include <utility>
-
-#include "daemon/drivers/plugin.hpp"
-#include "daemon/drivers/runtime_documents.hpp"
-#include "daemon/drivers/typed_call.hpp"
-#include "skep/runtime.h"
 
 namespace skep::drivers {
 namespace {
 
 namespace asio = boost::asio;
 
-constexpr int64_t kCreateDeadlineMs = 60'000;
-constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
-constexpr int64_t kImageRemoveDeadlineMs = 120'000;
+// In the order of ContainerState::State.
+constexpr std::array<std::string_view, 4> kStateNames = {"created", "running", "paused", "stopped"};
 
-CallOptions within_ms(int64_t deadline_ms) {
-  CallOptions options;
-  options.deadline_ms = deadline_ms;
-  return options;
-}
-
-json id_document(const std::string& id) {
-  json document = json::object();
-  document["id"] = id;
-  return document;
-}
-
-json exec_document(const std::string& id, const std::string& exec_id) {
-  json document = id_document(id);
-  document["exec_id"] = exec_id;
-  return document;
+Resources resources_of(const ContainerRequest& request) {
+  const model::ContainerSpec& spec = request.spec;
+  return {.nano_cpus = request.limits.nano_cpus,
+          .memory_bytes = request.limits.memory_bytes,
+          .swap_bytes = spec.swap_bytes,
+          .swappiness = spec.swappiness.value_or(-1) >= 0 ? spec.swappiness : std::nullopt,
+          .reservation_bytes = spec.memory_reservation_bytes,
+          .cpu_shares = spec.cpu_shares,
+          .cpuset = spec.cpuset_cpus,
+          .pids = request.limits.pids};
 }
 
-json image_document(const std::string& reference) {
-  json document = json::object();
-  document["image"] = reference;
-  return document;
+LogServer log_server_of(const model::LogServer& server) {
+  return {.protocol = server.protocol,
+          .transport = server.transport,
+          .host = server.host,
+          .port = server.port,
+          .tag = server.tag,
+          .container_name = server.container_name,
+          .image = server.image,
+          .retry_ms = server.retry_ms,
+          .retries_max = server.retries_max,
+          .reconnect_ms = server.reconnect_ms,
+          .facility = server.facility,
+          .format = server.format,
+          .sub_second = server.sub_second,
+          .acknowledged = server.acknowledged,
+          .ca_file = server.ca_file,
+          .certificate_file = server.certificate_file,
+          .key_file = server.key_file,
+          .skip_verify = server.skip_verify};
 }
 
-// A reference with a digest is often longer than a key may be. Two that end alike merely wait for
-// each other.
-std::string image_key(const std::string& reference) {
-  return reference.substr(reference.size() - std::min<size_t>(reference.size(), SKEP_ID_MAX));
+ContainerLog log_of(const ContainerRequest& request) {
+  const LogExtras& extras = request.log_extras;
+  return {.dir = request.log_dir,
+          .max_bytes = request.log_max_bytes,
+          .max_files = request.log_max_files,
+          .discard = extras.discard,
+          .compress = extras.compress,
+          .buffer_bytes = extras.buffer_bytes,
+          .tag = extras.tag,
+          .attrs = extras.attrs,
+          .forward = extras.forward ? std::optional(log_server_of(*extras.forward)) : std::nullopt};
 }
 
-int64_t read_pid(const json& document) {
-  return document.at("pid").get<int64_t>();
-}
-AttachPoints read_attach_points(const json& document) {
-  return {document.at("output").get<std::string>(), document.value("stdin", "")};
-}
-RuntimeEvent read_runtime_event(const json& document) {
-  return {document.at("type").get<std::string>(), document.value("id", "")};
-}
-int64_t read_container_size(const json& document) {
-  constexpr int64_t kBytesMax = int64_t{1} << 48;  // so that sums can't overflow
-  return std::clamp(document.value("size_bytes", int64_t{0}), int64_t{0}, kBytesMax);
-}
-int64_t read_process_count(const json& document) {
-  const json& all = document.at("stats");
-  return all.empty() ? 0 : all.at(0).at("pids").get<int64_t>();
-}
-int64_t read_exit_code(const json& document) {
-  return document.at("exit_code").get<int64_t>();
-}
-
-// Drivers ignore members that they don't know, which could leave a container unconfined.
-asio::awaitable<Status> check_members(Plugin& plugin, std::vector<std::string> needed) {
-  if (needed.empty()) co_return Status();
-  const host::Operation& capabilities = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, capabilities);
-  SKEP_CO_TRY_ASSIGN(
-      const std::vector<std::string> honoured,
-      co_await ask(plugin, capabilities, std::string(), "{}", CallOptions(), &honoured_members));
-  for (const std::string& name : needed) {
-    if (std::ranges::count(honoured, name) > 0) continue;
-    co_return fail(ErrorKind::unimplemented,
-                   "the runtime driver doesn't support the setting " + name);
+CreateContainer create_request(const ContainerRequest& request) {
+  const model::ContainerSpec& spec = request.spec;
+  CreateContainer create{.id = request.id,
+                         .image = spec.image,
+                         .command = spec.command,
+                         .args = spec.args,
+                         .env = spec.env,
+                         .working_dir = spec.working_dir,
+                         .user = spec.user,
+                         .groups = spec.groups,
+                         .hostname = spec.hostname,
+                         .tty = spec.tty,
+                         .stdin_open = spec.stdin_open,
+                         .read_only = spec.read_only,
+                         .init = spec.init.value_or(false),
+                         .privileged = spec.privileged,
+                         .host_pid = spec.host_pid,
+                         .keep_files = request.keep_files,
+                         .dormant = request.dormant,
+                         .cap_add = spec.capability_add,
+                         .cap_drop = spec.capability_drop,
+                         .no_new_privileges = spec.privileges.no_new_privileges,
+                         .no_seccomp = spec.privileges.seccomp == model::SeccompMode::unconfined,
+                         .seccomp_profile = spec.privileges.seccomp_profile,
+                         .no_apparmor = spec.privileges.apparmor == model::AppArmorMode::disabled,
+                         .sysctls = spec.sysctls,
+                         .oom_score_adj = spec.oom_score_adj,
+                         .netns = request.netns,
+                         .cgroup_parent = request.cgroup_parent,
+                         .mounts = driver_mounts(request.mounts),
+                         .labels = spec.labels,
+                         .log = log_of(request)};
+  for (const model::Device& one : spec.devices)
+    create.devices.push_back({one.source, one.target, one.permissions});
+  for (const model::Ulimit& one : spec.ulimits)
+    create.ulimits.push_back({one.name, one.soft, one.hard});
+  if (const model::SelinuxContext& label = spec.privileges.selinux; !label.disable) {
+    create.selinux = {
+        {"user", label.user}, {"role", label.role}, {"type", label.type}, {"level", label.level}};
+    std::erase_if(create.selinux, [](const auto& part) { return part.second.empty(); });
   }
-  co_return Status();
+  if (const Resources limits = resources_of(request); limits != Resources())
+    create.resources = limits;
+  return create;
+}
+
+// The first setting that needs a capability beyond `has`, or "".
+std::string unsupported_setting(const CreateContainer& create, const RuntimeCapabilities& has) {
+  if (create.init && !has.init) return "init";
+  if (create.no_new_privileges && !has.confinement) return "no_new_privileges";
+  if (!create.seccomp_profile.empty() && !has.confinement) return "seccomp_profile";
+  return "";
+}
+
+Result<ContainerState> container_state(const Container& container) {
+  const auto name = std::ranges::find(kStateNames, container.state);
+  if (name == kStateNames.end())
+    return fail(ErrorKind::internal,
+                "the runtime driver gave the unknown state " + container.state);
+  ContainerState state{.id = container.id,
+                       .image = container.image,
+                       .image_id = container.image_id,
+                       .state = static_cast<ContainerState::State>(name - kStateNames.begin()),
+                       .pid = container.pid,
+                       .exit_code = container.exit_code,
+                       .oom_killed = container.oom_killed,
+                       .created_at = container.created_at,
+                       .started_at = container.started_at,
+                       .finished_at = container.finished_at,
+                       .argv = container.process.argv,
+                       .env = container.process.env,
+                       .working_dir = container.process.working_dir,
+                       .user = container.process.user};
+  for (const Mount& mount : container.spec.mounts) {
+    if (mount.type != "bind" && mount.type != "tmpfs")
+      return fail(ErrorKind::internal,
+                  "the runtime driver gave the unknown mount type " + mount.type);
+    state.mounts.push_back(
+        {.type = mount.type == "bind" ? ContainerMount::Type::bind : ContainerMount::Type::tmpfs,
+         .source = mount.source,
+         .target = mount.target,
+         .read_only = mount.read_only,
+         .populate = mount.populate,
+         .volume = mount.volume,
+         .tmpfs = {.size_bytes = mount.size_bytes, .mode = static_cast<uint32_t>(mount.mode)}});
+  }
+  return state;
 }
 
 }  // namespace
 
-#define RUNTIME_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_1, skep_runtime_1, field)
-#define EXEC_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_EXEC_1, skep_runtime_exec_1, field)
-#define ATTACH_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_ATTACH_1, skep_runtime_attach_1, field)
-#define IMAGES_CALL(field) SKEP_OPERATION(SKEP_RUNTIME_IMAGES_1, skep_runtime_images_1, field)
-
-RuntimeDriver::RuntimeDriver(Plugin& plugin) : plugin_(&plugin) {}
-
-asio::awaitable<Status> RuntimeDriver::fingerprint(std::function<void(RuntimeHealth)> on_item) {
-  CallOptions options = stream_of(*plugin_, &runtime_health, std::move(on_item));
-  return call_for_status(*plugin_, RUNTIME_CALL(fingerprint), {}, "{}", std::move(options));
-}
-
-asio::awaitable<Status> RuntimeDriver::events(std::function<void(RuntimeEvent)> on_item) {
-  CallOptions options = stream_of(*plugin_, &read_runtime_event, std::move(on_item));
-  return call_for_status(*plugin_, RUNTIME_CALL(events), {}, "{}", std::move(options));
+std::vector<Mount> driver_mounts(const std::vector<ContainerMount>& mounts) {
+  std::vector<Mount> all;
+  for (const ContainerMount& mount : mounts) {
+    all.push_back(
+        {.type = mount.type == ContainerMount::Type::bind ? "bind" : "tmpfs",
+         .source = mount.source,
+         .target = mount.target,
+         .read_only = mount.read_only,
+         .populate = mount.populate,
+         .volume = mount.volume,
+         .subpath = mount.subpath,
+         .propagation = mount.bind.propagation == "rprivate" ? "" : mount.bind.propagation,
+         .non_recursive = mount.bind.non_recursive,
+         .create_source = mount.bind.create_mountpoint,
+         .writable_below = mount.read_only && mount.bind.read_only_non_recursive,
+         .exec = !mount.tmpfs.options.empty() && mount.tmpfs.options.back() == "exec",
+         .size_bytes = mount.tmpfs.size_bytes,
+         .mode = mount.tmpfs.mode});
+  }
+  return all;
 }
 
 asio::awaitable<Result<CreatedContainer>> RuntimeDriver::create(ContainerRequest request) {
-  const json document = to_json(request);
-  SKEP_CO_TRY(co_await check_members(*plugin_, optional_members(document)));
-  const bool fills = std::any_of(request.mounts.begin(), request.mounts.end(),
-                                 [](const ContainerMount& mount) { return mount.populate; });
-  co_return co_await ask(*plugin_, RUNTIME_CALL(create), request.id, to_text(document),
-                         within_ms(fills ? host::kFillingCreateMs : kCreateDeadlineMs),
-                         &created_container);
-}
-
-asio::awaitable<Result<StartedContainer>> RuntimeDriver::start(std::string id) {
-  return ask(*plugin_, RUNTIME_CALL(start), id, to_text(id_document(id)), CallOptions(),
-             &started_container);
-}
-
-asio::awaitable<Result<ContainerExit>> RuntimeDriver::wait(std::string id) {
-  return ask(*plugin_, RUNTIME_CALL(wait), {}, to_text(id_document(id)), within_ms(kNoDeadline),
-             &container_exit);
-}
-
-asio::awaitable<Status> RuntimeDriver::stop(std::string id, std::string signal, int64_t grace_ms) {
-  json request = id_document(id);
-  if (!signal.empty()) request["signal"] = signal;
-  request["grace_ms"] = grace_ms;
-  return call_for_status(*plugin_, RUNTIME_CALL(stop), id, to_text(request),
-                         within_ms(grace_ms + kStopExtraMs));
-}
-
-asio::awaitable<Status> RuntimeDriver::signal(std::string id, std::string signal) {
-  json request = id_document(id);
-  request["signal"] = signal;
-  return call_for_status(*plugin_, RUNTIME_CALL(signal), {}, to_text(request), CallOptions());
-}
-
-asio::awaitable<Status> RuntimeDriver::remove(std::string id, bool force) {
-  json request = id_document(id);
-  request["force"] = force;
-  return call_for_status(*plugin_, RUNTIME_CALL(remove), id, to_text(request),
-                         within_ms(kCreateDeadlineMs));
+  CreateContainer wanted = create_request(request);
+  // Drivers ignore fields that they don't know, which could leave a container unconfined.
+  const bool needs_capability = !unsupported_setting(wanted, RuntimeCapabilities()).empty();
+  if (needs_capability) {
+    SKEP_CO_TRY_ASSIGN(const RuntimeCapabilities has, co_await capabilities());
+    if (const std::string name = unsupported_setting(wanted, has); !name.empty())
+      co_return fail(ErrorKind::unimplemented,
+                     "the runtime driver doesn't support the setting " + name);
+  }
+  co_return co_await RuntimeClient::create(std::move(wanted));
 }
 
 asio::awaitable<Result<ContainerState>> RuntimeDriver::inspect(std::string id) {
-  return ask(*plugin_, RUNTIME_CALL(inspect), {}, to_text(id_document(id)), CallOptions(),
-             &container_state);
+  SKEP_CO_TRY_ASSIGN(const Container found, co_await RuntimeClient::inspect(id, /*size=*/false));
+  co_return container_state(found);
 }
 
 asio::awaitable<Result<int64_t>> RuntimeDriver::size(std::string id) {
-  const json request = {{"id", id}, {"size", true}};
-  return ask(*plugin_, RUNTIME_CALL(inspect), {}, to_text(request), CallOptions(),
-             &read_container_size);
+  constexpr int64_t kBytesMax = int64_t{1} << 48;  // so that sums can't overflow
+  SKEP_CO_TRY_ASSIGN(const Container found, co_await RuntimeClient::inspect(id, /*size=*/true));
+  co_return std::clamp(found.size_bytes.value_or(0), int64_t{0}, kBytesMax);
 }
 
 asio::awaitable<Result<std::vector<ContainerState>>> RuntimeDriver::list() {
-  return ask(*plugin_, RUNTIME_CALL(list), {}, "{}", CallOptions(), &container_states);
+  SKEP_CO_TRY_ASSIGN(const std::vector<Container> containers, co_await RuntimeClient::list());
+  std::vector<ContainerState> states;
+  for (const Container& container : containers) {
+    SKEP_CO_TRY_ASSIGN(states.emplace_back(), container_state(container));
+  }
+  co_return states;
 }
 
 asio::awaitable<Result<int64_t>> RuntimeDriver::process_count(std::string id) {
-  const json request = {{"ids", json::array({id})}};
-  return ask(*plugin_, RUNTIME_CALL(stats), {}, to_text(request), CallOptions(),
-             &read_process_count);
-}
-
-asio::awaitable<Status> RuntimeDriver::release(std::string id) {
-  return call_for_status(*plugin_, RUNTIME_CALL(release), id, to_text(id_document(id)),
-                         within_ms(kCreateDeadlineMs));
-}
-
-asio::awaitable<Status> RuntimeDriver::pause(std::string id, bool paused) {
-  json request = id_document(id);
-  request["paused"] = paused;
-  return call_for_status(*plugin_, RUNTIME_CALL(pause), id, to_text(request), CallOptions());
+  const std::vector<std::string> ids{id};
+  SKEP_CO_TRY_ASSIGN(const std::vector<ContainerStats> all, co_await stats(ids));
+  co_return all.empty() ? 0 : all.front().pids;
 }
 
 asio::awaitable<Status> RuntimeDriver::update(ContainerRequest request) {
-  json document = id_document(request.id);
-  document["resources"] = to_json(request).value("resources", json::object());
-  co_return co_await call_for_status(*plugin_, RUNTIME_CALL(update), request.id, to_text(document),
-                                     CallOptions());
-}
-
-asio::awaitable<Status> RuntimeDriver::exec_create(ExecRequest request) {
-  return call_for_status(*plugin_, EXEC_CALL(create), request.exec_id, to_text(to_json(request)),
-                         CallOptions());
-}
-
-asio::awaitable<Result<int64_t>> RuntimeDriver::exec_start(std::string id, std::string exec_id) {
-  return ask(*plugin_, EXEC_CALL(start), exec_id, to_text(exec_document(id, exec_id)),
-             CallOptions(), &read_pid);
-}
-
-asio::awaitable<Status> RuntimeDriver::exec_resize(std::string id, std::string exec_id,
-                                                   int64_t rows, int64_t columns) {
-  json request = exec_document(id, exec_id);
-  request["rows"] = rows;
-  request["cols"] = columns;
-  return call_for_status(*plugin_, EXEC_CALL(resize), exec_id, to_text(request), CallOptions());
-}
-
-asio::awaitable<Result<int64_t>> RuntimeDriver::exec_wait(std::string id, std::string exec_id) {
-  return ask(*plugin_, EXEC_CALL(wait), {}, to_text(exec_document(id, exec_id)),
-             within_ms(kNoDeadline), &read_exit_code);
-}
-
-asio::awaitable<Status> RuntimeDriver::exec_close_stdin(std::string id, std::string exec_id) {
-  return call_for_status(*plugin_, EXEC_CALL(close_stdin), exec_id,
-                         to_text(exec_document(id, exec_id)), CallOptions());
+  return RuntimeClient::update(request.id, resources_of(request));
 }
 
 asio::awaitable<Status> RuntimeDriver::exec_kill(std::string id, std::string exec_id) {
-  json request = exec_document(id, exec_id);
-  request["signal"] = "SIGKILL";
-  request["group"] = true;
-  return call_for_status(*plugin_, EXEC_CALL(signal), {}, to_text(request), CallOptions());
-}
-
-asio::awaitable<Result<AttachPoints>> RuntimeDriver::attach_open(std::string id) {
-  return ask(*plugin_, ATTACH_CALL(open), {}, to_text(id_document(id)), CallOptions(),
-             &read_attach_points);
-}
-
-asio::awaitable<Status> RuntimeDriver::attach_resize(std::string id, int64_t rows,
-                                                     int64_t columns) {
-  const json request = {{"id", id}, {"rows", rows}, {"cols", columns}};
-  return call_for_status(*plugin_, ATTACH_CALL(resize), {}, to_text(request), CallOptions());
-}
-
-asio::awaitable<Status> RuntimeDriver::attach_close_stdin(std::string id) {
-  return call_for_status(*plugin_, ATTACH_CALL(close_stdin), {}, to_text(id_document(id)),
-                         CallOptions());
-}
-
-asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_pull(
-    std::string reference, std::optional<RegistryAuth> auth,
-    std::function<void(PullProgress)> on_progress) {
-  json request = image_document(reference);
-  if (auth) request["auth"] = to_json(*auth);
-  CallOptions options = stream_of(*plugin_, &pull_progress, std::move(on_progress));
-  return ask(*plugin_, IMAGES_CALL(pull), image_key(reference), to_text(request),
-             std::move(options), &image_info);
-}
-
-asio::awaitable<Result<ImageInfo>> RuntimeDriver::image_inspect(std::string reference_or_id) {
-  return ask(*plugin_, IMAGES_CALL(inspect), {}, to_text(image_document(reference_or_id)),
-             CallOptions(), &image_info);
-}
-
-asio::awaitable<Result<std::vector<ImageInfo>>> RuntimeDriver::image_list() {
-  return ask(*plugin_, IMAGES_CALL(list), {}, "{}", CallOptions(), &image_infos);
-}
-
-asio::awaitable<Result<RemovedImage>> RuntimeDriver::image_remove(std::string reference_or_id,
-                                                                  bool force) {
-  json request = image_document(reference_or_id);
-  request["force"] = force;
-  return ask(*plugin_, IMAGES_CALL(remove), image_key(reference_or_id), to_text(request),
-             within_ms(kImageRemoveDeadlineMs), &removed_image);
-}
-
-asio::awaitable<Result<ResolvedImage>> RuntimeDriver::image_resolve(
-    std::string reference, std::optional<RegistryAuth> auth) {
-  json request = image_document(reference);
-  if (auth) request["auth"] = to_json(*auth);
-  const host::Operation& resolve = IMAGES_CALL(resolve);
-  return ask(*plugin_, resolve, {}, to_text(request), within_ms(resolve.deadline_ms),
-             &resolved_image);
-}
-
-asio::awaitable<Status> RuntimeDriver::registry_login(std::string registry, RegistryAuth auth) {
-  const json request = {{"registry", registry}, {"auth", to_json(auth)}};
-  const host::Operation& login = IMAGES_CALL(login);
-  return call_for_status(*plugin_, login, {}, to_text(request), within_ms(login.deadline_ms));
-}
-
-asio::awaitable<Status> RuntimeDriver::restore_from(RestoreSource source) {
-  return plugin_->restore_from(std::move(source));
-}
-
-void RuntimeDriver::forget_source() {
-  plugin_->forget_source();
-}
-
-asio::awaitable<Status> RuntimeDriver::restore_done(std::vector<std::string> ids) {
-  return end_restore(*plugin_, std::move(ids));
+  return exec_signal(std::move(id), std::move(exec_id), "SIGKILL", /*group=*/true);
 }
 
 }  // namespace skep::drivers

@@ -40,10 +40,10 @@ constexpr const char* kConfigSchema = R"({
 
 struct Scope {
   std::map<std::string, sdk::LbEndpoint> endpoints;
-  std::unique_ptr<Services> services;   // set by the first full state
-  std::unique_ptr<Overlay> overlay;     // for a network, once it has services and a task
-  std::optional<sdk::LbFabric> fabric;  // a network works without one
-  std::unique_ptr<Mesh> mesh;           // for ingress
+  std::unique_ptr<Services> services;  // set by the first full state
+  std::unique_ptr<Overlay> overlay;    // for a network, once it has services and a task
+  std::optional<sdk::Fabric> fabric;   // a network works without one
+  std::unique_ptr<Mesh> mesh;          // for ingress
 };
 
 // An endpoint that names no namespace has no interface to attach to; check() reports it.
@@ -95,7 +95,7 @@ class EbpfBalancer final : public sdk::BalancerDriver {
     free_unused_maps();
   }
 
-  void fabric_set(const std::string& id, const sdk::LbFabric& fabric) override {
+  void fabric_set(const std::string& id, const sdk::Fabric& fabric) override {
     if (id != kIngressScope && fabric.kind != "vxlan-bridged") return;
     if (id == kIngressScope && fabric.kind != "vxlan-external") {
       throw Failure(SKEP_E_PRECONDITION,

@@ -70,7 +70,7 @@ bool is_loopback(uint32_t address) {
   return ntohl(address) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
 }
 
-settings settings_of(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
+settings settings_of(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
   const uint32_t gateway = ipv4_address(cidr);
   const uint32_t node = ipv4_address(fabric.address);
@@ -123,7 +123,7 @@ int64_t Mesh::port_max() const {
   return options_.conntrack ? UINT16_MAX : kEphemeralPortMin - 1;
 }
 
-void Mesh::attach(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
+void Mesh::attach(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::scoped_lock lock(mutex_);
   node_ = settings_of(fabric, bridge);
   write_number(options_.run_dir / kAttachedFile, 1);

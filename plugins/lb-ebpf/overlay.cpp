@@ -66,7 +66,7 @@ void Overlay::attach(const sdk::LbEndpoint& endpoint) {
   });
 }
 
-void Overlay::attach_fabric(const sdk::LbFabric& fabric, const std::string& endpoint) {
+void Overlay::attach_fabric(const sdk::Fabric& fabric, const std::string& endpoint) {
   in_namespace(fabric.netns, [&] {
     Hooks hooks;
     const uint32_t tunnel = device_index(fabric.device);
@@ -84,7 +84,7 @@ void Overlay::attach_fabric(const sdk::LbFabric& fabric, const std::string& endp
   });
 }
 
-void Overlay::detach_fabric(const sdk::LbFabric& fabric) {
+void Overlay::detach_fabric(const sdk::Fabric& fabric) {
   in_namespace(fabric.netns, [&] {
     Hooks hooks;
     for (const Device& one : hooks.devices()) hooks.detach(one.index);
@@ -98,7 +98,7 @@ void Overlay::forget(const std::string& endpoint) {
   task_ports_.assign(wanted_ports());
 }
 
-void Overlay::compare(const std::optional<sdk::LbFabric>& fabric,
+void Overlay::compare(const std::optional<sdk::Fabric>& fabric,
                       std::vector<std::string>& drift) const {
   if (!settings_.holds(0, wanted_settings_)) drift.push_back("map skep_settings was changed");
   if (task_ports_.entries() != wanted_ports()) drift.push_back("map skep_task_ports was changed");

@@ -105,7 +105,7 @@ std::vector<std::pair<frontend_key, frontend>> Services::add_ports(
     std::set<uint32_t> left_out;
     bool own_targets = false;
     for (const sdk::LbBackend* listed : different) {
-      const int64_t target = listed->target_of(port);
+      const int64_t target = target_of(*listed, port);
       const uint32_t id = backend_id(*listed);
       if (target == 0) left_out.insert(id);
       if (target == 0 || target == listed->port.value_or(port.target)) continue;
@@ -136,7 +136,7 @@ void Services::add_targets(Entries& entries, const Node& node) {
     const uint64_t owner = task_owner(listed.task);
     for (const std::vector<sdk::LbPort>* ports : {&service.ports, &service.closed_ports}) {
       for (const sdk::LbPort& port : *ports) {
-        target_key key = {address, network_port(listed.target_of(port)), protocol_number(port)};
+        target_key key = {address, network_port(target_of(listed, port)), protocol_number(port)};
         if (!port.address.empty()) key.protocol += node_only;
         if (key.port != 0) entries.targets[std::bit_cast<uint64_t>(key)] = owner;
       }

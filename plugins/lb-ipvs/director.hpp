@@ -21,7 +21,7 @@ class Director {
  public:
   struct Place {
     std::filesystem::path file;  // its name is "ingress" for the published ports
-    std::optional<sdk::LbFabric> fabric = {};
+    std::optional<sdk::Fabric> fabric = {};
     std::optional<sdk::LbEndpoint> bridge = {};  // for ingress
 
     bool is_ingress() const { return file.filename() == kIngressScope; }

@@ -64,7 +64,7 @@ class IpvsBalancer final : public sdk::BalancerDriver {
     }
   }
 
-  void fabric_set(const std::string& id, const sdk::LbFabric& fabric) override {
+  void fabric_set(const std::string& id, const sdk::Fabric& fabric) override {
     const std::scoped_lock lock(mutex_);
     scope(id).set_fabric(fabric);
   }

@@ -128,7 +128,7 @@ void Translator::add_locals(Entries& entries, const sdk::LbService& service,
     if (!is_local(backend)) continue;
     const std::string key = sdk::Ipv4Subnet::text_of(ipv4(backend.address)) + " . ";
     for (const sdk::LbPort& port : served) {
-      if (const int64_t target = backend.target_of(port))
+      if (const int64_t target = target_of(backend, port))
         entries.locals.insert({"served", key + port_key(port, target)});
     }
     entries.servers_by_task.try_emplace(backend.task);  // also if every port is closed
@@ -149,7 +149,7 @@ void Translator::add_frontend(Entries& entries, const sdk::LbService& service,
   made.affinity_s = static_cast<uint32_t>(service.affinity_s);
   for (const sdk::LbBackend& backend : service.backends) {
     refuse_if(backend.weight > kWeightMax, "weights above 65535");
-    const int64_t target = backend.target_of(port);
+    const int64_t target = target_of(backend, port);
     // A frontend for all ports has no target at all.
     const bool draining = backend.draining || (target == 0 && port.target != 0);
     RealServer server = {ipv4(backend.address),

@@ -125,7 +125,7 @@ int bring_up(net::Netlink& netlink, const std::string& name, const std::string& 
 
 }  // namespace
 
-void connect_director(int director, const sdk::LbFabric& fabric) {
+void connect_director(int director, const sdk::Fabric& fabric) {
   net::Netlink node(net::link_group("lb-ipvs"));
   net::Netlink inside(director);
   if (!inside.link(kDirectorLink)) {
@@ -146,7 +146,7 @@ void connect_director(int director, const sdk::LbFabric& fabric) {
 }
 
 // A link that goes down, or loses its address, loses its routes.
-std::vector<std::string> director_drift(int director, const sdk::LbFabric& fabric) {
+std::vector<std::string> director_drift(int director, const sdk::Fabric& fabric) {
   net::Netlink node(net::LinkGroup{});
   if (!node.link(kVethName)) return {std::string("link ") + kVethName + " is missing"};
   std::vector<std::string> drift = net::sysctl_drift(veth_sysctls());

@@ -275,7 +275,7 @@ uint32_t udp_port_of(const std::string& device) {
 
 }  // namespace
 
-Tables ingress_tables(const sdk::LbFabric& fabric, const sdk::LbEndpoint& bridge) {
+Tables ingress_tables(const sdk::Fabric& fabric, const sdk::LbEndpoint& bridge) {
   const std::string& cidr = bridge.addresses.at(0);
   const std::string gateway = cidr.substr(0, cidr.find('/'));
   const int prefix = std::stoi(cidr.substr(gateway.size() + 1));

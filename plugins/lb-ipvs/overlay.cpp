@@ -57,7 +57,7 @@ constexpr const char* kOverlayBridgeRules = R"(
 
 }  // namespace
 
-Tables overlay_tables(const sdk::LbFabric& fabric) {
+Tables overlay_tables(const sdk::Fabric& fabric) {
   net::Netlink netlink(net::NamespaceFile(fabric.netns).descriptor());
   const std::optional<net::LinkInfo> tunnel = netlink.link(fabric.device);
   for (const net::LinkInfo& link : netlink.links()) {

@@ -23,7 +23,7 @@ Scope::Scope(std::filesystem::path file, std::string scheduler)
       scheduler_(std::move(scheduler)),
       translator_({place_.is_ingress(), scheduler_}) {}
 
-void Scope::set_fabric(const sdk::LbFabric& fabric) {
+void Scope::set_fabric(const sdk::Fabric& fabric) {
   const std::string kind = place_.is_ingress() ? "vxlan-external" : "vxlan-bridged";
   if (fabric.kind != kind) {
     throw sdk::Failure(SKEP_E_PRECONDITION,

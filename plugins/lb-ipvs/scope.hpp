@@ -16,7 +16,7 @@ class Scope {
  public:
   Scope(std::filesystem::path file, std::string scheduler);
 
-  void set_fabric(const sdk::LbFabric& fabric);
+  void set_fabric(const sdk::Fabric& fabric);
   // Every task on an overlay's bridge is served, so a task's endpoint is only remembered.
   void attach(const sdk::LbEndpoint& endpoint);
   void detach(const std::string& endpoint);

@@ -39,12 +39,12 @@ net::LinkSpec Beacon::link_spec() const {
 }
 
 // Behind NAT this node's own entry has its local address.
-std::optional<sdk::Peer> Beacon::peer_of(const sdk::NamedAddress& node) const {
+std::optional<sdk::Peer> Beacon::peer_of(const sdk::ClusterNode& node) const {
   const bool encrypted = network_.value().encryption.has_value();
   const std::string& address = encrypted ? node.inner_address : node.address;
   if (address.empty() || address == address_ || address == network_->tunnel.local)
     return std::nullopt;
-  return sdk::Peer{node.id, address, mac_of_text(address),
+  return sdk::Peer{node.node, address, mac_of_text(address),
                    encrypted ? vault_address(address) : address};
 }
 
@@ -81,10 +81,10 @@ void Beacon::build(net::Netlink& underlay, const Nodes& nodes) {
   built_ = true;
 }
 
-void Beacon::add(const std::vector<sdk::NamedAddress>& nodes) {
+void Beacon::add(const std::vector<sdk::ClusterNode>& nodes) {
   built_ = false;
   const int vxlan = netlink_.link(device_).value_or(net::LinkInfo()).index;
-  for (const sdk::NamedAddress& node : nodes) {
+  for (const sdk::ClusterNode& node : nodes) {
     if (const std::optional<sdk::Peer> peer = peer_of(node))
       add_vxlan_entries(netlink_, vxlan, *peer);
   }

@@ -17,7 +17,7 @@ namespace skep::net_vxlan {
 
 class Beacon {
  public:
-  using Nodes = std::map<std::string, sdk::NamedAddress>;
+  using Nodes = std::map<std::string, sdk::ClusterNode>;
 
   // The name of its VXLAN and of its namespace's file.
   static std::string name_of(const std::string& id) { return sdk::interface_name("skp", id); }
@@ -39,7 +39,7 @@ class Beacon {
   std::map<std::string, std::string> addresses_of(const Nodes& nodes,
                                                   const std::vector<std::string>& ids) const;
   // Adds or corrects the entries of these nodes. Requires: built().
-  void add(const std::vector<sdk::NamedAddress>& nodes);
+  void add(const std::vector<sdk::ClusterNode>& nodes);
   bool built() const { return built_; }
   std::vector<sdk::Reached> probe(uint32_t mtu,
                                   const std::map<std::string, std::string>& addresses) const {
@@ -52,7 +52,7 @@ class Beacon {
   sdk::Tunnel tunnel() const;
   net::LinkSpec link_spec() const;
   bool compare_link(net::Drift& drift);
-  std::optional<sdk::Peer> peer_of(const sdk::NamedAddress& node) const;
+  std::optional<sdk::Peer> peer_of(const sdk::ClusterNode& node) const;
 
   const std::string device_;
   net::NamespaceFile file_;

@@ -57,7 +57,8 @@ class Claims {
  private:
   using Claim = std::pair<std::string, std::vector<std::string>>;
   static Claim claim_of(const sdk::Peer& peer) { return {peer.endpoint, {peer.address, peer.mac}}; }
-  static Claim claim_of(const sdk::NamedAddress& one) { return {one.id, {one.address}}; }
+  static Claim claim_of(const sdk::ClusterNode& one) { return {one.node, {one.address}}; }
+  static Claim claim_of(const sdk::VirtualIp& one) { return {one.service, {one.address}}; }
 
   void release(const std::string& id, std::set<std::string>& loose) {
     const auto claim = by_id_.extract(id);

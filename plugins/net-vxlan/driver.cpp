@@ -114,7 +114,7 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
   void endpoint_remove(const std::string& network, const std::string& id) override {
-    leave({network, id});
+    leave(network, id, "");
     const std::scoped_lock book(book_);
     const auto found = endpoints_.find(id);
     if (found != endpoints_.end() && found->second.network == network) endpoints_.erase(found);
@@ -142,10 +142,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
   // On a socket of its own: removing a link takes tens of milliseconds, and joins must not wait.
-  void leave(const sdk::LeaveEndpoint& request) override {
-    joined_.forget(request.endpoint);
-    const std::string path = path_of(request.network);
-    if (net::is_namespace(path)) Sandbox(path).leave(request.endpoint);
+  void leave(const std::string& network, const std::string& endpoint,
+             const std::string& /*netns*/) override {
+    joined_.forget(endpoint);
+    const std::string path = path_of(network);
+    if (net::is_namespace(path)) Sandbox(path).leave(endpoint);
   }
 
   std::vector<std::string> check(const std::string& network_id, const std::string& id) override {
@@ -177,11 +178,11 @@ class VxlanDriver final : public sdk::NetworkDriver {
     return network.sandbox->apply_peers(network.settings, change);
   }
 
-  int64_t vips_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
+  int64_t vips_apply(const sdk::Apply<sdk::VirtualIp>& change) override {
     return overlay(change.scope).sandbox->apply_virtual_ips(change);
   }
 
-  int64_t nodes_apply(const sdk::Apply<sdk::NamedAddress>& change) override {
+  int64_t nodes_apply(const sdk::Apply<sdk::ClusterNode>& change) override {
     const std::scoped_lock lock(shape_);
     const bool only_adds = keeps_addresses(change);
     const int64_t generation = guard_->apply(change);
@@ -366,10 +367,10 @@ class VxlanDriver final : public sdk::NetworkDriver {
   }
 
   // Whether every address of the known nodes stays with this change.
-  bool keeps_addresses(const sdk::Apply<sdk::NamedAddress>& change) const {
-    const auto keeps = [&known = guard_->nodes().entries()](const sdk::NamedAddress& node) {
-      if (!known.contains(node.id)) return true;
-      const sdk::NamedAddress& was = known.at(node.id);
+  bool keeps_addresses(const sdk::Apply<sdk::ClusterNode>& change) const {
+    const auto keeps = [&known = guard_->nodes().entries()](const sdk::ClusterNode& node) {
+      if (!known.contains(node.node)) return true;
+      const sdk::ClusterNode& was = known.at(node.node);
       return was.address == node.address &&
              (was.inner_address.empty() || was.inner_address == node.inner_address);
     };

@@ -183,12 +183,12 @@ int64_t Sandbox::apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Pee
       [&](const std::string& entry) { remove_peer_entry(netlink_, vxlan, entry); });
 }
 
-int64_t Sandbox::apply_virtual_ips(const sdk::Apply<sdk::NamedAddress>& change) {
+int64_t Sandbox::apply_virtual_ips(const sdk::Apply<sdk::VirtualIp>& change) {
   const std::scoped_lock lock(sets_);
   const int bridge = index_of(kBridgeName);
   return virtual_ips_.apply(
       change, [&] { return single_addresses(netlink_, bridge); },
-      [&](const sdk::NamedAddress& vip) { netlink_.add_address(bridge, vip.address); },
+      [&](const sdk::VirtualIp& vip) { netlink_.add_address(bridge, vip.address); },
       [&](const std::string& address) { remove_single_address(netlink_, bridge, address); });
 }
 

@@ -49,7 +49,7 @@ class Sandbox {
 
   // Both return the generation in force.
   int64_t apply_peers(const NetworkSettings& network, sdk::Apply<sdk::Peer> change);
-  int64_t apply_virtual_ips(const sdk::Apply<sdk::NamedAddress>& change);
+  int64_t apply_virtual_ips(const sdk::Apply<sdk::VirtualIp>& change);
 
  private:
   int index_of(const std::string& link);
@@ -60,7 +60,7 @@ class Sandbox {
   net::Netlink netlink_;
   std::mutex sets_;  // guards the next two
   Claims<sdk::Peer> peers_;
-  Claims<sdk::NamedAddress> virtual_ips_;
+  Claims<sdk::VirtualIp> virtual_ips_;
 };
 
 }  // namespace skep::net_vxlan

@@ -25,7 +25,8 @@ uint32_t host_of(const Ipv4Subnet& subnet, const std::string& text, const std::s
 }
 
 uint32_t asked_mtu(const sdk::CreateNetwork& request) {
-  std::optional<int64_t> mtu = request.mtu;
+  std::optional<int64_t> mtu;
+  if (request.mtu != 0) mtu = request.mtu;
   if (const auto option = request.options.find(kMtuOption); option != request.options.end()) {
     mtu = os::parse_number<int64_t>(option->second).value_or(0);
   }

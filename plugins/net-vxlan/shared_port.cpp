@@ -14,7 +14,7 @@ std::string readdress(int64_t port, int mark) {
 
 }  // namespace
 
-void SharedPort::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes) {
+void SharedPort::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
   port_ = 0;
   addresses_.clear();
   for (const auto& [id, node] : nodes) {

@@ -20,7 +20,7 @@ namespace skep::net_vxlan {
 class SharedPort {
  public:
   // Takes the cluster's nodes, by id.
-  void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
+  void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
   // The overlays' port; 0 if no node shares it.
   int64_t port() const { return port_; }
   // The elements of the set `sharing`, which rules() leaves empty.

@@ -189,7 +189,7 @@ void TunnelGuard::compare(net::Drift& drift) {
 }
 
 // The rules depend on the ports alone. While those stay, a delta changes only the sets' elements.
-int64_t TunnelGuard::apply(const sdk::Apply<sdk::NamedAddress>& nodes) {
+int64_t TunnelGuard::apply(const sdk::Apply<sdk::ClusterNode>& nodes) {
   const auto none = [] { return std::set<std::string>(); };
   const auto later = [](const auto&) {};
   const auto ports = [this] { return std::pair(cluster_ports(), shared_port_.port()); };

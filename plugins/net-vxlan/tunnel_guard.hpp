@@ -46,8 +46,8 @@ class TunnelGuard {
   // Tries again to bind the ports that it couldn't. UNAVAILABLE, with the reason, if one remains.
   void require_ports();
   // Returns the generation in force.
-  int64_t apply(const sdk::Apply<sdk::NamedAddress>& nodes);
-  const Claims<sdk::NamedAddress>& nodes() const { return nodes_; }
+  int64_t apply(const sdk::Apply<sdk::ClusterNode>& nodes);
+  const Claims<sdk::ClusterNode>& nodes() const { return nodes_; }
   // Call it when this node has no tunnel. Removes the table unless the node is a member.
   void remove_unless_member();
   // Reports drift if the table changed since it was written. protect() and apply() repair it.
@@ -79,7 +79,7 @@ class TunnelGuard {
   PortHolders holders_;
   SharedPort shared_port_;
   net::Nftables nftables_;
-  Claims<sdk::NamedAddress> nodes_;
+  Claims<sdk::ClusterNode> nodes_;
   std::map<int64_t, PortHolders::Kind> ports_;  // of this node's tunnels
   std::map<int64_t, std::string> unbound_;      // the ports that it can't hold, with the reasons
   std::string commands_;  // that made the table, without addresses and the rules for `unbound_`

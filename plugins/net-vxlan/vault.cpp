@@ -90,7 +90,7 @@ sdk::NodeKey Vault::key(const std::string& name) {
   return {key_text(key_->shared), obstacle()};
 }
 
-void Vault::set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes) {
+void Vault::set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes) {
   nodes_.emplace();
   behind_nat_ = false;
   for (const auto& [id, node] : nodes) {
@@ -178,7 +178,7 @@ void Vault::compare_peers(WireGuard& device, const WireGuardSettings& present, c
   const uint16_t keepalive_s = behind_nat_ ? kKeepaliveS : uint16_t{0};
   for (const auto& one : *nodes_) {
     const KeyBytes& shared = one.first;
-    const sdk::NamedAddress& node = one.second;
+    const sdk::ClusterNode& node = one.second;
     if (!is_peer(shared)) continue;
     const bool is_new = !present.peers.contains(shared);
     const WireGuardPeer has = is_new ? WireGuardPeer() : present.peers.at(shared);

@@ -27,7 +27,7 @@ class Vault {
   // As in skep/network.h.
   sdk::NodeKey key(const std::string& name);
   // Takes all nodes of the cluster, by id.
-  void set_nodes(const std::map<std::string, sdk::NamedAddress>& nodes);
+  void set_nodes(const std::map<std::string, sdk::ClusterNode>& nodes);
 
   // Creates or corrects what this encrypted network needs. `underlay_mtu` is in bytes. UNAVAILABLE,
   // with the reason, if the node can't encrypt.
@@ -62,7 +62,7 @@ class Vault {
   std::optional<KeyPair> key_;
   std::optional<sdk::Encryption> built_;  // by this process
   uint32_t mtu_ = 0;                      // of the device
-  std::optional<std::map<KeyBytes, sdk::NamedAddress>> nodes_;
+  std::optional<std::map<KeyBytes, sdk::ClusterNode>> nodes_;
   bool behind_nat_ = false;            // this node is
   std::map<KeyBytes, uint32_t> told_;  // each peer's endpoint, as the host last gave it
 };

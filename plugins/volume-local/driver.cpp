@@ -67,7 +67,7 @@ class LocalVolumes final : public sdk::VolumeDriver {
     return sdk::Health::broken(folders_->root() + ": " + std::strerror(errno));
   }
 
-  void validate(const sdk::ValidateVolume& request) override {
+  void validate(const sdk::CreateVolume& request) override {
     const Shape shape = shape_of(request.options, request.capacity_bytes);
     if (!shape.limit_bytes) return;
     const std::string why_not = quota_->why_not();

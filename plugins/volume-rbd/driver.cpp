@@ -115,7 +115,7 @@ class RbdVolumes final : public sdk::VolumeDriver {
 
   // ---- on the controller
 
-  void validate(const sdk::ValidateVolume& request) override {
+  void validate(const sdk::CreateVolume& request) override {
     wanted_by(request.options, request.capacity_bytes);
   }
 
@@ -182,7 +182,8 @@ class RbdVolumes final : public sdk::VolumeDriver {
   // In detach and fence, the controller may be the fenced node itself. It can't reach the image then,
   // but must get on to unfence.
   void detach(const sdk::DetachVolume& request) override try {
-    const std::string holder = holder_unless_late(request);
+    const std::string holder =
+        holder_unless_late({request.volume, request.handle, request.node, request.epoch});
     if (!holder.empty() && holder != request.node) return;
     record(request.volume, id_of(request.volume, request.handle), {request.epoch, ""});
   } catch (const Fenced&) {

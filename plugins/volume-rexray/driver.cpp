@@ -97,7 +97,7 @@ class DockerVolumes final : public sdk::VolumeDriver {
   }
 
   // The protocol has no dry run, so the plugin validates the options only in create.
-  void validate(const sdk::ValidateVolume& request) override {
+  void validate(const sdk::CreateVolume& request) override {
     if (request.capacity_bytes) {
       throw Failure(SKEP_E_INVALID, "\"capacity_bytes\": use the plugin's own option for a size");
     }

@@ -21,9 +21,9 @@ install(FILES ${CMAKE_BINARY_DIR}/skep-sdkConfig.cmake
   ${CMAKE_BINARY_DIR}/skep-sdkConfigVersion.cmake ${skep_sdk_source}/cmake/skep_add_plugin.cmake
   ${skep_sdk_source}/cmake/plugin.map DESTINATION ${skep_sdk_cmake} COMPONENT sdk)
 
-install(DIRECTORY ${skep_sdk_source}/include/skep DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
+install(DIRECTORY ${skep_sdk_source}/include/skep ${SKEP_GENERATED}/include/skep DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
   COMPONENT sdk FILES_MATCHING PATTERN "*.h" PATTERN "*.hpp")
-install(DIRECTORY ${skep_sdk_source}/schema/ DESTINATION ${SKEP_SDK_SHARE}/schema
+install(DIRECTORY ${SKEP_GENERATED}/schema/ DESTINATION ${SKEP_SDK_SHARE}/schema
   COMPONENT sdk FILES_MATCHING PATTERN "*.json")
 install(DIRECTORY ${skep_sdk_source}/examples
   DESTINATION ${SKEP_SDK_SHARE} COMPONENT sdk PATTERN examples/CMakeLists.txt EXCLUDE)

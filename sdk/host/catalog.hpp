@@ -2,8 +2,8 @@
 //
 // An operation is a slot in a table, identified by the interface id and the function's offset. All
 // hosts (the daemon, the helper process, the conformance kit, `skep plugin run`) call through this
-// pair, so one proxy serves every kind, in-process or not. The lists are complete and follow the
-// order of the tables in sdk/include/skep/*.h; static assertions in catalog.cpp enforce this.
+// pair, so one proxy serves every kind, in-process or not. The lists are generated from the
+// tables in sdk/include/skep/*.h, and follow their order.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

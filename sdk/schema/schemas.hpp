@@ -1,6 +1,6 @@
 // The published JSON Schemas for every operation's documents, embedded in the program.
 //
-// This directory has one file per interface. The build embeds them, so that the conformance kit and
+// generate.py writes one file per interface. The build embeds them, so that the conformance kit and
 // commands need no installed files. Each is a JSON object:
 //     {"interface": "skep.volume/1", "definitions": {..., "capabilities"?: SCHEMA},
 //      "operations": {"publish": {"summary", "errors"?: {CODE: WHEN}, "request": SCHEMA,

@@ -54,8 +54,8 @@ list(TRANSFORM readers PREPEND daemon/api/)
 skep_fuzzer(node node_fuzz.cpp FILES ${readers} tests/unit/api/api_world.cpp
   LINK skep_api skep_async skep_storage skep_docker_json skep_codec fmt::fmt)
 # A driver's replies.
-set(readers balancer_driver.cpp config_view.cpp content_driver.cpp files_driver.cpp network_driver.cpp runtime_documents.cpp
-  runtime_driver.cpp typed_call.cpp volume_driver.cpp)
+set(readers balancer_driver.cpp config_view.cpp content_driver.cpp network_driver.cpp
+  runtime_driver.cpp client.cpp volume_driver.cpp)
 list(TRANSFORM readers PREPEND daemon/drivers/)
 skep_fuzzer(driver driver_fuzz.cpp FILES ${readers} daemon/agent/images/image_config.cpp LINK skep_drivers fmt::fmt)
 # The answers of registries and of Docker's volume plugins.

@@ -140,11 +140,12 @@ asio::awaitable<Status> Attachments::connect(Link& link) {
   if (link.output.is_open()) co_return Status();  // another call was faster
   if (!points) co_return fail(points.error());
   SKEP_CO_TRY_ASSIGN(Descriptor output, dial_output(points->output));
-  if (link.with_input == WithInput::yes && !points->input.empty()) {
+  if (link.with_input == WithInput::yes && !points->stdin_fifo.empty()) {
     SKEP_CO_TRY(mark_input_taken(link.id));
     // For reading too, so that neither the open nor a write depends on the runtime's end.
-    const int input = ::open(points->input.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    if (input < 0) co_return fail(ErrorKind::internal, points->input + ": " + std::strerror(errno));
+    const int input = ::open(points->stdin_fifo.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
+    if (input < 0)
+      co_return fail(ErrorKind::internal, points->stdin_fifo + ": " + std::strerror(errno));
     link.input.assign(input);
   }
   link.output.assign(output.release());

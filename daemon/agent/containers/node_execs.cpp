@@ -37,7 +37,7 @@ drivers::ExecRequest exec_request(const std::string& exec_id, const ExecConfig& 
   request.tty = config.tty;
   request.privileged = config.privileged;
   request.rows = config.rows;
-  request.columns = config.columns;
+  request.cols = config.columns;
   return request;
 }
 
@@ -138,7 +138,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_crea
   background_.start(follow_exec(exec_id, exec));
   streams->set_on_detach(detach_handler(exec_id, exec));
   const ExecConfig& config = exec->state.config;
-  if (config.rows != request.rows || config.columns != request.columns) {
+  if (config.rows != request.rows || config.columns != request.cols) {
     // The terminal was resized while the process was starting. A failed resize affects only the
     // layout, so the command continues.
     const Status told =

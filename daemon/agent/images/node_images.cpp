@@ -200,7 +200,7 @@ asio::awaitable<Result<RemoteImage>> NodeImages::resolve(std::string reference,
 asio::awaitable<Status> NodeImages::login(RegistryAuth auth) {
   const std::string registry =
       auth.server_address.empty() ? "docker.io" : model::registry_of_server(auth.server_address);
-  return runtime_.registry_login(registry, *credentials_for(registry, auth));
+  return runtime_.image_login(registry, *credentials_for(registry, auth));
 }
 
 asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, bool force) {

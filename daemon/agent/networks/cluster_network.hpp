@@ -129,7 +129,7 @@ class ClusterNetwork {
   probes::Withdrawals withdrawals_;
   std::set<model::TaskId> holders_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
-  NumberedSet<endpoints::ServiceEntry, drivers::NamedAddress> virtual_ips_;
+  NumberedSet<endpoints::ServiceEntry, drivers::VirtualIp> virtual_ips_;
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;
   std::set<model::Port> taken_;   // on this node, by its processes or as host-mode ports
   std::set<model::TaskId> gone_;  // backends whose flows are still to be cut

@@ -22,7 +22,8 @@ DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, 
           directory_, db,
           [this](const auto& node) {
             const model::Ipv4 address = node.id == self_ ? local_ : node.address;
-            drivers::NamedAddress entry{node.id.str(), address.str(), tunnel_ports_};
+            drivers::ClusterNode entry{
+                node.id.str(), address.str(), {tunnel_ports_.begin(), tunnel_ports_.end()}};
             // Outside a cluster a node is at 127.0.0.1, and leaves the overlays' port to others.
             if (model::is_remote_unicast(node.address)) entry.shared_port = shared_port_;
             entry.public_key = node.public_key;
@@ -155,7 +156,7 @@ std::optional<drivers::BalancedService> DataPlane::localized(
   const std::string local = local_.str();
   const std::string listed = listed_.str();
   std::erase_if(service->backends, [&](const auto& one) { return one.node_address == local; });
-  for (drivers::BalancedService::Backend& backend : service->backends) {
+  for (drivers::LbBackend& backend : service->backends) {
     if (backend.node_address == listed) backend.node_address = local;
   }
   return service;

@@ -101,7 +101,7 @@ class DataPlane {
   model::Ipv4 local_;
   model::Ipv4 seen_;
   bool behind_nat_ = false;
-  NumberedSet<endpoints::NodeEntry, drivers::NamedAddress> nodes_;
+  NumberedSet<endpoints::NodeEntry, drivers::ClusterNode> nodes_;
   async::NameLocks locks_;
 };
 

@@ -114,8 +114,8 @@ std::vector<drivers::BalancedService> HostPorts::services(
   for (const auto& [task, holder] : tasks_) {
     for (const model::PortConfig& port : holder.ports) {
       if (in_use.contains(port.on_node())) continue;
-      const drivers::BalancedService::Port own{std::string(protocol_name(port.protocol)),
-                                               port.published, port.target};
+      const drivers::LbPort own{std::string(protocol_name(port.protocol)), port.published,
+                                port.target};
       drivers::BalancedService& service = by_port[port.on_node()];
       service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
       if (service.ports.empty() || !holder.closed) {
@@ -125,7 +125,8 @@ std::vector<drivers::BalancedService> HostPorts::services(
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(
           {task.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
-      if (own != service.ports.front()) service.backends.back().targets = {own};
+      if (own != service.ports.front())
+        service.backends.back().targets = {{own.protocol, own.published, own.target}};
     }
   }
   std::vector<drivers::BalancedService> all;

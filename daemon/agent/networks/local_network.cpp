@@ -159,7 +159,7 @@ boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::str
   const Result<drivers::NetworkListing> all = co_await driver_.list();
   if (!all) co_return;
   const std::set<std::string> kept = wanted();
-  for (const drivers::NetworkListing::Endpoint& endpoint : all->endpoints) {
+  for (const drivers::ListedEndpoint& endpoint : all->endpoints) {
     if (endpoint.network != id_ || kept.contains(endpoint.endpoint)) continue;
     base::log_info("agent", "endpoint " + endpoint.endpoint + " belongs to no task and is removed");
     StoredEndpoint stale;
@@ -179,7 +179,7 @@ std::optional<Networks::Local> LocalNetwork::description() const {
 boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
   SKEP_CO_TRY(co_await ensure());
   SKEP_CO_TRY_ASSIGN(const drivers::NetworkListing all, co_await driver_.list());
-  for (const drivers::NetworkListing::Network& one : all.networks) {
+  for (const drivers::ListedNetwork& one : all.networks) {
     const std::optional<model::Cidr> subnet = model::Cidr::parse(one.subnet);
     if (one.network != id_ || !subnet) continue;
     co_return Device{one.device, one.gateway + "/" + std::to_string(subnet->prefix)};

@@ -64,7 +64,7 @@ std::set<model::Port> ReservedPorts::closed(model::Ipv4 address) const {
 }
 
 void ReservedPorts::add_exceptions(drivers::BalancedService& service) const {
-  for (drivers::BalancedService::Port& port : service.ports) {
+  for (drivers::LbPort& port : service.ports) {
     const model::Port own{static_cast<uint16_t>(port.published), port.protocol == "tcp"
                                                                      ? model::PortProtocol::tcp
                                                                      : model::PortProtocol::udp};

@@ -19,7 +19,7 @@ bool write_served(const std::string& folder, const drivers::BalancedService& ser
   const std::optional<model::IdBits> id = model::parse_id_text(service.service);
   if (!id) return true;  // a host-mode port, which agent.db has
   std::string page = transport::encode_entry(*table.find<endpoints::ServiceEntry>(*id));
-  for (const drivers::BalancedService::Backend& backend : service.backends) {
+  for (const drivers::LbBackend& backend : service.backends) {
     const model::IdBits task = model::parse_id_text(backend.task).value();
     page += transport::encode_entry(*table.find<endpoints::TaskEntry>(task));
   }

@@ -91,7 +91,8 @@ class Targets {
   std::set<model::Port> all_;
 };
 
-drivers::BalancedService::Port balanced_port(const model::PortConfig& port, uint16_t target) {
+template <class Port = drivers::LbPort>
+Port balanced_port(const model::PortConfig& port, uint16_t target) {
   return {std::string(protocol_name(port.protocol)), port.published, target};
 }
 
@@ -99,7 +100,7 @@ drivers::BalancedService::Port balanced_port(const model::PortConfig& port, uint
 // of them: it may have been published for the tasks that run while an update was paused.
 void add_own_targets(const ServiceEntry& service, const std::vector<model::PortConfig>& ports,
                      const std::vector<const TaskEntry*>& tasks,
-                     std::vector<drivers::BalancedService::Backend>& backends) {
+                     std::vector<drivers::LbBackend>& backends) {
   if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
     return;
   // A service that doesn't fit one message to the balancer would hold up all others. Beyond these
@@ -120,7 +121,8 @@ void add_own_targets(const ServiceEntry& service, const std::vector<model::PortC
       uint16_t target = targets[at].of(port);
       if (target == 0 && !known) target = present.of(port);
       parts += target != port.target;
-      if (target != port.target) backends[at].targets.push_back(balanced_port(port, target));
+      if (target != port.target)
+        backends[at].targets.push_back(balanced_port<drivers::LbTarget>(port, target));
     }
   }
 }
@@ -149,9 +151,9 @@ std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::No
   return drivers::Peer{task.id.str(), task.address.str(), mac_of(task.address), node.str()};
 }
 
-std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry& service) {
+std::optional<drivers::VirtualIp> virtual_ip_of(const endpoints::ServiceEntry& service) {
   if (!service.virtual_ip) return std::nullopt;
-  return drivers::NamedAddress{service.id.str(), service.virtual_ip.str()};
+  return drivers::VirtualIp{service.id.str(), service.virtual_ip.str()};
 }
 
 std::vector<model::PortConfig> published_ports(const ServiceEntry& service,

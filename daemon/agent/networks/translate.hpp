@@ -26,7 +26,7 @@ enum class Way : uint8_t { clear, encrypted };
 // Tasks on the node `self` are not peers.
 std::optional<drivers::Peer> peer_of(const endpoints::TaskEntry& task, model::NodeId self, Way way);
 
-std::optional<drivers::NamedAddress> virtual_ip_of(const endpoints::ServiceEntry& service);
+std::optional<drivers::VirtualIp> virtual_ip_of(const endpoints::ServiceEntry& service);
 
 // The service's ports, and those that an update has removed but its old tasks still serve. Another
 // service that publishes such a port takes it at once.

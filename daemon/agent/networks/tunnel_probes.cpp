@@ -168,7 +168,7 @@ asio::awaitable<Status> TunnelProbes::run_round(Lane& lane) {
     if (!reached) called = fail(reached.error());
     for (const drivers::Reached& one : reached.value_or(std::vector<drivers::Reached>())) {
       if (const auto id = model::NodeId::parse(one.node))
-        answers.push_back({*id, one.mtu, one.note});
+        answers.push_back({*id, static_cast<uint32_t>(one.mtu), one.note});
     }
   }
   if (!called) probed.clear();

@@ -396,13 +396,13 @@ class Tracer {
 
   // The port at which this backend gets the connection; its number is 0 if it gets none.
   std::optional<model::Port> target_of(const drivers::BalancedService& service,
-                                       const drivers::BalancedService::Backend& backend) const {
-    for (const auto* ports : {&backend.targets, &service.ports}) {
-      for (const drivers::BalancedService::Port& port : *ports) {
-        if (port.published == to_.port->number &&
-            port.protocol == protocol_name(to_.port->protocol))
-          return model::Port{static_cast<uint16_t>(port.target), to_.port->protocol};
-      }
+                                       const drivers::LbBackend& backend) const {
+    std::vector<drivers::LbTarget> ports = backend.targets;
+    for (const drivers::LbPort& port : service.ports)
+      ports.push_back({port.protocol, port.published, port.target});
+    for (const drivers::LbTarget& port : ports) {
+      if (port.published == to_.port->number && port.protocol == protocol_name(to_.port->protocol))
+        return model::Port{static_cast<uint16_t>(port.target), to_.port->protocol};
     }
     return to_.port;
   }

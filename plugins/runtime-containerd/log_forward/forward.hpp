@@ -27,7 +27,7 @@ struct ssl_st;
 
 namespace skep::forward {
 
-// "log.forward" of the runtime's create request (sdk/schema/runtime.json), and what else messages
+// "log.forward" of the runtime's create request (skep/runtime.h), and what else messages
 // name.
 struct Settings {
   std::string protocol, transport, host, tag, container_name, image, format;

@@ -210,7 +210,7 @@ Status draining_and_weights(Run& run) {
   const Outcome told_of = balancer.driver().call(base("capabilities"), json::object());
   SKEP_TRY(run.ok(told_of));
   json service = lb_service(0, 3);
-  if (told_of.reply.value("draining", false)) service["backends"][1]["state"] = "draining";
+  if (told_of.reply.value("draining", false)) service["backends"][1]["draining"] = true;
   if (told_of.reply.value("weights", false)) service["backends"][2]["weight"] = 7;
   if (told_of.reply.value("affinity", false)) service["affinity_s"] = 30;
   SKEP_TRY(run.ok(balancer.apply(0, 1, json::array({service}))));

@@ -108,7 +108,7 @@ json with_defaults(json service) {
     backend.emplace("port", target);
     backend.emplace("node", "");
     backend.emplace("weight", 1);
-    backend.emplace("state", "active");
+    backend.emplace("draining", false);
   }
   for (const char* const list : {"vips", "ports", "backends"}) {
     std::sort(service[list].begin(), service[list].end());

@@ -80,7 +80,7 @@ class TrafficRun {
   Status draining() {
     SKEP_TRY(hold_flows());
     run_.when("the first backend is draining");
-    backends()[0]["state"] = "draining";
+    backends()[0]["draining"] = true;
     SKEP_TRY(apply(generation_));
     SKEP_TRY(check_first_is_avoided());
     return check_held_flows();

@@ -210,7 +210,7 @@ class Bridges : public NetworkDriver {
         throw Failure(SKEP_E_INVALID, "\"gateway\" must be an address of a host in the subnet");
       }
     }
-    network.mtu = request.mtu.value_or(mtu_);
+    network.mtu = request.mtu != 0 ? request.mtu : mtu_;
     for (const auto& [id, other] : networks_) {
       if (id != request.network && other.subnet.overlaps(network.subnet)) {
         throw Failure(SKEP_E_INVALID,
@@ -306,11 +306,12 @@ class Bridges : public NetworkDriver {
     return request.interface;
   }
 
-  void leave(const LeaveEndpoint& request) override {
+  void leave(const std::string& network, const std::string& endpoint,
+             const std::string& /*netns*/) override {
     const std::scoped_lock lock(lock_);
-    delete_link(interface_name(port_mark, request.endpoint));  // also removes the peer
-    auto& endpoints = needed(request.network).endpoints;
-    if (endpoints.contains(request.endpoint)) endpoints.at(request.endpoint).joined = false;
+    delete_link(interface_name(port_mark, endpoint));  // also removes the peer
+    auto& endpoints = needed(network).endpoints;
+    if (endpoints.contains(endpoint)) endpoints.at(endpoint).joined = false;
   }
 
   std::vector<std::string> check(const std::string& id, const std::string& endpoint) override {

@@ -8,9 +8,9 @@
  * Every operation of every kind has the same signature, skep_call. It takes a UTF-8 JSON
  * document. The driver returns a JSON document or an error through host->complete: exactly once,
  * from any thread, during the call or later. Before that, streams call host->emit for each item.
- * Each operation's documents are described next to it in runtime.h, network.h, ... Unknown
- * members must be ignored, absent members have the default given there, and a null member counts
- * as absent. So adding a member never breaks compatibility.
+ * Each operation's documents are described next to it in volume.h, network.h, ..., in the notation
+ * below. Unknown fields must be ignored, absent fields have their default, and a null field counts
+ * as absent. So adding a field never breaks compatibility.
  *
  * Evolution: every struct that can grow begins with its own size, and fields are only ever
  * appended. A caller tests the size and the pointer (SKEP_HAS) before using a field. Only
@@ -24,7 +24,7 @@
  * SKEP_E_PRECONDITION (when changing). Removing something that doesn't exist succeeds. Unless
  * stated otherwise, an operation's deadline is 30 s.
  *
- * Secrets are passed in a dedicated request member, "secrets". Neither side logs it, and both
+ * Secrets are passed in a dedicated request field, "secrets". Neither side logs it, and both
  * discard it after the call.
  *
  * Tags: [any-thread] may be called from any thread. [host-worker] is called on a host thread
@@ -135,31 +135,112 @@ typedef struct skep_host {
  * error. [host-worker] */
 typedef skep_status (*skep_call)(void* self, skep_op* op, skep_str request);
 
+/* The notation of operations. The JSON Schemas and the C++ API are generated from these comments.
+ *
+ * An operation's comment lists the fields of its Request, its Reply, each Item of its stream and the Detail of its
+ * errors. A request or reply that isn't listed is {}. A name after one of these words, or after Object, lets other
+ * documents refer to it, and is the name of its struct in C++.
+ *
+ * A field has a name, a type and a meaning, with at least two spaces between them. A field marked ? may be absent. It
+ * then has the value after =, or else is false, empty or not set. The default null, and a default outside the field's
+ * range, also mean "not set". A required field has its usual value after =.
+ *
+ *   bool, int, text  1..9 or 1.. after a type bounds a number, the bytes of a text, or the length of a list
+ *   a|b|c            one of these texts
+ *   [TYPE]           a list
+ *   map, secrets     an object whose values are texts
+ *   object, json     any JSON object; any JSON value
+ *   id               an object's id or name: 1 to SKEP_ID_MAX bytes
+ *   hex64, digest    64 hex digits; the same after "sha256:"
+ *   path             an absolute path on the node
+ *   time             RFC 3339 in UTC, with up to nanoseconds
+ *   ip, ipv4, cidr   an IPv4 or IPv6 address; an IPv4 address; an address with a prefix length
+ *   mac, ifname      a hardware address; a network interface's name, of 1 to 15 bytes
+ *   port, mtu        1..65535; the largest packet in bytes, 68..65535
+ *   epoch            a counter from 0 to 2^53 - 1
+ *   base64           1 to 128 letters, digits, +, / and =
+ *   Apply<ENTRY>     a change of a numbered set, and its reply; see lb.h
+ *
+ * Besides its listed Errors, any operation may fail with INVALID (a malformed request), UNAVAILABLE (a dependency is
+ * down), CANCELLED, DEADLINE or INTERNAL. The comment ends with tags, where KEY is the field that names the object:
+ *
+ *   [changes KEY]    calls for one object run one at a time; without KEY they have no order
+ *   [reads KEY]      changes nothing
+ *   [waits KEY]      completes on an event, blocks no host thread, and has no deadline
+ *   [streams KEY]    emits items until it ends or is cancelled, and has no deadline
+ *   [10 s]           the deadline, if it isn't 30 s
+ *   [optional]       the slot may be NULL
+ *   [removes]        succeeds if the object is unknown
+ *   [controller]     may come on any node; see volume.h */
+
 /* skep.base/1: what every instance has, whatever its kind. */
 #define SKEP_BASE_1 "skep.base/1"
 typedef struct skep_base_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* {} -> {"<capability>": ...}. Static for a given configuration. */
+
+  /* What this driver can do. Static for a given configuration. The reply is the object of the driver's kind, such
+   * as VolumeCapabilities.
+   * [reads] */
   skep_call capabilities;
-  /* {"config": {...}, "run_dir": DIR, "data_dir": DIR, "plugin_dir": DIR, "node": NAME} -> {}.
-   * Called once, before anything else. run_dir and data_dir belong to the driver, exist, and are
-   * absolute. plugin_dir is where the driver's file was found. Use it for files shipped next to
-   * the driver: the library itself may have been loaded from a sealed copy that has no
-   * directory. A configuration error is SKEP_E_INVALID and names the member. */
+
+  /* Passes the configuration. Called once, before anything else. run_dir and data_dir belong to the driver, and
+   * exist.
+   *
+   * Request:
+   *   config      object    The operator's configuration, already checked against the schema that the descriptor
+   *                         carries.
+   *   run_dir     path      Emptied by a reboot.
+   *   data_dir    path      Persistent.
+   *   plugin_dir  path      Where the driver's file was found. Use it for files shipped next to the driver: the
+   *                         library itself may have been loaded from a sealed copy that has no directory.
+   *   node        text 1..  The node's name, for labelling the objects that the driver creates.
+   * Errors:
+   *   INVALID  the configuration is wrong; the message names the field
+   * [changes] */
   skep_call configure;
-  /* {} -> {"state": "ready"|"not_ready"|"broken", "reason": TEXT}. Cheap; called every 10 s. */
+
+  /* Reports whether the driver can work now. Must be cheap; called every 10 s.
+   *
+   * Reply Health:
+   *   state    ready|not_ready|broken
+   *                  not_ready: will recover by itself; broken: needs an operator.
+   *   reason?  text  A human-readable cause. Expected unless ready.
+   * [reads] [5 s] */
   skep_call probe;
-  /* {"id": ID, "handle": ANY} -> {}. Called after every start, for each object the host knows.
-   * SKEP_E_NOTFOUND if the object no longer exists. Never restarts anything. */
+
+  /* Restores one object that the host knows. Called after every start, before restore_done. Never restarts
+   * anything.
+   *
+   * Request:
+   *   id        id
+   *   handle    json  The handle returned when the object was created; null if that reply was lost.
+   *   holders?  [id]  For a volume: all its holders.
+   * Errors:
+   *   NOTFOUND      the object is gone
+   *   PRECONDITION  the driver can't read this version of the handle
+   * [changes id] */
   skep_call restore;
-  /* {"ids": [ID...]} -> {}. Ends the restore phase. Only now may the driver delete objects that
-   * it owns and the host did not name. An empty list is meaningful. */
+
+  /* Ends the restore phase. Only now may the driver delete its objects that the host did not name.
+   *
+   * Request:
+   *   ids  [id]  Every object that the host knows. An empty list is meaningful.
+   * [changes] */
   skep_call restore_done;
-  /* {} -> {}. Best effort: never guaranteed to be called. */
+
+  /* Announces shutdown. Best effort: it may never be called.
+   * [changes] [10 s] */
   skep_call shutdown;
-  /* Optional. {"config": {...}} -> {}. The operator changed the configuration. SKEP_E_PRECONDITION when
-   * that needs a restart of the driver; the old configuration then stays in force. */
+
+  /* Applies a changed configuration.
+   *
+   * Request:
+   *   config  object  The whole configuration, already checked against the schema that the descriptor carries.
+   * Errors:
+   *   INVALID       the configuration is wrong; the message names the field, and the old one stays in effect
+   *   PRECONDITION  needs a restart of the driver; the old configuration stays in effect
+   * [changes] [optional] */
   skep_call reconfigure;
 } skep_base_1;
 
@@ -208,7 +289,7 @@ typedef struct skep_plugin {
   const char* version;        /* "0.1.0" */
   const char* vendor;
   const char* interfaces;     /* space separated: "skep.runtime/1 skep.runtime.exec/1" */
-  const char* config_schema;  /* JSON Schema of configure's "config" member */
+  const char* config_schema;  /* JSON Schema of configure's "config" field */
   /* Returns a new instance, or NULL if out of memory. Does no I/O: that begins with configure.
    * [init] */
   const skep_instance* (*create)(const skep_host* host);

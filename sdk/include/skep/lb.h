@@ -14,6 +14,14 @@
  *   A different generation discards the pages. The reply to a page with "more" is {"generation":
  *   0}.
  *
+ * Such a request is written Apply<ENTRY>. It has the operation's key, and these fields:
+ *   base_generation  int 0..
+ *   generation       int 1..
+ *   more?            bool
+ *   upsert?          [ENTRY]  New or changed entries, each complete.
+ *   remove?          [id]     The keys of entries that are gone; unknown ones are ignored.
+ * Its reply has one field, "generation": the one now in force.
+ *
  * Kernel state outlives the driver and the host; only release removes it. After a restart the
  * host sends the full state and the driver adopts what exists. probe actually exercises the
  * kernel feature. If something is missing, it replies "broken" and names it, so that the host
@@ -23,9 +31,7 @@
  * sends the full state with a newer generation. These calls must correct the kernel, and must
  * not disturb state that is already correct.
  *
- * Capabilities: {"ingress"?: BOOL, "east_west"?: BOOL, "protocols": ["tcp"|"udp"|"sctp"..], "ipv6"?: BOOL,
- * "weights"?: BOOL, "affinity"?: BOOL, "keep_source"?: BOOL, "draining"?: BOOL,
- * "needs_fabric"?: BOOL, "port_addresses"?: BOOL, "allow_lists"?: BOOL, "max_backends"?: N}.
+ * skep/abi.h explains the notation of the operations.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_LB_H
 #define SKEP_LB_H
@@ -41,68 +47,196 @@ extern "C" {
 #define SKEP_LB_RESERVED_MARK 0x736b6570
 
 #define SKEP_LB_1 "skep.lb/1"
+
+/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a driver that has
+ * it.
+ * Object BalancerCapabilities:
+ *   ingress?         bool                  Balances the node's published ports.
+ *   east_west?       bool                  Balances the virtual IPs of networks.
+ *   protocols        [tcp|udp|sctp] = tcp  The protocols that it balances.
+ *   ipv6?            bool                  Balances IPv6 too.
+ *   weights?         bool                  Honours the backends' weights.
+ *   affinity?        bool                  Honours affinity_s.
+ *   keep_source?     bool                  Backends see the client's own address.
+ *   draining?        bool                  A draining backend keeps its flows.
+ *   needs_fabric?    bool                  Works only over a network whose driver has a fabric.
+ *   max_backends?    int 1..               Maximum backends per service. Default: no limit.
+ *   port_addresses?  bool                  apply honours a port's address.
+ *   allow_lists?     bool                  apply honours a service's allow. */
+
+/* A port of a service.
+ * Object LbPort:
+ *   protocol   tcp|udp|sctp  The transport protocol.
+ *   published  port
+ *   target     port
+ *   address?   ip            In "ingress": the node's only address at which the port answers. The host never sends
+ *                            one number with two addresses. Default: all.
+ *   except?    [ip]          In "ingress": addresses at which the port takes no new flow, also from the node
+ *                            itself. A process of the node has them.
+ *   mode?      ingress|host = ingress
+ *                            ingress: every node's port leads to all backends; host: only to those of this node. */
+
+/* One backend's own target for a port of its service.
+ * Object LbTarget:
+ *   protocol   tcp|udp|sctp  The transport protocol.
+ *   published  port
+ *   target     int 0..65535  Where the backend listens. With 0 it is draining for that port. */
+
+/* A task that serves connections. Its flows survive a change that leaves its target as it was.
+ * Object LbBackend:
+ *   task           id
+ *   address        ip           In "ingress", it is on the bridge of the node at node_address, and is meaningful
+ *                               only on that node.
+ *   mac?           mac          Its hardware address.
+ *   node_address?  ip           The address of the node it runs on.
+ *   draining?      bool         It keeps its flows and gets no new ones.
+ *   targets?       [LbTarget]   They replace the targets of the service's ports, for this backend alone.
+ *   port?          port         Where it listens, if not at the port's target. Default: the target.
+ *   node?          text         The id of the node it runs on.
+ *   weight?        int 0.. = 1  Its relative share of connections. */
+
+/* A balanced service and its backends.
+ * Object LbService:
+ *   service        id           The entry's key.
+ *   vips?          [ip]         Its virtual IPs in this scope. Default: none, as in ingress.
+ *   ports          [LbPort]     The ports to balance. With vips, empty means every port.
+ *   backends       [LbBackend]  The service's backends; may be empty.
+ *   closed_ports?  [LbPort]     In "ingress": they don't answer on this node, but its backends serve them for other
+ *                               nodes. So a driver may refuse another node's request unless it is for a local
+ *                               backend's target of a closed port, or of a port without an address.
+ *   allow?         [cidr]       In "ingress": the IPv4 networks of its only clients. The node that a client
+ *                               contacts drops all other packets, also those of flows from before the list changed.
+ *                               A process of that node counts with its source address, and a container of it as the
+ *                               fabric's address. Default: every client.
+ *   policy?        maglev|rr|wrr = maglev
+ *                               How a backend is picked.
+ *   affinity_s?    int 0.. = 0  A client keeps its backend for this many seconds after its last packet. Default: 0
+ *                               (no affinity). */
+
+/* A service that apply could not put in force.
+ * Object LbFailedService:
+ *   service  id
+ *   reason   text  A human-readable cause. */
+
+/* The counters of one service.
+ * Object LbServiceStats:
+ *   service       id
+ *   packets?      int 0..  Packets since the service was first applied. Default: not counted.
+ *   bytes?        int 0..  Bytes in the same period. Default: not counted.
+ *   connections?  int 0..  Flows at this moment. Default: not counted. */
+
+/* A table in which a driver remembers flows.
+ * Object LbTableStats:
+ *   name       text 1..  What it holds, for people. Scopes that share a table report the same name.
+ *   used       int 0..   Its entries at this moment.
+ *   capacity?  int 1..   The most entries that it holds. Default: no limit.
+ *   evicted?   int 0..   Entries that were dropped for lack of room since the table was made. Default: not counted. */
+
 typedef struct skep_lb_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* {"scope", "endpoint": ID, "netns"?: PATH, "cgroup"?: PATH, "ifindex"?: N (host side), "addresses": [CIDR..],
-   * "mac"?: MAC, "interface"?: NAME (in netns), "task"?: ID} -> {}. From now on this endpoint's connections to the
-   * scope's virtual IPs are balanced. "task" is its name as a backend: in "ingress", that backend would answer a client
-   * from this network's ranges on the wrong interface.
-   * The node itself is an endpoint of "ingress": without netns, with the interface and
-   * address of the bridge that its backends are on. Idempotent; other arguments: SKEP_E_EXISTS. 10 s.
-   * On that bridge, frames from a MAC that begins with 02:43 come from a confined endpoint (skep/network.h). A
-   * balancer that takes packets before the node's firewall sees them must take only its replies. */
+
+  /* From now on this endpoint's connections to the scope's virtual IPs are balanced. Idempotent.
+   *
+   * The node itself is an endpoint of "ingress": without netns, with the interface and address of the bridge that
+   * its backends are on. On that bridge, frames from a MAC that begins with 02:43 come from a confined endpoint
+   * (skep/network.h). A balancer that takes packets before the node's firewall sees them must take only such an
+   * endpoint's replies.
+   *
+   * Request LbEndpoint:
+   *   scope       id
+   *   endpoint    id
+   *   netns?      path     Absolute path of its network namespace. Default: the node's own.
+   *   cgroup?     path     Absolute path of its cgroup.
+   *   ifindex?    int 1..  The index of its interface's host side.
+   *   addresses   [cidr]   Its addresses in the scope.
+   *   mac?        mac      Its hardware address.
+   *   interface?  ifname   The name of its interface in netns.
+   *   task?       text     Its name as a backend. In "ingress", that backend would answer a client from this
+   *                        network's ranges on the wrong interface.
+   * Errors:
+   *   EXISTS  the endpoint is attached with other arguments
+   * [changes scope] [10 s] */
   skep_call endpoint_attach;
-  /* {"scope", "endpoint"} -> {}. Succeeds if the endpoint is unknown or its namespace is gone.
-   * 10 s. */
+
+  /* Undoes endpoint_attach. An unknown endpoint, or a namespace that is gone, counts as success.
+   *
+   * Request:
+   *   scope     id
+   *   endpoint  id
+   * [changes scope] [10 s] [removes] */
   skep_call endpoint_detach;
-  /* {"scope", "base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [SERVICE..],
-   *  "remove"?: [SERVICE-ID..]} -> {"generation": N (the one now in force)}.
-   * SERVICE = {"service": ID, "vips"?: [IP..], "ports": [{"protocol": "tcp"|"udp"|"sctp",
-   *  "published": N, "target": N, "mode"?: "ingress"|"host", "address"?: IP, "except"?: [IP..]}],
-   *  "closed_ports"?: [as "ports"], "allow"?: [CIDR..],
-   *  "policy"?: "maglev" (default) | "rr" | "wrr", "affinity_s"?: N,
-   *  "backends": [{"task": ID, "address": IP, "port"?: N (default: target), "node"?: ID,
-   *  "weight"?: N (1), "state"?: "active" (default) | "draining", "node_address"?: IP,
-   *  "mac"?: MAC, "targets"?: [{"protocol", "published": N, "target": N}]}]}.
-   * In "ingress", a port with an address answers at that address of the node only. The host sends it only to a driver
-   * with the capability port_addresses, and never one number with two addresses.
-   * At the addresses in "except" a port takes no new flow, also from the node itself: a process of the node has them.
-   * In "ingress", a service with "allow" takes packets only from clients in these networks. The node that a
-   * client contacts drops all others, also those of flows from before the list changed. A process of that node
-   * counts with its source address, and a container of it as the fabric's address. The host sends "allow" only
-   * to a driver with the capability allow_lists, and only IPv4 networks.
-   * "closed_ports" don't answer on this node, but its backends serve them for other nodes. So a driver may refuse
-   * another node's request unless it is for a local backend's target of a closed port, or of a port without an
-   * address.
-   * A backend's targets replace those of the service's ports, for it alone; with target 0 it is
-   * draining for that port. Its flows survive a change that leaves its target as it was.
-   * A service with vips and no ports covers every port. In "ingress", a backend's address is on
-   * the bridge of the node at node_address, and is meaningful only on that node.
-   * If some entries fail: SKEP_E_INTERNAL with detail {"failed": [{"service", "reason"}]}. The
-   * other entries are then in force, but the generation is not. 2 s for 1 000 services. */
+
+  /* Changes the set of a scope's services. Should take at most 2 s for 1 000 services.
+   *
+   * Request: Apply<LbService>
+   * Detail:
+   *   failed  [LbFailedService]  The entries that failed.
+   * Errors:
+   *   PRECONDITION  base_generation is neither 0 nor the current one: the host sends the full state
+   *   INTERNAL      some entries failed, see the detail; the others are applied, but the generation does not
+   *                 advance
+   * [changes scope] [10 s] */
   skep_call apply;
-  /* {"scope", "task": ID} -> {"cut": N}. Ends the flows to this backend immediately. Succeeds if
-   * it is unknown. */
+
+  /* Ends the flows to a backend at once. Succeeds if the backend is unknown.
+   *
+   * Request:
+   *   scope  id
+   *   task   id
+   * Reply:
+   *   cut    int 0..  How many flows it had.
+   * [changes scope] */
   skep_call cut;
-  /* {"scope"} -> {"generation": N, "services": [SERVICE..]}: the state now in force, read from
-   * the data plane. SKEP_E_NOTFOUND if nothing was ever applied. */
+
+  /* Returns the state now in force, read from the data plane. The conformance kit checks a driver through it.
+   *
+   * Request:
+   *   scope       id
+   * Reply LbState:
+   *   generation  int 0..      The version of the scope's state.
+   *   services    [LbService]  All services of the scope.
+   * Errors:
+   *   NOTFOUND  nothing was ever applied to this scope
+   * [reads scope] */
   skep_call dump;
-  /* {"scope"} -> {"drift": [TEXT..]}: one message per difference between the state in force and
-   * the applied state, in the scope's tables, hooks and attached endpoints. The host calls it
-   * every few seconds. */
+
+  /* Reports where the scope's tables, hooks and attached endpoints differ from the applied state. The host calls it
+   * every few seconds.
+   *
+   * Request:
+   *   scope  id
+   * Reply:
+   *   drift  [text]  One human-readable message per difference; empty if there is none.
+   * [reads scope] */
   skep_call check;
-  /* {"scope"} -> {"services": [{"service", "packets"?: N, "bytes"?: N, "connections"?: N}],
-   * "tables"?: [{"name": TEXT, "used": N, "capacity"?: N, "evicted"?: N}]}. The tables are those in which the
-   * driver remembers this scope's flows; scopes that share one report the same name. "evicted" counts the entries
-   * that were dropped for lack of room. The host calls it when a user asks. */
+
+  /* Returns traffic counters. The host calls it when a user asks.
+   *
+   * Request:
+   *   scope     id
+   * Reply LbStats:
+   *   services  [LbServiceStats]  One entry for each service.
+   *   tables?   [LbTableStats]    The tables in which the driver remembers this scope's flows.
+   * [reads scope] */
   skep_call stats;
-  /* {"scope"} -> {}. Removes all of the scope's state from the kernel. Succeeds if the scope is
-   * unknown. */
+
+  /* Removes all state of the scope from the kernel; the only call that does.
+   *
+   * Request:
+   *   scope  id
+   * [changes scope] [removes] */
   skep_call release;
-  /* Capability needs_fabric. {"scope", "fabric": the reply of skep.network/1 fabric} -> {}.
-   * Called before the scope's first apply, and again when the fabric changes. An unsupported
-   * fabric kind is SKEP_E_PRECONDITION. */
+
+  /* Describes how packets reach other nodes (capability needs_fabric). Called before the scope's first apply, and
+   * after a change.
+   *
+   * Request:
+   *   scope   id
+   *   fabric  Fabric  The reply of skep.network/1 fabric.
+   * Errors:
+   *   PRECONDITION  the driver can't use a fabric of this kind
+   * [changes scope] [10 s] [optional] */
   skep_call fabric_set;
 } skep_lb_1;
 

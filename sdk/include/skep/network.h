@@ -7,18 +7,15 @@
  * A driver with the capability {"scope": "local"} serves single-node networks and allocates
  * addresses itself. A "global" driver is given its addresses. Only a global driver has peers_apply and later calls.
  *
- * Optional capabilities: {"several_subnets"?: BOOL, "confinement"?: BOOL, "separation"?: BOOL}. The host sends
- * "more_subnets" only to a driver that has the first, "confined" the second, "internal" and "sealed" the third.
- * A global driver with {"encryption": BOOL} has key, and honours the member of create with that name.
- *
  * Each *_apply moves one numbered set of entries from base_generation to generation, by the rules of apply in
- * skep/lb.h: base 0 is the full set and may come in pages. All have the form
- * {"base_generation": N, "generation": N, "more"?: BOOL, "upsert"?: [ENTRY..], "remove"?: [KEY..]}
- * -> {"generation": N (the one in force now)}. After a restart the kernel's entries stay until a full set comes.
+ * skep/lb.h: base 0 is the full set and may come in pages. After a restart the kernel's entries stay until a full
+ * set comes.
  *
  * Repair: check is read-only. After drift the host repeats create, endpoint_create and join, and
  * sends each set in full with a newer generation. These calls must correct the kernel, and must
  * not disturb state that is already correct.
+ *
+ * skep/abi.h explains the notation of the operations.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_NETWORK_H
 #define SKEP_NETWORK_H
@@ -30,89 +27,288 @@ extern "C" {
 #endif
 
 #define SKEP_NETWORK_1 "skep.network/1"
+
+/* The reply of skep.base/1 capabilities. The host sends a field that needs a capability only to a driver that has
+ * it.
+ * Object NetworkCapabilities:
+ *   scope?            local|global = local  local: a network exists on one node, and the driver allocates its
+ *                                           addresses; global: the host supplies them.
+ *   several_subnets?  bool                  create honours more_subnets.
+ *   confinement?      bool                  join honours confined.
+ *   encryption?       bool                  The driver has key, and create honours encryption.
+ *   separation?       bool                  create honours internal, and join honours sealed. */
+
+/* The tunnel that carries a global network between nodes.
+ * Object Tunnel:
+ *   id     int 0..16777215  Unique in the cluster; 0 for the ingress network.
+ *   port   port             UDP; the same on every node.
+ *   local  ipv4             This node's address; behind NAT, its local one. Repeating the call with another address
+ *                           moves the tunnel there. */
+
+/* How an encrypted network's packets travel: between the nodes' inner addresses. Peers' nodes and the fabric have
+ * inner addresses, which are in 241.0.0.0/16; the driver may also use 241.1.0.0/16.
+ * Object Encryption:
+ *   address  ipv4  This node's inner address.
+ *   port     port  UDP, of the encrypted packets; the same on every node. */
+
+/* A further subnet of a network.
+ * Object NetworkSubnet:
+ *   subnet   cidr
+ *   gateway  ipv4 */
+
+/* A network in the reply of list.
+ * Object ListedNetwork:
+ *   network  id
+ *   subnet   cidr
+ *   gateway  ip
+ *   device   ifname */
+
+/* An endpoint in the reply of list.
+ * Object ListedEndpoint:
+ *   network   id
+ *   endpoint  id
+ *   address   cidr
+ *   mac       mac */
+
+/* An endpoint on another node.
+ * Object Peer:
+ *   endpoint      id    The entry's key.
+ *   address       ipv4
+ *   mac           mac
+ *   node_address  ipv4  The address of its node. */
+
+/* A node of the cluster.
+ * Object ClusterNode:
+ *   node            id                The entry's key.
+ *   address         ipv4              Behind NAT, this node's own entry has its local address.
+ *   tunnel_ports?   [port]            The UDP ports of its tunnels. Containers must not reach them, even while this
+ *                                     node has no network. Default: those of this node's networks.
+ *   shared_port?    int 1..65534 = 0  It also takes the fabric's packets on this UDP port, the one before the
+ *                                     fabric's, and may send them there (docs/drivers/tunnel.md). The same in all
+ *                                     entries that have it.
+ *   public_key?     text              From that node's call of key. Without a key that the driver can read, the
+ *                                     node can't encrypt.
+ *   inner_address?  ipv4              Its address in encrypted networks. Default: it can't encrypt.
+ *   behind_nat?     bool              In this node's own entry: the others may reach it only while it keeps
+ *                                     sending. */
+
+/* A service's address in a network.
+ * Object VirtualIp:
+ *   service  id    The entry's key.
+ *   address  ipv4 */
+
+/* A node that answered a probe.
+ * Object Reached:
+ *   node   id
+ *   mtu?   mtu = 0              Set if a packet of an overlay's default MTU was lost: the largest size that is
+ *                               known to pass.
+ *   note?  text 0..4096 = null  That node's last note. */
+
 typedef struct skep_network_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* {"network": ID, "name": TEXT, "subnet"?: CIDR, "gateway"?: IP, "mtu"?: N, "options"?: {},
-   *  "ingress"?: BOOL, "tunnel"?: {"id": N, "port": N (UDP), "local": IP (this node's)},
-   *  "more_subnets"?: [{"subnet": CIDR, "gateway": IP}], "internal"?: BOOL,
-   *  "encryption"?: {"address": IP (this node's inner one), "port": N (UDP)}}
-   * -> {"handle": ANY, "subnet": CIDR, "gateway": IP, "mtu": N, "device": NAME}.
-   * Repeating the request returns the same reply. A global driver is given subnet, gateway and
-   * tunnel; repeating the request with a different "local" moves the tunnel there. The ingress
-   * network has tunnel id 0 and no endpoints; creating it creates the fabric. With more_subnets, an
-   * endpoint's address may be in any subnet, and it reaches the endpoints and virtual IPs of all.
-   * The node forwards no packet from or to an internal local network.
-   * With encryption, the network's packets go between the nodes' inner addresses, encrypted, to that port. None is sent
-   * or accepted in clear from then on, even if the call fails. Peers' nodes and the fabric have inner addresses, which
-   * are in 241.0.0.0/16; the driver may also use 241.1.0.0/16. Repeating the request with or without encryption
-   * switches the network and may change its MTU; the host then repeats each join. */
+
+  /* Creates a network on this node. Repeating the request returns the same reply. A global driver is always given
+   * subnet, gateway and tunnel.
+   *
+   * Request CreateNetwork:
+   *   network        id
+   *   name           text 1..         The name that users know.
+   *   subnet?        cidr             Default: the driver chooses.
+   *   gateway?       ip               Default: the driver chooses.
+   *   mtu?           mtu = 0          Default: the driver chooses.
+   *   options?       map              The user's driver-specific --opt values.
+   *   ingress?       bool             The ingress network: it has no endpoints, and creating it creates the fabric.
+   *   tunnel?        Tunnel
+   *   more_subnets?  [NetworkSubnet]  An endpoint's address may be in any subnet, and it reaches the endpoints and
+   *                                   virtual IPs of all.
+   *   internal?      bool             The node forwards no packet from or to this local network.
+   *   encryption?    Encryption       No packet is sent or accepted in clear from now on, even if the call fails.
+   *                                   Repeating the request with or without this field switches the network and may
+   *                                   change its MTU; the host then repeats each join.
+   * Reply CreatedNetwork:
+   *   handle         json             The host stores it and passes it to restore. Include a version number.
+   *   subnet         cidr
+   *   gateway        ip
+   *   mtu            mtu
+   *   device         ifname
+   * Errors:
+   *   EXISTS   the id exists with other arguments
+   *   INVALID  a bad value; the message names the field
+   * [changes network] [10 s] */
   skep_call create;
-  /* {"network"} -> {}. SKEP_E_PRECONDITION if the network still has endpoints. Succeeds if it is
-   * unknown. Leaves nothing behind. */
+
+  /* Removes a network, and leaves nothing behind.
+   *
+   * Request:
+   *   network  id
+   * Errors:
+   *   PRECONDITION  it has endpoints
+   * [changes network] [10 s] [removes] */
   skep_call remove;
-  /* {"network", "endpoint": ID, "address"?: CIDR, "mac"?: MAC} -> {"handle": ANY, "address":
-   * CIDR, "mac": MAC, "gateway": IP}. Idempotent. If no address is left: SKEP_E_EXHAUSTED,
-   * naming the subnet. */
+
+  /* Reserves an address for a container. Idempotent.
+   *
+   * Request CreateEndpoint:
+   *   network   id
+   *   endpoint  id
+   *   address?  cidr  Default: the driver chooses.
+   *   mac?      mac   Default: the driver chooses.
+   * Reply CreatedEndpoint:
+   *   handle    json  The host stores it and passes it to restore.
+   *   address   cidr
+   *   mac       mac
+   *   gateway   ip
+   * Errors:
+   *   NOTFOUND   there is no such network
+   *   EXISTS     the endpoint exists with other arguments
+   *   EXHAUSTED  no address is left; the message names the subnet
+   * [changes endpoint] [10 s] */
   skep_call endpoint_create;
-  /* {"network", "endpoint"} -> {}. Frees the address. Succeeds if the endpoint is unknown. */
+
+  /* Frees an endpoint's address.
+   *
+   * Request:
+   *   network   id
+   *   endpoint  id
+   * [changes endpoint] [10 s] [removes] */
   skep_call endpoint_remove;
-  /* {"network", "endpoint", "netns": PATH, "interface": "eth0", "default_route"?: BOOL (true), "isolated"?: BOOL,
-   *  "confined"?: BOOL, "sealed"?: BOOL, "peers_only"?: BOOL, "router"?: BOOL}
-   * -> {"interface": NAME}. The interface is up and has its address; with default_route, that route leads to the
-   * gateway. Isolated endpoints of a local network don't reach each other. Idempotent by (endpoint, netns).
-   * A confined endpoint of a local network only answers connections that come from or through the node, whatever
-   * packets it sends. The host gives it a MAC that begins with 02:43, and it can't send from another MAC or
-   * address. A sealed endpoint of a local network sends to the node only, and only from its own MAC and address.
-   * With peers_only, an endpoint of an internal local network sends nothing to the node.
-   * A driver may keep an isolated endpoint from all others. It should let every endpoint use only its own MAC and
-   * address; a router may use any address towards the endpoints of its network. */
+
+  /* Puts an interface into a network namespace: up, and with its address. Idempotent by endpoint and namespace. A
+   * driver should let every endpoint use only its own MAC and address.
+   *
+   * Request JoinEndpoint:
+   *   network         id
+   *   endpoint        id
+   *   netns           path           The network namespace, which the host has created.
+   *   interface       ifname = eth0  The wanted name.
+   *   default_route?  bool = true    The namespace's default route leads to this network's gateway.
+   *   isolated?       bool           On a local network: it doesn't reach other isolated endpoints. The driver may
+   *                                  keep it from all endpoints.
+   *   confined?       bool           On a local network: it only answers connections that come from or through the
+   *                                  node, whatever packets it sends. The host gives it a MAC that begins with
+   *                                  02:43, and it can't send from another MAC or address.
+   *   sealed?         bool           On a local network: it sends to the node only, and only from its own MAC and
+   *                                  address. Only with the capability separation.
+   *   router?         bool           A driver that checks an endpoint's addresses lets this one send from, and
+   *                                  receive for, any address within its network.
+   *   peers_only?     bool           On an internal local network: it sends to that network's endpoints only, and
+   *                                  not to the node.
+   * Reply:
+   *   interface       ifname         Its name in the namespace.
+   * Errors:
+   *   NOTFOUND      there is no such network or endpoint
+   *   PRECONDITION  the namespace doesn't exist, or the endpoint is in another one
+   * [changes endpoint] [10 s] */
   skep_call join;
-  /* {"network", "endpoint", "netns"?: PATH} -> {}. Succeeds if the namespace is already gone. */
+
+  /* Undoes join. A namespace that is gone already counts as success.
+   *
+   * Request:
+   *   network   id
+   *   endpoint  id
+   *   netns?    path  Default: the namespace of join.
+   * [changes endpoint] [10 s] [removes] */
   skep_call leave;
-  /* {"network", "endpoint"?} -> {"drift": [TEXT..]}: one message per difference between the
-   * kernel and the requested state. Without an endpoint it covers the whole network: devices,
-   * peers, virtual IPs, rules and all joined endpoints. The host calls it every few seconds. An
-   * endpoint that is joining or leaving doesn't count as drift. */
+
+  /* Reports where the kernel differs from the requested state. The host calls it every few seconds. An endpoint
+   * that is joining or leaving doesn't count as drift.
+   *
+   * Request:
+   *   network    id      The word "nodes" stands for the rules of nodes_apply.
+   *   endpoint?  id      Default: the whole network, with its devices, peers, virtual IPs, rules and all joined
+   *                      endpoints.
+   * Reply:
+   *   drift      [text]  One human-readable message per difference; empty if there is none.
+   * Errors:
+   *   NOTFOUND  there is no such network or endpoint
+   * [reads network] [10 s] */
   skep_call check;
-  /* {} -> {"networks": [{"network", "subnet", "gateway", "device"}], "endpoints": [{"network", "endpoint",
-   * "address", "mac"}]}. */
+
+  /* Lists all networks and endpoints of this driver on this node.
+   *
+   * Reply NetworkList:
+   *   networks   [ListedNetwork]   In an order chosen by the driver.
+   *   endpoints  [ListedEndpoint]  In an order chosen by the driver.
+   * [reads] [10 s] */
   skep_call list;
-  /* With "network". The endpoints on other nodes. ENTRY = {"endpoint": ID (the key), "address": IP, "mac": MAC,
-   * "node_address": IP}. An address may pass from a removed entry to an upserted one. 5 s for 1 000 entries. */
+
+  /* Changes the set of a network's endpoints on other nodes. An address may pass from a removed entry to an
+   * upserted one. Should take at most 5 s for 1 000 entries.
+   *
+   * Request: Apply<Peer>
+   * Errors:
+   *   NOTFOUND      there is no such network
+   *   PRECONDITION  base_generation is neither 0 nor the current one: the host sends the full set
+   * [changes network] [10 s] [optional] */
   skep_call peers_apply;
-  /* The cluster's nodes, including this one. Only they may send into the tunnels. One set for
-   * the whole driver. ENTRY = {"node": ID (the key), "address": IP, "tunnels"?: [{"port": N (UDP)}],
-   * "public_key"?: TEXT, "inner_address"?: IP}. A node whose key the driver can't read has none.
-   * Containers must not reach the tunnels that an entry names, even while this node has no network.
-   * The entry of a cluster's node also has "shared_port"?: N. That node takes the fabric's packets on
-   * UDP port N too, the one before the fabric's, and may send them there (docs/drivers/tunnel.md).
-   * Behind NAT this node's own entry has its local address, as has "local" in create, and "behind_nat"?: BOOL.
-   * check covers those rules if it is given the word nodes as the network's id. */
+
+  /* Changes the set of the cluster's nodes, which includes this one. Only they may send into the tunnels. There is
+   * one set for the whole driver.
+   *
+   * Request: Apply<ClusterNode>
+   * Errors:
+   *   PRECONDITION  base_generation is neither 0 nor the current one: the host sends the full set
+   * [changes] [10 s] [optional] */
   skep_call nodes_apply;
-  /* With "network". Its virtual IPs: the network answers ARP and echo for them, and refuses connections that no
-   * balancer handled. ENTRY = {"service": ID (the key), "address": IP}. */
+
+  /* Changes the set of a network's virtual IPs. The network answers ARP and echo for them, and refuses connections
+   * that no balancer handled.
+   *
+   * Request: Apply<VirtualIp>
+   * Errors:
+   *   NOTFOUND      there is no such network
+   *   PRECONDITION  base_generation is neither 0 nor the current one: the host sends the full set
+   * [changes network] [10 s] [optional] */
   skep_call vips_apply;
-  /* {"network"} -> {"kind", "device": NAME, "address": IP, "mtu": N, "netns"?: PATH (default: the node's)}.
-   * The device that carries the network between nodes, for a balancer. Kind "vxlan-external", of the ingress
-   * network: it sends any packet of up to mtu bytes from this address, and the sender chooses node and tunnel id.
-   * Kind "vxlan-bridged", of an overlay: each endpoint is a veth whose other end is in netns, and a frame that
-   * arrives for an endpoint's MAC may be handed to it directly. */
+
+  /* Describes the device that carries a network between nodes. The host passes the reply on to the balancer,
+   * unread.
+   *
+   * Request:
+   *   network  id
+   * Reply Fabric:
+   *   kind     text 1..  "vxlan-external", of the ingress network: the device sends any packet of up to mtu bytes
+   *                      from this address, and the sender chooses node and tunnel id. "vxlan-bridged", of an
+   *                      overlay: each endpoint is a veth whose other end is in netns, and a frame that arrives for
+   *                      an endpoint's MAC may be handed to it directly.
+   *   device   ifname    The device's name.
+   *   address  ip        This node's end of the tunnels.
+   *   mtu      mtu       Size in bytes of the largest packet that it carries.
+   *   netns?   text      Path of the device's network namespace. Default: the node's.
+   * Errors:
+   *   NOTFOUND  there is no such network
+   * [reads network] [10 s] [optional] */
   skep_call fabric;
-  /* Capability encryption. {"name": ID} -> {"public_key": TEXT, "obstacle"?: TEXT}. Returns the public half of the
-   * node's key: up to 128 letters, digits, +, / and =. The key stays the same, also across reboots, until the name
-   * changes; the driver then makes a new one and uses it at once. An obstacle says why the node can't encrypt now, and
-   * what to do. The host calls it before it creates an encrypted network, and every few seconds. */
+
+  /* Returns the public half of the node's key; for the capability "encryption". The host calls it before it creates
+   * an encrypted network, and every few seconds.
+   *
+   * Request:
+   *   name        id      The key stays the same, also across reboots, until the name changes. The driver then
+   *                       makes a new key and uses it at once.
+   * Reply NodeKey:
+   *   public_key  base64  For the other nodes' nodes_apply.
+   *   obstacle?   text    Why the node can't encrypt now, and what to do. Default: it can.
+   * [changes] [10 s] [optional] */
   skep_call key;
-  /* {"network": ID, "note": TEXT, "tunnel"?: as in create, with id 0, "encryption"?: as in create, "address"?: IP,
-   *  "nodes"?: [ID..]} -> {"answers": [{"node": ID, "mtu"?: N, "note"?: TEXT}]}.
-   * Probes up to 256 nodes of nodes_apply through that tunnel, for at most a second, and lists those that answered.
-   * An answer has mtu if a packet of an overlay's default MTU was lost: the largest size that is known to pass.
-   * The call also sets up a beacon under the id in "network", which answers other nodes' probes. "address" comes with
-   * the tunnel; it is this node's, as the others have it for that tunnel. The beacon must answer while host and driver
-   * are down. While the driver runs, its answers carry the last note: up to 4096 printable ASCII characters. A third
-   * node must not be able to forge an answer. Without a tunnel the call only sets the note, or fails with
-   * SKEP_E_NOTFOUND. The beacon's id counts as a network's in check, remove and restore_done; nodes_apply repairs it. */
+
+  /* Probes other nodes through a tunnel, for at most a second. Also sets up a probe namespace, which must answer
+   * other nodes' probes even while host and driver are down. A third node must not be able to forge an answer.
+   *
+   * Request Reach:
+   *   network      id            The probe namespace's id. It counts as a network's in check, remove and
+   *                              restore_done; nodes_apply repairs the namespace.
+   *   note         text 0..4096  Printable ASCII. While the driver runs, its answers carry the last note.
+   *   tunnel?      Tunnel        Has the id 0. Without it, the call only sets the note.
+   *   encryption?  Encryption
+   *   address?     ipv4          Required with tunnel: this node's address, as the others have it for that tunnel.
+   *   nodes?       [id] 0..256   The nodes to probe, by their keys in nodes_apply.
+   * Reply:
+   *   answers      [Reached]     One for each node that answered.
+   * Errors:
+   *   NOTFOUND  the request has no tunnel, and there is no such probe namespace
+   * [changes network] [10 s] [optional] */
   skep_call reach;
 } skep_network_1;
 

@@ -6,241 +6,374 @@
  * The driver marks everything it creates with a label for itself and the node, and touches
  * nothing without that label.
  *
- * Times are RFC 3339 text in UTC with nanoseconds. Members marked ? may be absent.
+ * A driver that can't honour a field of create that it "may refuse" fails with
+ * SKEP_E_UNIMPLEMENTED. It must not ignore the field.
  *
- * Capabilities: {"exec"?: BOOL, "images"?: BOOL, "tty"?: BOOL, "stats"?: BOOL, "init"?: BOOL,
- * "confinement"?: BOOL (honours "no_new_privileges" and "seccomp_profile" of create)}, each false
- * where it is absent.
- * The request of create has more members than are listed below; the schema describes them. A driver
- * that can't honour one of those fails with SKEP_E_UNIMPLEMENTED. It must not ignore it.
+ * skep/abi.h explains the notation of the operations.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_RUNTIME_H
 #define SKEP_RUNTIME_H
 
 #include "skep/abi.h"
+#include "skep/runtime_optional.h"
 
 #ifdef __cplusplus
 extern "C" {
 #endif
 
 #define SKEP_RUNTIME_1 "skep.runtime/1"
+
+/* The reply of skep.base/1 capabilities.
+ * Object RuntimeCapabilities:
+ *   exec?         bool  Has skep.runtime.exec/1.
+ *   images?       bool  Has skep.runtime.images/1.
+ *   tty?          bool  Accepts "tty": true.
+ *   stats?        bool  The stats operation returns metrics.
+ *   confinement?  bool  Honours no_new_privileges and seccomp_profile. Other drivers are not sent them.
+ *   init?         bool  Accepts "init": true. */
+
+/* A device of the node that a container may use.
+ * Object Device:
+ *   source       text  An absolute path on the node. A folder stands for the devices in it.
+ *   target       text  An absolute path in the container.
+ *   permissions  text  Some of r, w and m: read, write, mknod. */
+
+/* A limit of a container's main process.
+ * Object Ulimit:
+ *   name  text 1..  As in `ulimit`: nofile, nproc, core, ...
+ *   soft  int -1..  In the unit of the limit.
+ *   hard  int -1..  In the unit of the limit. */
+
+/* The limits of a container's cgroup.
+ * Object Resources:
+ *   nano_cpus?          int 1.. = 0  Billionths of a processor. Default: no limit.
+ *   memory_bytes?       int 1.. = 0  Bytes. Default: no limit.
+ *   swap_bytes?         int -1..     Bytes of swap beyond memory_bytes; -1 is no limit. Default: as much as
+ *                                    memory_bytes. A driver may refuse it.
+ *   swappiness?         int 0..100   How readily its memory is swapped out. Default: the node's. A driver may
+ *                                    refuse it.
+ *   reservation_bytes?  int 1.. = 0  Bytes that it should keep when memory is scarce. A driver may refuse it.
+ *   cpu_shares?         int 2.. = 0  Its weight when processors are scarce. Default: 1024. A driver may refuse it.
+ *   cpuset?             text         The processors that it may use: 0-2,5. Default: all. A driver may refuse it.
+ *   pids?               int 1.. = 0  Processes and threads. Default: no limit. */
+
+/* A mount of a container.
+ * Object Mount:
+ *   type             bind|tmpfs       bind: a path on the node; tmpfs: memory.
+ *   source?          text             Required for a bind: an absolute path on the node.
+ *   target           text 1..         An absolute path in the container.
+ *   read_only?       bool             The container can't write to it.
+ *   populate?        bool             For a bind: if the source is an empty folder, it first gets what the image
+ *                                     has at the target, with its owner and mode.
+ *   volume?          text             For a bind: the volume whose path the source is. Stored but not interpreted.
+ *   subpath?         text             For a bind: the file or folder in the source that is mounted and populated.
+ *                                     Containers can write in the source, so no link or rename may lead out of it.
+ *                                     Default: the source. A driver may refuse it.
+ *   propagation?     private|rprivate|shared|rshared|slave|rslave
+ *                                     For a bind: as in mount(8). The source's mount must allow it. Default:
+ *                                     rprivate. A driver may refuse it.
+ *   non_recursive?   bool             For a bind: without the mounts below the source. A driver may refuse it.
+ *   create_source?   bool             For a bind: a missing source is made, as a folder. A driver may refuse it.
+ *   writable_below?  bool             For a bind: read_only doesn't extend to the mounts below the source. A driver
+ *                                     may refuse it.
+ *   exec?            bool             For a tmpfs: programs in it can be run. A driver may refuse it.
+ *   size_bytes?      int 1.. = 0      For a tmpfs: its size. Default: no limit.
+ *   mode?            int 1..4095 = 0  For a tmpfs: the mode of its root. Default: 01777. */
+
+/* A server that gets a container's output.
+ * Object LogServer:
+ *   protocol           syslog|journald|fluentd
+ *                                        What the server speaks. Messages have the fields of Docker's driver of
+ *                                        that name.
+ *   transport          tcp|udp|tls|unix  How to reach it, from the node's network.
+ *   host               text              A name or an address, or the path of a socket.
+ *   port?              int 0.. = 0       0 for a socket with a path.
+ *   tag                text              Names the source of each message.
+ *   container_name     text              For the messages.
+ *   image              text              For the messages.
+ *   retry_ms           int 1..           The pause after a failure, in milliseconds.
+ *   retries_max?       int 0.. = 0       Retries before a line is given up; 0: no limit.
+ *   reconnect_ms?      int 0.. = 0       The age in milliseconds at which a connection is replaced; 0: never.
+ *   facility?          int 0.. = 0       syslog's facility, 0 to 23.
+ *   format?            text              syslog's format: rfc3164, rfc5424 or rfc5424micro. Without it, rfc3164
+ *                                        without the host name.
+ *   sub_second?        bool              fluentd gets times with nanoseconds.
+ *   acknowledged?      bool              fluentd must confirm each message.
+ *   ca_file?           text              The node's file with the roots for TLS, instead of the system's.
+ *   certificate_file?  text              The node's file with the client's certificate.
+ *   key_file?          text              The node's file with its key.
+ *   skip_verify?       bool              Accept any certificate of the server. */
+
+/* Where a container's output goes.
+ * Object ContainerLog:
+ *   dir            path         Absolute path of the container's log directory, created by the host.
+ *   max_bytes      int 0..      The size in bytes at which a file is rotated.
+ *   max_files      int 0..      The number of files to keep; the oldest is deleted first.
+ *   discard?       bool         Keep no output at all. A driver may refuse it.
+ *   compress?      bool         Rotated files become NAME.gz, with the original's time of modification. Never with
+ *                               forward. A driver may refuse it.
+ *   buffer_bytes?  int 0.. = 0  If above 0, the container never waits for the disk: output beyond this much is
+ *                               dropped. A driver may refuse it.
+ *   tag?           text         One more attribute of each record in the files, named tag. A driver may refuse it.
+ *   attrs?         map          Attributes of each record, in the files and on the server. A driver may refuse it.
+ *   forward?       LogServer    A log server that also gets the lines. The container never waits for it. While
+ *                               lines don't get there, or after some were lost, the file DIR/problem holds a
+ *                               sentence that says why. A driver may refuse it. */
+
+/* The whole request of create. The host reads only this field of it.
+ * Object StoredRequest:
+ *   mounts?  [Mount]  As in create. */
+
+/* A container's main process, after merging the image and the request.
+ * Object MainProcess:
+ *   argv         [text]  Program and arguments.
+ *   env          [text]  K=V.
+ *   working_dir  text    A path in the container.
+ *   user         text    uid:gid. */
+
+/* What one container uses.
+ * Object ContainerStats:
+ *   id            hex64
+ *   memory_bytes  int 0..  Bytes at this moment.
+ *   cpu_ns        int 0..  Nanoseconds of processor time since its start.
+ *   pids          int 0..  Processes and threads at this moment. */
+
 typedef struct skep_runtime_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* Stream. {} -> items {"healthy": BOOL, "reason"?: TEXT, "name": "containerd", "version":
-   * TEXT, "runtime_version"?: TEXT}. Emits one item immediately, then one on every change (e.g.
-   * the backing daemon became unavailable or recovered). Ends only when cancelled. */
+
+  /* Reports whether the underlying runtime is healthy. Emits one item at once, then one on every change. Ends only
+   * when cancelled.
+   *
+   * Item RuntimeHealth:
+   *   healthy           bool      Containers can be created and started.
+   *   reason?           text      A human-readable cause when unhealthy.
+   *   name              text 1..  What runs the containers: containerd.
+   *   version           text      Its version; empty while it is unreachable.
+   *   runtime_version?  text      The low-level runtime's version. Default: unknown.
+   * [streams] */
   skep_call fingerprint;
-  /* {"id": ID, "image": REF, "command"?: [..] (replaces the image's entrypoint and its cmd),
-   *  "args"?: [..] (replaces the image's cmd), "env"?: ["K=V"..] (over the image's), "working_dir"?,
-   *  "user"? ("uid[:gid]" or names), "groups"?: [..], "hostname"?, "tty"?: BOOL, "stdin_open"?: BOOL,
-   *  "read_only"?: BOOL, "init"?: BOOL, "privileged"?: BOOL, "cap_add"?: [..], "cap_drop"?: [..],
-   *  "no_new_privileges"?: BOOL, "no_seccomp"?: BOOL, "no_apparmor"?: BOOL (without the driver's default
-   *    profile), "seccomp_profile"?: TEXT (JSON in Docker's format); these four also apply to exec,
-   *  "sysctls"?: {K: V}, "ulimits"?: [{"name","soft","hard"}], "oom_score_adj"?: INT,
-   *  "netns": PATH, "cgroup_parent": "/skep/NODE" (cgroupfs; the container's is PARENT/ID),
-   *  "resources"?: {"nano_cpus"?, "memory_bytes"?, "pids"?},
-   *  "mounts"?: [{"type": "bind"|"tmpfs", "source"?, "target", "read_only"?: BOOL, "populate"?: BOOL (a
-   *    bind's: if the source is an empty folder, it first gets what the image has at the target, with its owner
-   *    and mode; see below), "volume"?: NAME (whose path
-   *    the source is; only kept), "size_bytes"?: N, "mode"?: N (a tmpfs's; default: none, 01777)}],
-   *  "labels"?: {K: V}, "log": {"dir": DIR, "max_bytes": N, "max_files": N}}
-   *  -> {"handle": ANY, "image_id": "sha256:..", "warning"?: TEXT (limits that the node can't enforce)}.
-   * 60 s, or 15 minutes if a mount has "populate". Cancellation or a near deadline stops the copying and fails
-   * the call (SKEP_E_CANCELLED, SKEP_E_DEADLINE). After any interruption, including a crash, the next create for
-   * that folder removes the partial copy and starts again; it never touches files that others added. A create
+
+  /* Creates a container. Nothing runs yet; after start the main process is PID 1 of the container. A repeated
+   * request gets the same reply. An error leaves nothing behind. The settings of seccomp and AppArmor, and
+   * no_new_privileges, also apply to exec.
+   *
+   * If a mount has "populate", the deadline is 15 minutes. Cancellation or a near deadline stops the copying and
+   * fails the call (SKEP_E_CANCELLED, SKEP_E_DEADLINE). After any interruption, including a crash, the next create
+   * for that folder removes the partial copy and starts again; it never touches files that others added. A create
    * waits for another one that is filling the same folder.
-   * Nothing runs yet; after start() the main process is PID 1 of the container. A repeated request gets the
-   * same answer. An error leaves nothing behind. A missing image is SKEP_E_NOTFOUND "No such image: REF".
-   * The whole request comes back as "spec" of inspect and list. */
+   *
+   * Request CreateContainer:
+   *   id                  hex64
+   *   image               text 1..             A fully qualified reference (docker.io/library/httpd:2.4, or with
+   *                                            @sha256:..), or an image's id.
+   *   command?            [text]               Replaces the image's entrypoint and its cmd. Default: the image's.
+   *   args?               [text]               Replaces the image's cmd. Default: the image's.
+   *   env?                [text]               K=V, overriding the image's.
+   *   working_dir?        text                 A path in the container. Default: the image's.
+   *   user?               text                 uid[:gid] or names. Default: the image's.
+   *   groups?             [text]               Supplementary groups of the user, names or numbers.
+   *   hostname?           text                 Its own host name. Default: what the runtime gives it.
+   *   tty?                bool                 The main process has a terminal.
+   *   stdin_open?         bool                 Its standard input stays open.
+   *   read_only?          bool                 The root file system can't be written.
+   *   init?               bool                 A small init runs as PID 1 and reaps.
+   *   privileged?         bool                 All capabilities and devices.
+   *   devices?            [Device]             Devices of the node that it may use. A driver may refuse it.
+   *   host_pid?           bool                 It is in the node's PID namespace. A driver may refuse it.
+   *   keep_files?         bool                 The container can run more than once. While it doesn't run, a create
+   *                                            with its id and this field replaces its settings and keeps its
+   *                                            files, needs no image, and populates nothing. If that create fails,
+   *                                            the files stay. A driver may refuse it.
+   *   dormant?            bool                 With keep_files: only the container's files are made, and netns need
+   *                                            not exist. Its state is stopped, and its exit code means nothing. A
+   *                                            driver may refuse it.
+   *   cap_add?            [text]               Capabilities beyond the usual ones; ALL for all.
+   *   cap_drop?           [text]               Default capabilities to drop; ALL for all.
+   *   no_new_privileges?  bool                 Set-user-ID bits and file capabilities have no effect.
+   *   no_seccomp?         bool                 Without the driver's default seccomp profile.
+   *   seccomp_profile?    text                 JSON in Docker's format that replaces the default seccomp profile.
+   *   no_apparmor?        bool                 Without the driver's default AppArmor profile.
+   *   selinux?            map                  The user, role, type and level of its SELinux label; the driver
+   *                                            chooses those that are absent. Without effect on a node without
+   *                                            SELinux. Default: no label. A driver may refuse it.
+   *   sysctls?            map                  Kernel parameters of the container's namespaces.
+   *   ulimits?            [Ulimit]             Limits of the main process; -1 is unlimited. Default: those of the
+   *                                            underlying daemon.
+   *   oom_score_adj?      int -1000..1000 = 0  Adjusts the OOM killer's score.
+   *   netns               path                 Absolute path of its network namespace, mounted there by the host.
+   *                                            It may be the node's own, whose settings the driver must leave
+   *                                            alone.
+   *   cgroup_parent       path                 A path of cgroupfs; the container's cgroup is PARENT/ID.
+   *   resources?          Resources            Limits of the cgroup.
+   *   mounts?             [Mount]              In this order.
+   *   labels?             map                  Kept with the container.
+   *   log                 ContainerLog         Where its output goes.
+   * Reply CreatedContainer:
+   *   handle              json                 The driver's handle, any JSON. The host stores it and passes it to
+   *                                            restore.
+   *   image_id            digest
+   *   warning?            text                 A sentence for the user about limits that this node can't enforce.
+   * Errors:
+   *   NOTFOUND  the image is not on the node: "No such image: REF"
+   *   EXISTS    the id exists with another request
+   *   INVALID   the request can't be carried out; the message names the field
+   * [changes id] [60 s] */
   skep_call create;
-  /* {"id"} -> {"pid": N, "started_at": TIME}. Idempotent. A command that can't be executed is
-   * SKEP_E_INVALID with the reason. */
+
+  /* Starts the main process. Idempotent.
+   *
+   * Request:
+   *   id          hex64
+   * Reply StartedContainer:
+   *   pid         int 1..  A PID in the host's namespace.
+   *   started_at  time
+   * Errors:
+   *   NOTFOUND      there is no such container
+   *   INVALID       the command can't be executed; the message says why
+   *   PRECONDITION  it has already ended
+   * [changes id] */
   skep_call start;
-  /* Completes when the container exits, or immediately if it already has: {"id"} ->
-   * {"exit_code": N, "finished_at": TIME, "oom_killed": BOOL, "lost"?: TEXT}. Several callers
-   * may wait at once. Does not block a host thread. SKEP_E_NOTFOUND once deleted.
-   * SKEP_E_UNAVAILABLE if the backing daemon became unavailable. If the exit status wasn't
-   * recorded, "lost" is present and says why, and the exit code is made up. */
+
+  /* Completes when the container exits, or at once if it already has. Several callers may wait.
+   *
+   * Request:
+   *   id           hex64
+   * Reply ContainerExit:
+   *   exit_code    int 0..255  The exit code; 128 plus the signal number if a signal killed it.
+   *   finished_at  time
+   *   oom_killed   bool        Memory ran out in its cgroup.
+   *   lost?        text 1..    Why the exit was not recorded; the exit code is then a placeholder. Default: it was
+   *                            recorded.
+   * Errors:
+   *   NOTFOUND     there is no such container, or it was deleted meanwhile
+   *   UNAVAILABLE  the underlying daemon became unavailable
+   * [waits id] */
   skep_call wait;
-  /* {"id", "signal"?: "SIGTERM" (default: the image's StopSignal, else SIGTERM), "grace_ms": N}
-   * -> {}. Returns when the container has stopped; sends SIGKILL after the grace period.
-   * Succeeds if it isn't running or is already gone. */
+
+  /* Signals the main process, and kills it after the grace period. Returns when it has stopped. Succeeds if it
+   * isn't running or is already gone. skepd waits for the grace period and 15 s.
+   *
+   * Request:
+   *   id        hex64
+   *   signal?   text 1..  Default: the image's StopSignal, else SIGTERM.
+   *   grace_ms  int 0..   Milliseconds from the signal to SIGKILL.
+   * [changes id] */
   skep_call stop;
-  /* {"id", "signal": "SIGHUP"|"1"} -> {}. SKEP_E_PRECONDITION when it isn't running. */
+
+  /* Sends a signal to the main process. It has no key, because it must get through during a stop.
+   *
+   * Request:
+   *   id      hex64
+   *   signal  text 1..  A signal's name or number: SIGHUP, 1.
+   * Errors:
+   *   NOTFOUND      there is no such container
+   *   PRECONDITION  it isn't running
+   * [changes] */
   skep_call signal;
-  /* {"id", "force": BOOL} -> {}. Removes the container, snapshot, shim and cgroup.
-   * SKEP_E_PRECONDITION if it is running and force isn't set. Succeeds if it is already gone.
-   * The log directory belongs to the host. */
+
+  /* Removes the container, snapshot, shim and cgroup. The log directory belongs to the host.
+   *
+   * Request:
+   *   id     hex64
+   *   force  bool   Kill and remove a running container.
+   * Errors:
+   *   PRECONDITION  it runs, and force is false
+   * [changes id] [60 s] [removes] */
   skep_call remove;
-  /* {"id", "size"?: BOOL} -> CONTAINER = {"id", "spec": <create request>, "image": REF, "image_id",
-   *  "state": "created"|"running"|"paused"|"stopped", "pid"?: N, "exit_code"?: N, "oom_killed"?: BOOL,
-   *  "created_at": TIME, "started_at"?: TIME, "finished_at"?: TIME, "process": {"argv": [..], "env": [..],
-   *  "working_dir", "user"}, "size_bytes"?: N (with "size": of the files that it has written)}. */
+
+  /* Describes one container as it is now.
+   *
+   * Request:
+   *   id            hex64
+   *   size?         bool           Also measure size_bytes, if the driver can.
+   * Reply Container:
+   *   id            hex64
+   *   spec          StoredRequest
+   *   image         text 1..       A fully qualified reference (docker.io/library/httpd:2.4, or with @sha256:..),
+   *                                or an image's id.
+   *   image_id      digest
+   *   state         created|running|paused|stopped
+   *                                created: never started; stopped: its main process has ended.
+   *   pid?          int 1.. = 0    A PID in the host's namespace.
+   *   exit_code?    int 0..255     The exit code; 128 plus the signal number if a signal killed it.
+   *   oom_killed?   bool           Memory ran out in its cgroup.
+   *   created_at    time
+   *   started_at?   time
+   *   finished_at?  time
+   *   size_bytes?   int 0..        Disk space of the files that it has written, without its mounts. Default: not
+   *                                measured.
+   *   process       MainProcess
+   * Errors:
+   *   NOTFOUND  there is no such container
+   * [reads id] */
   skep_call inspect;
-  /* {} -> {"containers": [CONTAINER..]}: every container that this driver owns on this node,
-   * including those the host forgot. */
+
+  /* Lists all of this driver's containers on this node, including those unknown to the host.
+   *
+   * Reply:
+   *   containers  [Container]  In an order chosen by the driver.
+   * [reads] */
   skep_call list;
-  /* Stream. {} -> items {"seq": N, "type": "create"|"start"|"oom"|"exit"|"delete"|"gap",
-   *  "id"?: ID, "exec_id"?: ID, "exit_code"?: N, "time": TIME}.
-   * The order per container is create < start < exit < delete. Delivery is at least once. A
-   * "gap" item means that events may have been lost (the backing daemon was unavailable) and the
-   * host should list again. The first item is always a gap, sent once the subscription is
-   * established. */
+
+  /* Emits container events, at least once, and in the order create, start, oom, exit, delete for each container.
+   * The first item is always a gap, sent once the subscription is established.
+   *
+   * Item RuntimeEvent:
+   *   type        create|start|oom|exit|delete|gap
+   *                           gap: events may have been lost, because the underlying daemon was unavailable. The
+   *                           host should list again.
+   *   id?         hex64       The container. A gap has none.
+   *   seq         int 0..     Grows with every item of a stream.
+   *   time        time
+   *   exec_id?    text        The process of skep.runtime.exec/1 that it is about. Default: the main process.
+   *   exit_code?  int 0..255  The exit code; 128 plus the signal number if a signal killed it.
+   * [streams] */
   skep_call events;
-  /* {"ids": [ID..]} -> {"stats": [{"id", "memory_bytes", "cpu_ns", "pids"}]}. Absent ids are skipped. */
+
+  /* Returns the containers' resource usage. Unknown ids are skipped.
+   *
+   * Request:
+   *   ids    [hex64]           The containers to report.
+   * Reply:
+   *   stats  [ContainerStats]  One entry per existing container.
+   * [reads] */
   skep_call stats;
-  /* Optional; required with the member "keep_files" of create. {"id"} -> {}. Frees what the ended or unstarted
-   * main process of a container holds (shim, cgroup, mounts). The container and its files stay. With "keep_files"
-   * it is then as after a create with "dormant". Without that, inspect and wait still give its exit.
-   * Idempotent. SKEP_E_PRECONDITION while it runs. */
+
+  /* Frees what the ended or unstarted main process of a container holds (shim, cgroup, mounts). The container and
+   * its files stay. With "keep_files", which requires this operation, it is then as after a create with "dormant".
+   * Without that, inspect and wait still give its exit. Idempotent.
+   *
+   * Request:
+   *   id  hex64
+   * Errors:
+   *   NOTFOUND      there is no such container
+   *   PRECONDITION  it runs
+   * [changes id] [60 s] [optional] */
   skep_call release;
-  /* Optional. {"id", "paused": BOOL} -> {}. Freezes or thaws all its processes. Idempotent. stop and remove also
-   * end a paused container. SKEP_E_PRECONDITION when it isn't running. */
+
+  /* Freezes or thaws all of a container's processes. Idempotent. stop and remove also end a paused container.
+   *
+   * Request:
+   *   id      hex64
+   *   paused  bool   True to freeze, false to thaw.
+   * Errors:
+   *   NOTFOUND      there is no such container
+   *   PRECONDITION  it isn't running
+   * [changes id] [optional] */
   skep_call pause;
-  /* Optional. {"id", "resources": as for create} -> {}. Changes the limits of a running container, until it
-   * stops. An absent "pids" lifts that limit; other absent ones may stay. SKEP_E_PRECONDITION when it isn't
-   * running. */
+
+  /* Changes the limits of a running container, until it stops.
+   *
+   * Request:
+   *   id         hex64
+   *   resources  Resources  As for create. An absent pids lifts that limit; other absent ones may stay.
+   * Errors:
+   *   NOTFOUND      there is no such container
+   *   PRECONDITION  it isn't running
+   * [changes id] [optional] */
   skep_call update;
 } skep_runtime_1;
-
-/* Additional processes in a running container. Object key: exec_id (64 hex, chosen by the host). */
-#define SKEP_RUNTIME_EXEC_1 "skep.runtime.exec/1"
-typedef struct skep_runtime_exec_1 {
-  uint32_t struct_size;
-  uint32_t reserved;
-  /* {"id": CONTAINER, "exec_id", "argv": [..], "env"?: [..] (added to the container's), "user"?,
-   *  "working_dir"?, "tty"?: BOOL, "privileged"?: BOOL, "stdin"?: FIFO, "stdout"?: FIFO, "stderr"?: FIFO,
-   *  "rows"?: N, "cols"?: N} -> {}. The FIFOs exist, were made by the host, and the host has opened its
-   *  ends of stdout and stderr for reading before start. */
-  skep_call create;
-  /* {"id", "exec_id"} -> {"pid": N}. A missing program is SKEP_E_NOTFOUND, one that can't be executed
-   * SKEP_E_INVALID, with the runtime's own reason as text. */
-  skep_call start;
-  /* {"id", "exec_id", "rows", "cols"} -> {}. */
-  skep_call resize;
-  /* {"id", "exec_id"} -> {"exit_code": N}. Does not block a host thread. The driver forgets the
-   * process with the first reply. */
-  skep_call wait;
-  /* {"id", "exec_id"} -> {}. Closes the process's standard input. */
-  skep_call close_stdin;
-  /* {"id", "exec_id", "signal", "group"?: BOOL (also its process group, if possible)} -> {}. */
-  skep_call signal;
-} skep_runtime_exec_1;
-
-/* The images of the node. Object key: the reference. REF is always fully qualified:
- * "docker.io/library/httpd:2.4", or with "@sha256:..". */
-#define SKEP_RUNTIME_IMAGES_1 "skep.runtime.images/1"
-typedef struct skep_runtime_images_1 {
-  uint32_t struct_size;
-  uint32_t reserved;
-  /* Stream. {"image": REF, "auth"?: {"username", "password", "server_address", "identity_token"}}
-   * -> items {"layer": "sha256:..", "status": "Downloading"|"Download complete", "current": N,
-   *  "total": N}; ends with IMAGE. Missing: SKEP_E_NOTFOUND. Wrong credentials: SKEP_E_DENIED. Registry not
-   * reachable: SKEP_E_UNAVAILABLE and names the host. */
-  skep_call pull;
-  /* {"image": REF or ID} -> IMAGE = {"id": "sha256:..", "tags": [REF..], "digests": [REF@..], "created_at",
-   *  "size": BYTES, "architecture", "os", "config": <the image's OCI config object>, "layers": [DIFFID..],
-   *  "kept"?: BOOL (it was loaded or named by hand, so a pull can't bring it back)}.
-   * SKEP_E_NOTFOUND "No such image: REF". */
-  skep_call inspect;
-  /* {} -> {"images": [IMAGE..]}. */
-  skep_call list;
-  /* {"image": REF or ID, "force": BOOL} -> {"untagged": [REF..], "deleted": [ID..]}. If a
-   * container uses the image and force isn't set: SKEP_E_BUSY, naming the container. */
-  skep_call remove;
-  /* Optional. Asks the registry what a reference means now, and downloads no layer. Uses the mirrors
-   * and certificates that pull uses. {"image": REF, "auth"?: as for pull} -> {"digest": "sha256:.." (of
-   *  the manifest or index), "media_type", "size": BYTES, "platforms": [{"os"?, "architecture"?, "variant"?}]
-   *  (empty: any, or not known)}. 3 s. Errors as for pull. Does not block a host thread. */
-  skep_call resolve;
-  /* Optional. Checks credentials, and keeps nothing. {"registry": HOST or HOST:PORT, "auth"} -> {}. 15 s.
-   * SKEP_E_DENIED if they are wrong. Does not block a host thread. */
-  skep_call login;
-} skep_runtime_images_1;
-
-/* The bytes of the node's images: blobs, archives and pushes. A driver that has this also has
- * skep.runtime.images/1. BLOB = {"digest": "sha256:..", "size": BYTES, "media_type"?}.
- *
- * Bytes travel through a FIFO that the host made. The host holds both of its ends open during the
- * call, and closes the writing end after its last byte. The driver closes its own end before it
- * replies. Only stat, manifest and space may block a host thread. The others have no deadline, and end
- * within a second when they are cancelled. A full disk is SKEP_E_EXHAUSTED. */
-#define SKEP_RUNTIME_CONTENT_1 "skep.runtime.content/1"
-typedef struct skep_runtime_content_1 {
-  uint32_t struct_size;
-  uint32_t reserved;
-  /* {"digests": [..]} -> {"blobs": [BLOB..]}: those that the node has. */
-  skep_call stat;
-  /* {"image": REF or ID} -> {"manifest": BLOB, "blobs": [BLOB..] (its config, then its layers)}, for
-   * the node's platform. SKEP_E_NOTFOUND "No such image: REF". */
-  skep_call manifest;
-  /* {"digest", "offset"?: BYTES, "fifo"} -> {}. Writes the blob to the FIFO. SKEP_E_NOTFOUND comes
-   * before any byte. */
-  skep_call read;
-  /* {"digest", "fifo"} -> {}. Stores what the FIFO holds. SKEP_E_INVALID if that has another digest.
-   * The blob stays for an hour or until the driver restarts, and after a tag for as long as the image. */
-  skep_call write;
-  /* {"image": REF, ID or the digest of a stored manifest, "name": REF, "keep"?: BOOL} -> {}. Moves the
-   * name to that image; its previous image keeps its id. A manifest becomes an image that can run:
-   * SKEP_E_NOTFOUND if a blob is missing, SKEP_E_INVALID if it is damaged or for another platform.
-   * With "keep", IMAGE has "kept": true while it has this name. */
-  skep_call tag;
-  /* {"fifo", "unnamed"?: BOOL} -> {"images": [{"id", "name"?: REF}..]}. The FIFO holds a tar archive, which may be
-   * compressed: what `docker save` writes, or an OCI layout. The images can run, and are "kept".
-   * With "unnamed" they aren't, the names are only reported, and an image that the node has stays as it is.
-   * SKEP_E_INVALID if the archive is truncated, damaged or for another platform. That leaves nothing behind. */
-  skep_call load;
-  /* {"images": [REF or ID..], "fifo"} -> {}. Writes an archive that is both an OCI layout and Docker's.
-   * SKEP_E_NOTFOUND comes before any byte. */
-  skep_call save;
-  /* Stream. {"image": REF with a tag, "auth"?: as for pull} -> items {"layer": "sha256:..", "status":
-   *  "Pushing"|"Pushed"|"Layer already exists", "current": N, "total": N}; ends with the manifest's BLOB.
-   * Uses the certificates that pull uses. Errors as for pull. */
-  skep_call push;
-  /* {} -> {"used_bytes": N, "free_bytes": N}: of the file system that holds the images, as df counts. */
-  skep_call space;
-} skep_runtime_content_1;
-
-/* The standard streams of a container's main process. They stay usable while the host or the driver
- * is away. Object key: the container id. Each call gives SKEP_E_NOTFOUND for a missing container. */
-#define SKEP_RUNTIME_ATTACH_1 "skep.runtime.attach/1"
-typedef struct skep_runtime_attach_1 {
-  uint32_t struct_size;
-  uint32_t reserved;
-  /* {"id"} -> {"output": PATH, "stdin"?: FIFO (with "stdin_open")}. Works from create on, before start
-   * too. SKEP_E_PRECONDITION if the container has no process, or that has exited.
-   * PATH is a SOCK_SEQPACKET socket, and may be too long for sun_path. A client gets all output from its
-   * connect on. A packet is the byte 1 (stdout, or a terminal) or 2 (stderr), and then up to 64 KiB. While
-   * a client doesn't read, the process waits. The host shuts down its sending side when the process has
-   * exited. It then gets the rest, and the end. At least 32 clients may be connected. */
-  skep_call open;
-  /* {"id", "rows", "cols"} -> {}. Does nothing without a terminal. Errors as for open. */
-  skep_call resize;
-  /* {"id"} -> {}. The process's input ends once the host has closed the FIFO too. */
-  skep_call close_stdin;
-} skep_runtime_attach_1;
-
-/* A container's files. Each request has "id", "path", and "mounts"?: [as for create].
- *
- * If the container has a process, started or not, the files are those that it sees. Otherwise they are
- * its root with "mounts" in place, where a tmpfs is empty and read-only; without that member, such a call is
- * SKEP_E_BUSY. Nothing outside is ever read or written, whatever the container or an archive does, and no
- * device is opened or made. Links are resolved in the container, the last one only if the path ends in
- * "/" or "/.". A missing path is SKEP_E_NOTFOUND. FIFOs are as in skep.runtime.content/1. */
-#define SKEP_RUNTIME_FILES_1 "skep.runtime.files/1"
-typedef struct skep_runtime_files_1 {
-  uint32_t struct_size;
-  uint32_t reserved;
-  /* -> {"name", "size": BYTES, "mode": N (st_mode), "modified_at": TIME, "link_target"?: PATH}. */
-  skep_call stat;
-  /* {"fifo"} -> {}. Writes a tar archive whose names begin with the path's last part. */
-  skep_call read;
-  /* {"fifo", "as_user"?: BOOL, "keep_kinds"?: BOOL} -> {}. Extracts a tar archive, which may be
-   * compressed, into the folder at the path. SKEP_E_INVALID if it is truncated, or has a device or a
-   * name that leads out by "..". Earlier entries stay then, but no part of a file does. */
-  skep_call write;
-} skep_runtime_files_1;
 
 #ifdef __cplusplus
 }

@@ -10,14 +10,10 @@
  * the container and enforces read-only access. A driver's mounts outlive it; after a restart it
  * finds them again (restore) and never mounts twice.
  *
- * Capabilities: {"scope": "local" (default) | "global", "sharing"?: ["all" (always), "readonly",
- * "onewriter", "none"], "cluster"?: {"nodes": "single" | "multi", "fence"?: "none" (default) |
- * "volume" | "node"}}. The sharing modes are Docker's (cluster volumes, AccessMode.Sharing).
+ * "handle" is what create returned; it is null or absent if that reply was lost.
  *
- * Only a driver with "cluster" has cluster volumes. With "single", a volume is for one node at a
- * time, and every volume of the driver is a cluster volume. "fence" says what a fence cuts a node
- * off from: one volume, or all of the driver's. The host enforces sharing between the tasks of a
- * cluster volume, and passes no "sharing". The life of such a volume:
+ * The host enforces sharing between the tasks of a cluster volume, and passes no "sharing". The
+ * life of such a volume:
  *
  *     create, attach, stage, publish ... unpublish, unstage, detach, remove
  *     its node is silent:  fence, detach{force, fenced}, attach to the next node, stage there
@@ -32,8 +28,10 @@
  * (which stays ready), capabilities, node_info, restore, restore_done, unpublish and
  * unstage{discard}. restore_done never deletes or unmounts a cluster volume.
  *
- * Slots marked optional may be NULL. An absent stage, unstage, attach, detach or unfence counts
- * as success. Without node_info, a node is named by its id.
+ * An absent stage, unstage, attach, detach or unfence counts as success. Without node_info, a node
+ * is named by its id.
+ *
+ * skep/abi.h explains the notation of the operations.
  * SPDX-License-Identifier: Apache-2.0 */
 #ifndef SKEP_VOLUME_H
 #define SKEP_VOLUME_H
@@ -45,80 +43,257 @@ extern "C" {
 #endif
 
 #define SKEP_VOLUME_1 "skep.volume/1"
+
+/* What a driver with cluster volumes supports.
+ * Object ClusterCapabilities:
+ *   nodes   single|multi = single    How many nodes can use a volume at a time. With single, every volume is a
+ *                                    cluster volume.
+ *   fence?  none|volume|node = none  What a fence cuts a node off from: one volume, or all of the driver's. With
+ *                                    none, the driver can't fence. */
+
+/* The reply of skep.base/1 capabilities.
+ * Object VolumeCapabilities:
+ *   scope?    local|global = local  Whether a name is unique on this node or in the cluster.
+ *   sharing?  [all|readonly|onewriter|none] = all
+ *                                   The sharing modes that create accepts; always includes all.
+ *   cluster?  ClusterCapabilities   Only a driver with this field has cluster volumes. */
+
+/* A mount that the driver has made.
+ * Object VolumeMount:
+ *   volume  id
+ *   path    path */
+
 typedef struct skep_volume_1 {
   uint32_t struct_size;
   uint32_t reserved;
-  /* {"volume": NAME, "options"?: {K: V}, "capacity_bytes"?: N, "sharing"?: "all" (default),
-   * "secrets"?: {K: V}, "cluster"?: BOOL} -> {"handle": ANY, "capacity_bytes"?: N}. The same name
-   * and arguments return the same reply; different arguments are SKEP_E_EXISTS. An error leaves
-   * nothing behind. Unknown option or bad value: SKEP_E_INVALID, naming the option. Unsupported
-   * sharing mode: SKEP_E_UNIMPLEMENTED. No space: SKEP_E_EXHAUSTED. With cluster it is a
-   * [controller] call, and adopts a volume that the storage has already. 120 s. */
+
+  /* Creates a volume. The same name and arguments return the same reply. An error leaves nothing behind.
+   *
+   * Request CreateVolume:
+   *   volume           id
+   *   options?         map      The user's driver-specific --opt values.
+   *   capacity_bytes?  int 1..  The requested capacity in bytes. Default: no limit.
+   *   sharing?         all|readonly|onewriter|none = all
+   *                             As Docker's AccessMode.Sharing. all: any number of holders; readonly: any number,
+   *                             none writing; onewriter: any number, one writing; none: one holder.
+   *   secrets?         secrets
+   *   cluster?         bool     It is a cluster volume. The call is then a controller call, and adopts a volume
+   *                             that the storage has already.
+   * Reply CreatedVolume:
+   *   handle           json     The host stores it and passes it back. Include a version number.
+   *   capacity_bytes?  int 0..  The most it can hold, in bytes; may be more than was asked for. Default: no limit
+   *                             of its own.
+   * Errors:
+   *   EXISTS         the name exists with other arguments
+   *   INVALID        an option that the driver does not know, or a bad value; the message names it
+   *   UNIMPLEMENTED  the driver doesn't support this sharing mode
+   *   EXHAUSTED      no space
+   * [changes volume] [120 s] */
   skep_call create;
-  /* {"volume", "handle"?, "force"?: BOOL, "cluster"?: BOOL} -> {}. Afterwards the data is
-   * inaccessible, even after a crash. If there is a lot of it, its space may be reclaimed later.
-   * If the volume is held: SKEP_E_BUSY, naming a holder. Succeeds if the volume is unknown. force
-   * removes it even if its data can't be reached. With cluster it is a [controller] call. 120 s. */
+
+  /* Deletes a volume. Afterwards its data is inaccessible, even after a crash. If there is a lot of it, its space
+   * may be reclaimed later.
+   *
+   * Request RemoveVolume:
+   *   volume    id
+   *   handle?   json
+   *   force?    bool  Remove it even if its data can't be reached.
+   *   cluster?  bool  It is a cluster volume, and this is a controller call.
+   * Errors:
+   *   BUSY  it is in use; the message names a holder
+   * [changes volume] [120 s] [removes] */
   skep_call remove;
-  /* {"volume"} -> VOLUME = {"volume", "handle", "options"?: {K: V}, "capacity_bytes"?: N, "path"?: PATH (as
-   * published, when it is the same for all holders), "status"?: {K: ANY}}. SKEP_E_NOTFOUND if there is none. */
+
+  /* Describes one volume.
+   *
+   * Request:
+   *   volume           id
+   * Reply Volume:
+   *   volume           id
+   *   handle           json     The handle that create returned; any JSON.
+   *   options?         map      The user's driver-specific --opt values.
+   *   capacity_bytes?  int 0..  The most it can hold, in bytes. Default: no limit of its own.
+   *   path?            path     Where it is published, when that is the same for all holders. Default: not
+   *                             published, or not the same.
+   *   status?          object   Human-readable details, shown by `volume inspect`.
+   * Errors:
+   *   NOTFOUND  there is no such volume
+   * [reads volume] */
   skep_call get;
-  /* {"max"?: N, "token"?: TEXT} -> {"volumes": [VOLUME..], "next"?: TOKEN}. Returns at most max
-   * volumes (default: all), continuing from token. A volume that exists throughout a paged
-   * listing appears once. Leaves out cluster volumes; never called on a "single" driver. */
+
+  /* Lists all volumes, or one page. A volume that exists throughout a paged listing appears once. Leaves out
+   * cluster volumes; never called on a "single" driver.
+   *
+   * Request:
+   *   max?     int 1.. = 0  The maximum number to return. Default: all.
+   *   token?   text 1..     The previous page's next token. Default: from the beginning.
+   * Reply VolumePage:
+   *   volumes  [Volume]     In an order chosen by the driver.
+   *   next?    text 1..     The token for the next page. Default: this is the last page.
+   * [reads] */
   skep_call list;
-  /* {"volume", "handle"?, "holder": ID, "holders": [ID..] (all the others), "read_only"?: BOOL,
-   * "secrets"?: {}} -> {"path": PATH}. Repeating the request returns the same path. If the
-   * volume's sharing mode forbids another holder: SKEP_E_PRECONDITION, naming the current one.
-   * Unknown volume: SKEP_E_NOTFOUND. 60 s. */
+
+  /* Makes the volume's data reachable at a path, for one more holder. The same holder always gets the same path.
+   *
+   * Request PublishVolume:
+   *   volume      id
+   *   handle?     json
+   *   holder      id       The container that will use the volume.
+   *   holders     [id]     All other current holders.
+   *   read_only?  bool     This holder will not write; the host enforces it.
+   *   secrets?    secrets
+   * Reply:
+   *   path        path     A directory in the host's mount namespace.
+   * Errors:
+   *   NOTFOUND      there is no such volume
+   *   PRECONDITION  the sharing mode forbids another holder; the message names the current one
+   * [changes volume] [60 s] */
   skep_call publish;
-  /* {"volume", "handle"?, "holder", "holders": [ID..] (the remaining ones)} -> {}. If no holder
-   * remains, unmounts what publish mounted. Succeeds if the holder or volume is unknown. 60 s. */
+
+  /* Removes a holder. If no holder remains, unmounts what publish mounted.
+   *
+   * Request UnpublishVolume:
+   *   volume   id
+   *   handle?  json
+   *   holder   id
+   *   holders  [id]  The remaining holders.
+   * [changes volume] [60 s] [removes] */
   skep_call unpublish;
-  /* {"volume"} -> {"used_bytes": N, "available_bytes"?: N}. May be slow (it may count files), so
-   * it keeps checking cancelled and its deadline, and stops with SKEP_E_CANCELLED or
-   * SKEP_E_DEADLINE. */
+
+  /* Measures a volume. May be slow (it may count files), so it keeps checking cancelled and its deadline, and stops
+   * with SKEP_E_CANCELLED or SKEP_E_DEADLINE.
+   *
+   * Request:
+   *   volume            id
+   * Reply VolumeUsage:
+   *   used_bytes        int 0..  The space that its data takes.
+   *   available_bytes?  int 0..  How much can still be written, in bytes. Default: unknown.
+   * Errors:
+   *   NOTFOUND  there is no such volume
+   * [reads volume] */
   skep_call usage;
-  /* {} -> {"mounts": [{"volume", "path"}]}: what this driver has mounted on the node at this moment. */
+
+  /* Lists this driver's current mounts on the node.
+   *
+   * Reply:
+   *   mounts  [VolumeMount]  One entry per mount point.
+   * [reads] */
   skep_call mounts;
-  /* Optional, with unstage. {"volume", "handle", "options"?, "context"? (from attach),
-   * "capacity_bytes"?, "epoch"?} -> {}. The first that a node hears of a cluster volume. It is
-   * repeated before every publish and after an expand, and must be cheap then. Grows the file
-   * system if the device has grown. Never creates a volume: SKEP_E_NOTFOUND. SKEP_E_PRECONDITION
-   * means that the storage refuses this node because it is fenced, and nothing else. 120 s. */
+
+  /* Prepares a cluster volume on a node; it is the node's first call for that volume. It is repeated before every
+   * publish and after an expand, and must be cheap then. Grows the file system if the device has grown. Never
+   * creates a volume. Requires unstage.
+   *
+   * Request StageVolume:
+   *   volume           id
+   *   handle           json
+   *   options?         map        The user's driver-specific --opt values.
+   *   context?         json       What attach returned, any JSON.
+   *   capacity_bytes?  int 1..    The capacity that create or expand returned last. Default: unknown.
+   *   epoch?           epoch = 0
+   * Errors:
+   *   NOTFOUND      there is no such volume
+   *   PRECONDITION  the storage refuses this node because it is fenced; it means nothing else
+   * [changes volume] [120 s] [optional] */
   skep_call stage;
-  /* Optional, with stage. {"volume", "handle", "discard"?: BOOL} -> {}. After the last unpublish
-   * on a node. On success the node writes no more, and has forgotten the volume. With discard,
-   * writes nothing more, flushes nothing and doesn't wait for the storage. 120 s. */
+
+  /* Undoes stage, after the last unpublish on a node. On success the node writes no more, and has forgotten the
+   * volume.
+   *
+   * Request UnstageVolume:
+   *   volume    id
+   *   handle    json
+   *   discard?  bool  Write nothing more, flush nothing and don't wait for the storage.
+   * Errors:
+   *   BUSY  something on the node still uses it
+   * [changes volume] [120 s] [optional] [removes] */
   skep_call unstage;
-  /* Optional. {} -> {"node": TEXT, "topology"?: {K: V}}: this node's name for attach and fence. */
+
+  /* Returns this node's name for attach and fence.
+   *
+   * Reply VolumeNode:
+   *   node       id    The driver's own name for this node.
+   *   topology?  map   The node's location, in driver-specific terms.
+   * [reads] [optional] */
   skep_call node_info;
-  /* Optional, with detach. {"volume", "handle", "node", "epoch"?} -> {"context"?: ANY}. 120 s.
-   * [controller] */
+
+  /* Makes a volume reachable from a node. Requires detach.
+   *
+   * Request AttachVolume:
+   *   volume    id
+   *   handle    json
+   *   node      id         The name that node_info returned on that node.
+   *   epoch?    epoch = 0
+   * Reply:
+   *   context?  json       Data for stage on that node.
+   * Errors:
+   *   NOTFOUND      no such volume, or no such node
+   *   PRECONDITION  it is for one node and attached elsewhere, or the epoch is late
+   * [changes volume] [120 s] [optional] [controller] */
   skep_call attach;
-  /* Optional, with attach. {"volume", "handle", "node", "epoch"?, "force"?: BOOL, "fenced"?: BOOL}
-   * -> {}. force without fenced is SKEP_E_PRECONDITION: the old holder may still write. Succeeds
-   * if the volume isn't attached to that node. 120 s. [controller] */
+
+  /* Undoes attach. Succeeds if the volume isn't attached to that node.
+   *
+   * Request DetachVolume:
+   *   volume   id
+   *   handle   json
+   *   node     id
+   *   epoch?   epoch = 0
+   *   force?   bool       Detach even if the node has not released it.
+   *   fenced?  bool       The node is known not to write any more.
+   * Errors:
+   *   PRECONDITION  force without fenced, since the node may still write; or the epoch is late
+   * [changes volume] [120 s] [optional] [removes] [controller] */
   skep_call detach;
-  /* Optional. {"volume", "handle", "capacity_bytes"} -> {"capacity_bytes": N}. Never shrinks. 120 s.
-   * [controller] */
+
+  /* Makes a volume larger. Never shrinks it.
+   *
+   * Request ExpandVolume:
+   *   volume          id
+   *   handle          json
+   *   capacity_bytes  int 1..  The requested capacity.
+   * Reply:
+   *   capacity_bytes  int 0..  The new capacity.
+   * Errors:
+   *   NOTFOUND   there is no such volume
+   *   EXHAUSTED  no space
+   * [changes volume] [120 s] [optional] [controller] */
   skep_call expand;
-  /* Optional, with the capability "fence". {"volume", "handle", "node", "epoch"} -> {}. Once it has
-   * succeeded, no write of that node can land after the next stage elsewhere. Must not need that
-   * node. [controller] */
+
+  /* Makes the storage refuse a node; for the capability "fence". Once it has succeeded, no write of that node can
+   * land after the next stage elsewhere. Must not need that node.
+   *
+   * Request: AttachVolume
+   * Errors:
+   *   PRECONDITION  the epoch is late
+   * [changes volume] [optional] [controller] */
   skep_call fence;
-  /* Optional. {"volume", "handle", "node", "epoch"} -> {}. Lifts the fence. Called on the fenced
-   * node itself. SKEP_E_BUSY while that still has a mapping that the fence covers. */
+
+  /* Lifts the fence. Called on the fenced node itself.
+   *
+   * Request: AttachVolume
+   * Errors:
+   *   BUSY  the node still has a mapping that the fence covers
+   * [changes volume] [optional] */
   skep_call unfence;
-  /* Optional, with remove_snapshot. {"volume", "handle", "snapshot": NAME} -> {}. Keeps the data as
-   * a power cut would leave it. Succeeds if the snapshot exists. 120 s. [controller] */
+
+  /* Keeps the data as a power cut would leave it. Succeeds if the snapshot exists. Requires remove_snapshot.
+   *
+   * Request SnapshotVolume:
+   *   volume    id
+   *   handle    json
+   *   snapshot  id    Its name, chosen by the user and unique for this volume.
+   * Errors:
+   *   NOTFOUND  there is no such volume
+   * [changes volume] [120 s] [optional] [controller] */
   skep_call snapshot;
-  /* Optional, with snapshot. {"volume", "handle", "snapshot"} -> {}. Succeeds if the snapshot is
-   * unknown. 120 s. [controller] */
+
+  /* Deletes a snapshot.
+   *
+   * Request: SnapshotVolume
+   * [changes volume] [120 s] [optional] [removes] [controller] */
   skep_call remove_snapshot;
 } skep_volume_1;
-
-/* skep.base/1 restore of a volume: {"id": NAME, "handle": ANY, "holders": [ID..]}. */
 
 #ifdef __cplusplus
 }

@@ -41,6 +41,8 @@ class CannedRuntime : public skep::sdk::Driver {
     return {{"id", request.at("id")},
             {"spec", spec_},
             {"image", "i"},
+            {"image_id", "sha256:1"},
+            {"created_at", "2020-01-01T00:00:00Z"},
             {"state", "stopped"},
             {"exit_code", 137},
             {"oom_killed", true},
@@ -48,9 +50,9 @@ class CannedRuntime : public skep::sdk::Driver {
   }
   json bad_list(const json&) { return {{"containers", {{{"id", 5}}}}}; }
   void fingerprint(Call call) {
-    call.emit({{"healthy", true}});
-    call.emit({{"healthy", "perhaps"}});
-    call.emit({{"healthy", false}, {"reason", "slow"}});
+    call.emit({{"healthy", true}, {"name", "fake"}, {"version", "1"}});
+    call.emit({{"healthy", "perhaps"}, {"name", "fake"}, {"version", "1"}});
+    call.emit({{"healthy", false}, {"reason", "slow"}, {"name", "fake"}, {"version", "1"}});
     call.fail(SKEP_E_UNAVAILABLE, "the stream broke");
   }
 

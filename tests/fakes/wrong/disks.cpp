@@ -44,7 +44,9 @@ class Disks : public VolumeDriver {
     return nullptr;
   }
   void detach(const DetachVolume& request) override {
-    if (holder_unless_late(request) == request.node || wrong("detaches-anybody"))
+    if (holder_unless_late({request.volume, request.handle, request.node, request.epoch}) ==
+            request.node ||
+        wrong("detaches-anybody"))
       note(request.volume, "holder", nullptr);
   }
 

@@ -16,8 +16,8 @@ const skep_instance* make(const skep_host* host) {
   if (instance == nullptr) return nullptr;
   const auto misapply = Tampered::misread<skep_lb_1, &skep_lb_1::apply>;
   if (wrong("starves-a-backend"))
-    misapply(SKEP_LB_1, R"("task-13")", R"("task-13","state":"draining")");
-  if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "active");
+    misapply(SKEP_LB_1, R"("task-13")", R"("task-13","draining":true)");
+  if (wrong("draining-is-active")) misapply(SKEP_LB_1, "draining", "ignored");
   if (wrong("never-removes")) misapply(SKEP_LB_1, "remove", "ignored");
   if (wrong("allows-everybody")) misapply(SKEP_LB_1, R"("allow")", R"("ignored")");
   if (wrong("excepts-nothing")) misapply(SKEP_LB_1, R"("except")", R"("ignored")");

@@ -63,12 +63,13 @@ class Networks final : public Bridges {
 
   std::string join(const JoinEndpoint& request) override;
 
-  void leave(const LeaveEndpoint& request) override {
-    if (wrong("leave-wants-the-namespace") && !request.netns.empty()) {
-      const Inside inside(request.netns);
+  void leave(const std::string& network, const std::string& endpoint,
+             const std::string& netns) override {
+    if (wrong("leave-wants-the-namespace") && !netns.empty()) {
+      const Inside inside(netns);
     }
-    if (wrong("removes-only-what-it-remembers") && !knows(request.endpoint)) return;
-    Bridges::leave(request);
+    if (wrong("removes-only-what-it-remembers") && !knows(endpoint)) return;
+    Bridges::leave(network, endpoint, netns);
   }
 
   std::vector<std::string> check(const std::string& network, const std::string& endpoint) override {

@@ -9,12 +9,11 @@ set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 
 set(next ${CMAKE_CURRENT_BINARY_DIR}/next)
 file(GLOB headers CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/sdk/include/skep/*.h
-  ${CMAKE_SOURCE_DIR}/sdk/include/skep/*/*)
-set(next_sources ${next}/host/catalog.cpp ${next}/host/instance.cpp)
-add_custom_command(OUTPUT ${next_sources} ${next}/include/skep/abi.h
+  ${CMAKE_SOURCE_DIR}/sdk/include/skep/*/* ${CMAKE_SOURCE_DIR}/sdk/schema/*.py)
+set(next_sources ${next}/host/instance.cpp)
+add_custom_command(OUTPUT ${next_sources} ${next}/include/skep/abi.h ${next}/include/skep/catalog.inc
   COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/next_minor.py ${CMAKE_SOURCE_DIR} ${next}
-  DEPENDS next_minor.py ${headers} ${CMAKE_SOURCE_DIR}/sdk/host/catalog.cpp
-    ${CMAKE_SOURCE_DIR}/sdk/host/instance.cpp
+  DEPENDS next_minor.py ${headers} ${CMAKE_SOURCE_DIR}/sdk/host/instance.cpp
   VERBATIM)
 add_custom_target(skep_next_minor DEPENDS ${next_sources} ${next}/include/skep/abi.h)
 

@@ -2,8 +2,7 @@
 """Derives the contract's next minor version from the current one: next_minor.py ROOT OUTPUT.
 
 OUTPUT/include/skep/ has the headers with the minor version incremented and a function `added` appended to skep_host,
-skep_base_1 and skep_volume_1. OUTPUT/host/ has the sdk/host sources that every new minor version changes: the list
-of operations and the host's table.
+skep_base_1 and skep_volume_1. The SDK's generator runs on them. OUTPUT/host/ has the source with the host's table.
 
 It runs on every build, so it can't go stale. If text that it must edit has changed, the build fails.
 
@@ -12,11 +11,17 @@ SPDX-License-Identifier: Apache-2.0
 import os
 import re
 import shutil
+import subprocess
 import sys
 
 ADDED_TO_HOST = "  /* Test only: the number that proves which host this is. [any-thread] */\n" \
                 "  int64_t (*added)(const struct skep_host* host);\n"
-ADDED_SLOT = "  /* Test only, optional. {} -> {\"added\": TEXT}. */\n  skep_call added;\n"
+ADDED_SLOT = """  /* Test only.
+   * Reply:
+   *   added  text  Which table has answered.
+   * [reads] [optional] */
+  skep_call added;
+"""
 NUMBER = "int64_t added_function(const skep_host*) {\n  return 42;\n}\n\n"
 
 
@@ -46,13 +51,10 @@ def main():
          (r"^\} skep_base_1;$", ADDED_SLOT + "} skep_base_1;"))
     edit(os.path.join(include, "skep", "volume.h"),
          (r"^\} skep_volume_1;$", ADDED_SLOT + "} skep_volume_1;"))
+    subprocess.run([sys.executable, "-B", os.path.join(root, "sdk/schema/generate.py"), include, output], check=True)
 
     os.makedirs(host)
-    for name in ("catalog.cpp", "instance.cpp"):
-        shutil.copy(os.path.join(root, "sdk", "host", name), host)
-    edit(os.path.join(host, "catalog.cpp"),
-         (r"^(    BASE\(reconfigure, .*\n)", r'\1    BASE(added, "", reads, kOptional, kUsualMs),' "\n"),
-         (r"^(    VOLUME\(remove_snapshot, .*\n)", r'\1    VOLUME(added, "", reads, kOptional, kUsualMs),' "\n"))
+    shutil.copy(os.path.join(root, "sdk", "host", "instance.cpp"), host)
     edit(os.path.join(host, "instance.cpp"),
          (r"^HostSide::HostSide\(", NUMBER + "HostSide::HostSide("),
          (r"&deadline_ms\};$", "&deadline_ms, &added_function};"))

@@ -155,7 +155,7 @@ class Node(Namespace):
 
 
 def backends(network, tasks, draining):
-    return [{"task": task.name, "state": "draining" if task in draining else "active", **task.place(network)}
+    return [{"task": task.name, "draining": task in draining, **task.place(network)}
             for task in (*tasks, *draining)]
 
 

@@ -31,8 +31,6 @@ struct FakeSet {
 };
 
 struct FakeOverlay final : FakeNetwork {
-  using Addresses = drivers::NumberedChange<drivers::NamedAddress>;
-
   Reply<drivers::CreatedNetwork> create(drivers::NetworkRequest request) override {
     if (request.encryption && !obstacle.empty()) co_return fail(ErrorKind::unavailable, obstacle);
     inner_addresses[request.network] = request.encryption ? request.encryption->address : "";
@@ -48,8 +46,11 @@ struct FakeOverlay final : FakeNetwork {
     if (!refusal.empty()) co_return fail(ErrorKind::internal, refusal);
     co_return peers[network].apply(change);
   }
-  Reply<int64_t> nodes_apply(Addresses change) override { co_return nodes.apply(change); }
-  Reply<int64_t> vips_apply(std::string, Addresses change) override {
+  Reply<int64_t> nodes_apply(drivers::NumberedChange<drivers::ClusterNode> change) override {
+    co_return nodes.apply(change);
+  }
+  Reply<int64_t> vips_apply(std::string,
+                            drivers::NumberedChange<drivers::VirtualIp> change) override {
     co_return vips.apply(change);
   }
   Reply<std::string> fabric(std::string) override { co_return std::string("{}"); }
@@ -62,7 +63,8 @@ struct FakeOverlay final : FakeNetwork {
   std::string obstacle;                                // to encryption; empty: none
   std::map<std::string, std::string> inner_addresses;  // by network; empty: it is clear
   std::map<std::string, FakeSet<drivers::Peer, &drivers::Peer::endpoint>> peers;
-  FakeSet<drivers::NamedAddress, &drivers::NamedAddress::id> nodes, vips;
+  FakeSet<drivers::ClusterNode, &drivers::ClusterNode::node> nodes;
+  FakeSet<drivers::VirtualIp, &drivers::VirtualIp::service> vips;
 };
 
 struct FakeBalancer final : drivers::BalancerDriver {

@@ -351,7 +351,7 @@ TEST_CASE_METHOD(NetworkedNode,
   start();
   CHECK(overlay.networks.empty());
   CHECK(overlay.nodes.entries.at(remote.node.id.str()).tunnel_ports ==
-        std::vector<uint16_t>{4789, 4790});
+        std::vector<int64_t>{4789, 4790});
   overlay.nodes.entries.clear();
   overlay.drift = [&] { return std::vector<std::string>(overlay.nodes.entries.empty(), "gone"); };
   CHECK(world.run(world.agent->check_networks()).findings.size() == 1);
@@ -538,9 +538,8 @@ TEST_CASE_METHOD(ProbingNode, "without a manager a node stops traffic to the dea
   world.agent->set_managed(false);
   silent = true;
   REQUIRE(names({"10.0.1.3"}));
-  CHECK(world.until([&] {
-    return std::ranges::count(backends(), true, &FakeBalancer::Service::Backend::draining) == 1;
-  }));
+  CHECK(world.until(
+      [&] { return std::ranges::count(backends(), true, &drivers::LbBackend::draining) == 1; }));
   CHECK(balancer.cuts.empty());
   CHECK(world.run(world.agent->check_networks()).views == views);
   silent = false;

@@ -71,13 +71,13 @@ struct PlainWorld : World {
 struct PipedWorld : PlainWorld {
   PipedWorld() {
     runtime.attach_points.output = folder + "/output";
-    runtime.attach_points.input = folder + "/input";
+    runtime.attach_points.stdin_fifo = folder + "/input";
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     runtime.attach_points.output.copy(address.sun_path, sizeof address.sun_path - 1);
     REQUIRE(bind(output.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0);
     REQUIRE(listen(output.get(), 8) == 0);
-    REQUIRE(mkfifo(runtime.attach_points.input.c_str(), 0600) == 0);
+    REQUIRE(mkfifo(runtime.attach_points.stdin_fifo.c_str(), 0600) == 0);
   }
   std::string piped(bool stdin_once) {
     PlainRequest asked = request();

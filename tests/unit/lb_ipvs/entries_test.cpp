@@ -51,7 +51,7 @@ TEST_CASE("a backend keeps its real server when the port's target changes for th
   const RealServer old = *before.servers_by_task.at("0").begin();
 
   service.ports = {{"tcp", 8080, 81}, {"udp", 8080, 53}};
-  service.backends[0].targets = {{{"tcp", 8080}, 80}, {{"udp", 8080}, 0}};
+  service.backends[0].targets = {{"tcp", 8080, 80}, {"udp", 8080, 0}};
   service.backends.push_back({.task = "new", .address = "172.30.0.3"});
   const Entries after = translator.entries_of(service);
   REQUIRE(after.table.size() == 2);
@@ -87,7 +87,7 @@ TEST_CASE("allowed networks may overlap, and containers count as their node") {
 TEST_CASE("other nodes reach only the targets of local backends, and no port with an address") {
   sdk::LbService service = with_remote_backends(1);
   service.backends.push_back({.task = "near", .address = "172.30.0.3"});
-  service.ports.push_back({"tcp", 9090, 90, "ingress", "127.0.0.1"});
+  service.ports.push_back({"tcp", 9090, 90, "127.0.0.1"});
   service.closed_ports.push_back({"udp", 53, 5353});
   const Elements wanted = {{"served", "172.30.0.3 . 6 . 80"}, {"served", "172.30.0.3 . 17 . 5353"}};
   CHECK((ingress().entries_of(service).locals == wanted));

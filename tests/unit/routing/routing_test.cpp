@@ -278,7 +278,7 @@ TEST_CASE("a port that an update adds leads to the new tasks, once there is one"
   endpoints::Table table;
   table.apply({.upsert = {service, old, next}});
   const auto backends = agent::balanced_service(service, table, {}).value().backends;
-  using Ports = std::vector<drivers::BalancedService::Port>;
+  using Ports = std::vector<drivers::LbTarget>;
   CHECK(backends.at(0).targets == (next.serves ? Ports{{"tcp", 9090, 0}} : Ports()));
   CHECK(backends.at(1).targets.empty());
 }

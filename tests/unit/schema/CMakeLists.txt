@@ -9,14 +9,11 @@ add_executable(schema_test schemas_test.cpp documents_test.cpp catalog_test.cpp 
 target_link_libraries(schema_test PRIVATE skep_json_schema skep_drivers skep_test_main)
 target_include_directories(schema_test PRIVATE ${CMAKE_SOURCE_DIR})
 target_compile_definitions(schema_test PRIVATE
-  SKEP_SCHEMA_DIR="${CMAKE_SOURCE_DIR}/sdk/schema"
+  SKEP_SCHEMA_DIR="${SKEP_GENERATED}/schema"
   SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:schema-recorder>"
   SKEP_TEST_PLUGIN_HOST="$<TARGET_FILE:skep-plugin-host>")
-add_dependencies(schema_test skep-plugin-host schema-recorder operations_table)
+add_dependencies(schema_test skep-plugin-host schema-recorder)
 skep_warnings(schema_test)
 add_test(NAME schema COMMAND schema_test)
-add_test(NAME schema.operations_page
-  COMMAND operations_table --check ${CMAKE_SOURCE_DIR}/docs/drivers/operations.md)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
-add_test(NAME schema.header_words
-  COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/header_words_test.py)
+add_test(NAME schema.generator COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_SOURCE_DIR}/generator_test.py)

@@ -13,7 +13,6 @@
 #include "daemon/drivers/files_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/restore_plan.hpp"
-#include "daemon/drivers/runtime_documents.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
 #include "tests/unit/schema/recording.hpp"
 
@@ -97,7 +96,7 @@ skep::drivers::ExecRequest full_exec() {
   request.stdout_fifo = "/run/out";
   request.stderr_fifo = "/run/err";
   request.rows = 24;
-  request.columns = 80;
+  request.cols = 80;
   return request;
 }
 
@@ -155,7 +154,7 @@ TEST_CASE("the daemon's runtime requests match the schemas") {
   driver.ok(runtime.image_inspect(digest));
   driver.ok(runtime.image_list());
   driver.ok(runtime.image_resolve("docker.io/library/httpd:2.4", auth));
-  driver.ok(runtime.registry_login("registry.test", auth));
+  driver.ok(runtime.image_login("registry.test", auth));
   // Regression: a reference was refused as an object id of over 128 bytes.
   driver.ok(runtime.image_pull("registry.test/" + std::string(200, 'a') + ":1", std::nullopt, {}));
   driver.ok(runtime.image_remove(digest, false));
@@ -248,8 +247,10 @@ TEST_CASE("a request with a subpath and a log server matches the schema") {
       {{"a", "b"}},
       skep::model::LogServer{"syslog", "tls", "logs", 1, 2, 3, 4, 5, "rfc5424", true, true, true,
                              "/ca", "/cert", "/key", "tag", "name", "image"}};
-  const std::string document = skep::drivers::to_json(request).dump();
-  CHECK(told(documents().check("skep.runtime/1", "create", Part::request, document)) == "fits");
+  Recording driver;
+  RuntimeDriver runtime(driver.plugin());
+  driver.ok(runtime.create(request));
+  CHECK(driver.check().contains("skep.runtime/1 create"));
 }
 
 TEST_CASE("the daemon's network requests match the schemas") {
@@ -323,7 +324,7 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
   driver.ok(balancer.endpoint_attach({"ingress", "node", "", "skep0", "172.30.0.1/16"}));
   driver.ok(
       balancer.endpoint_attach({"n1", "e1", "/run/skep/netns/t", "eth1", "10.1.0.2/24", mac}));
-  const skep::drivers::BalancedService::Backend backend{"t1", "10.1.0.2", mac, "192.0.2.1", true};
+  const skep::drivers::LbBackend backend{"t1", "10.1.0.2", mac, "192.0.2.1", true};
   driver.ok(balancer.apply("ingress", {0, 1, {{"s1", {}, {{"tcp", 8080, 80}}, {backend}}}}));
   driver.ok(balancer.apply("n1", {1, 2, {{"s1", {"10.1.0.4"}, {}, {backend}}}, {"s2"}}));
   driver.ok(balancer.cut("n1", "t1"));
@@ -333,7 +334,7 @@ TEST_CASE("the daemon's balancer requests match the schemas") {
 }
 
 TEST_CASE("a balancer that can't check clients gets their ports as closed, and check says so") {
-  Recording driver;
+  Recording driver(nlohmann::json{{"protocols", {"tcp"}}});
   skep::drivers::BalancerDriver balancer(driver.plugin());
   skep::drivers::BalancedService service{"s1", {}, {{"tcp", 8080, 80}}, {}};
   service.allow.push_back("192.0.2.0/24");
@@ -352,7 +353,7 @@ TEST_CASE("a balancer that can't check clients gets their ports as closed, and c
 TEST_CASE("an oversized full set is paged, and an oversized diff is refused") {
   Recording driver;
   NetworkDriver network(driver.plugin());
-  skep::drivers::NumberedChange<skep::drivers::NamedAddress> change{0, 2};
+  skep::drivers::NumberedChange<skep::drivers::ClusterNode> change{0, 2};
   change.upsert.assign(8'000, {id + id, "192.0.2.1"});
   driver.ok(network.nodes_apply(change));
   change.base_generation = 1;

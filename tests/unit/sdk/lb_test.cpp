@@ -163,12 +163,12 @@ TEST_CASE("an invalid entry is reported by position, and nothing is applied") {
   CHECK(refusal("/backends/1/task", nullptr) == "\"upsert[1].backends[1].task\" is missing");
   CHECK(refusal("/backends", nullptr) == "\"upsert[1].backends\" is missing");
   CHECK(refusal("/allow", json::array({"10.0.0.1"})) ==
-        "\"upsert[1].allow\" must be an IP address with a prefix");
-  CHECK(refusal("/vips", {"10.0.0.1/24"}) == "\"upsert[1].vips\" must be an IP address");
+        "\"upsert[1].allow[0]\" must be an IP address with a prefix");
+  CHECK(refusal("/vips", {"10.0.0.1/24"}) == "\"upsert[1].vips[0]\" must be an IP address");
   CHECK(host.lb(&skep_lb_1::dump, {{"scope", "ingress"}}).status == SKEP_E_NOTFOUND);
   json endpoint = {{"scope", "net"}, {"endpoint", "e"}, {"addresses", {"10.0.0.2/33"}}};
   CHECK(host.lb(&skep_lb_1::endpoint_attach, endpoint).error ==
-        "\"addresses\" must be an IP address with a prefix");
+        "\"addresses[0]\" must be an IP address with a prefix");
 }
 
 }  // namespace skep::sdk::test

@@ -14,7 +14,7 @@ class Nowhere final : public NetworkDriver {
   CreatedNetwork create(const CreateNetwork& request) override {
     last_create = request;
     CreatedNetwork created;
-    created.mtu = request.mtu.value_or(1500);
+    created.mtu = request.mtu != 0 ? request.mtu : 1500;
     return created;
   }
   void remove(const std::string& id) override { gone(id); }
@@ -24,7 +24,10 @@ class Nowhere final : public NetworkDriver {
     last_join = request;
     return request.interface;
   }
-  void leave(const LeaveEndpoint& request) override { gone(request.endpoint); }
+  void leave(const std::string& /*network*/, const std::string& endpoint,
+             const std::string& /*netns*/) override {
+    gone(endpoint);
+  }
   std::vector<std::string> check(const std::string&, const std::string& id) override { gone(id); }
   NetworkList list() override { return {}; }
   void restore(const RestoreNetworkObject& request) override { gone(request.id); }

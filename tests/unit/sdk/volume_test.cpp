@@ -22,7 +22,7 @@ class InMemory final : public VolumeDriver {
   std::string path = "/p";
 
   VolumeCapabilities capabilities() override { return {"local", {"all", "none"}}; }
-  void validate(const ValidateVolume& request) override {
+  void validate(const CreateVolume& request) override {
     only_known_options(request.options, {"known"});
   }
   CreatedVolume create(const CreateVolume& request) override {

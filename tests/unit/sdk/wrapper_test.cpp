@@ -23,7 +23,7 @@ class Obedient final : public VolumeDriver {
     figure = config.integer_within("figure", 3, 1, 9);
     place = where;
   }
-  void validate(const ValidateVolume&) override {}
+  void validate(const CreateVolume&) override {}
   CreatedVolume create(const CreateVolume& request) override {
     on_create(request);
     return {};

@@ -80,9 +80,11 @@ class BaseDriver : public Driver {
       if (failure.code() != SKEP_E_NOTFOUND) throw;
     }
   }
+  [[noreturn]] static void unimplemented() {
+    throw Failure(SKEP_E_UNIMPLEMENTED, "this driver does not implement this operation");
+  }
   virtual json capabilities_document() = 0;
   virtual void restore_object(const Members& object) = 0;
-  virtual void restores_ended(const std::vector<std::string>& ids) { (void)ids; }
 
   // The wrapper if the driver class overrides the method of its kind's base class; otherwise NULL.
   template <auto Own, auto Inherited, auto Wrapper>
@@ -138,7 +140,6 @@ class BaseDriver : public Driver {
   json call_restore_done(const json& request) {
     check_in_service();
     const std::vector<std::string> ids = Members(request).with({"ids"}).ids("ids");
-    restores_ended(ids);
     restore_done(ids);
     return json::object();
   }

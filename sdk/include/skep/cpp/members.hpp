@@ -7,6 +7,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <arpa/inet.h>
+
 #include <cstdint>
 #include <initializer_list>
 #include <limits>
@@ -54,185 +56,214 @@ class Secrets {
   std::map<std::string, std::string> values_;
 };
 
-// One JSON object, borrowed, and the path that leads to it.
-class Members {
+// One JSON value, borrowed, and the path that leads to it. skep/abi.h defines the types that it reads.
+class Value {
  public:
-  // `value` is the JSON at `path`. It must be an object or null, which counts as {}.
-  Members(const json& value, std::string path) : object_(value), path_(std::move(path)) {
-    if (!value.is_object() && !value.is_null()) {
-      throw Failure(SKEP_E_INVALID, quoted(path_) + " must be an object, not " + kind_of(value));
+  static constexpr int64_t most = std::numeric_limits<int64_t>::max();
+
+  Value(const json& value, std::string path) : value_(value), path_(std::move(path)) {}
+
+  bool boolean() const {
+    need_type(value_.is_boolean(), "true or false");
+    return value_.get<bool>();
+  }
+  int64_t integer(int64_t lowest = -most - 1, int64_t highest = most) const {
+    need_type(value_.is_number_integer(), "a whole number");
+    if (value_.is_number_unsigned() && value_.get<uint64_t>() > uint64_t{most}) refuse("is too large");
+    const int64_t number = value_.get<int64_t>();
+    if (number >= lowest && number <= highest) return number;
+    refuse((highest == most ? "must be " : "must be from ") + range(lowest, highest));
+  }
+  // Borrowed from the document. The bounds count bytes.
+  const std::string& text(int64_t shortest = 0, int64_t longest = most) const {
+    need_type(value_.is_string(), "text");
+    const std::string& found = value_.get_ref<const std::string&>();
+    need_size(std::ssize(found), shortest, longest, " bytes");
+    return found;
+  }
+  std::string id() const { return text(1, SKEP_ID_MAX); }
+  std::string one_of(std::initializer_list<std::string_view> choices) const {
+    std::string known;
+    for (const std::string_view choice : choices) {
+      if (text() == choice) return text();
+      known += (known.empty() ? "\"" : ", \"") + std::string(choice) + "\"";
     }
+    refuse("must be one of " + known);
   }
-  explicit Members(const json& request) : Members(request, "") {}
-
-  const json& document() const noexcept { return object_; }
-  bool has(std::string_view name) const { return find(name) != nullptr; }
-
-  // Throws if one of these members is missing. Use it for lists and objects, whose readers return
-  // {} when absent.
-  const Members& with(std::initializer_list<std::string_view> names) const {
-    for (const std::string_view name : names) (void)needed(name);
-    return *this;
+  std::string path() const { return text_if(text().starts_with('/'), "an absolute path"); }
+  std::string ip() const { return text_if(address_bits(text()) != 0, "an IP address"); }
+  std::string ipv4() const { return text_if(address_bits(text()) == 32, "an IPv4 address"); }
+  std::string cidr() const {
+    const size_t slash = text().find('/');
+    const int bits = address_bits(text().substr(0, slash));
+    const std::string prefix = slash == std::string::npos ? "" : text().substr(slash + 1);
+    const bool is_number = !prefix.empty() && prefix.size() <= 3 &&
+                           prefix.find_first_not_of("0123456789") == std::string::npos;
+    return text_if(bits != 0 && is_number && std::stoi(prefix) <= bits, "an IP address with a prefix");
   }
-
-  std::string text(std::string_view name) const { return text_of(needed(name), path_to(name)); }
-  std::string text(std::string_view name, std::string_view fallback) const {
-    const json* value = find(name);
-    return value == nullptr ? std::string(fallback) : text_of(*value, path_to(name));
-  }
-  // The name of an object: 1 to SKEP_ID_MAX bytes.
-  std::string id(std::string_view name) const { return id_of(needed(name), path_to(name)); }
-
-  int64_t integer(std::string_view name) const { return integer_of(needed(name), path_to(name)); }
-  int64_t integer(std::string_view name, int64_t fallback) const {
-    return maybe_integer(name).value_or(fallback);
-  }
-  std::optional<int64_t> maybe_integer(std::string_view name) const {
-    const json* value = find(name);
-    if (value == nullptr) return std::nullopt;
-    return integer_of(*value, path_to(name));
-  }
-  // Like integer(), but rejects values outside `lowest` to `highest`.
-  int64_t integer_within(std::string_view name, int64_t fallback, int64_t lowest,
-                         int64_t highest) const {
-    return within(integer(name, fallback), name, lowest, highest);
-  }
-  int64_t integer_within(std::string_view name, int64_t lowest, int64_t highest) const {
-    return within(integer(name), name, lowest, highest);
-  }
-  // An optional byte count; at least 1 if present.
-  std::optional<int64_t> maybe_size(std::string_view name) const {
-    if (!has(name)) return std::nullopt;
-    return integer_within(name, 1, std::numeric_limits<int64_t>::max());
-  }
-  bool boolean(std::string_view name, bool fallback) const {
-    const json* value = find(name);
-    if (value == nullptr) return fallback;
-    if (!value->is_boolean()) refuse(path_to(name), "must be true or false", *value);
-    return value->get<bool>();
+  std::string ifname() const {
+    const std::string& name = text();
+    const bool fine = !name.empty() && name.size() <= 15 && name != "." && name != ".." &&
+                      name.find_first_of("/: \t\n") == std::string::npos;
+    return text_if(fine, "a name of 1 to 15 bytes for an interface");
   }
 
-  // A list of strings or of ids; {} when absent.
-  std::vector<std::string> texts(std::string_view name) const {
-    return list<std::string>(name, text_of);
-  }
-  std::vector<std::string> ids(std::string_view name) const {
-    return list<std::string>(name, id_of);
-  }
-  TextMap text_map(std::string_view name) const {
-    TextMap result;
-    for_each_member(name, [&result](const std::string& key, const json& value, std::string path) {
-      result[key] = text_of(value, std::move(path));
-    });
-    return result;
-  }
-  Secrets secrets(std::string_view name = "secrets") const {
-    Secrets result;
-    for_each_member(name, [&result](const std::string& key, const json& value, std::string path) {
-      if (!value.is_string()) refuse(path, "must be text", value);
-      result.put(key, value.get_ref<const std::string&>());
-    });
-    return result;
-  }
-
-  // A nested object; empty when absent. Borrowed from this document.
-  Members object(std::string_view name) const {
-    static const json nothing = json::object();
-    const json* value = find(name);
-    return Members(value == nullptr ? nothing : *value, path_to(name));
-  }
-  // A list of objects, each converted by read(Members); {} when absent.
+  // A list whose entries are converted by read(Value).
   template <class Read>
-  auto objects(std::string_view name, Read&& read) const {
-    using Entry = decltype(read(*this));
-    return list<Entry>(name, [&read](const json& value, std::string path) {
-      return read(Members(value, std::move(path)));
-    });
+  auto list(Read&& read, int64_t shortest = 0, int64_t longest = most) const {
+    need_type(value_.is_array(), "a list");
+    need_size(std::ssize(value_), shortest, longest, " entries");
+    std::vector<decltype(read(*this))> result;
+    for (const json& entry : value_) {
+      result.push_back(read(Value(entry, path_ + "[" + std::to_string(result.size()) + "]")));
+    }
+    return result;
   }
-  // Any JSON; null when absent.
-  json any(std::string_view name) const {
-    const json* value = find(name);
-    return value == nullptr ? json() : *value;
+  TextMap text_map() const {
+    need_type(value_.is_object(), "an object");
+    TextMap result;
+    for (const auto& [name, value] : value_.items()) result[name] = below(name, value).text();
+    return result;
   }
-  std::string path_to(std::string_view name) const {
-    return path_.empty() ? std::string(name) : path_ + "." + std::string(name);
+  Secrets secrets() const {
+    need_type(value_.is_object(), "an object");
+    Secrets result;
+    for (const auto& [name, value] : value_.items()) result.put(name, below(name, value).text());
+    return result;
   }
 
  private:
-  static std::string quoted(const std::string& path) {
-    return path.empty() ? "the document" : "\"" + path + "\"";
+  friend class Members;
+
+  // 32 for an IPv4 address, 128 for an IPv6 address, and 0 for any other text.
+  static int address_bits(const std::string& address) {
+    in6_addr ignored = {};
+    if (address.find('\0') != std::string::npos) return 0;
+    if (inet_pton(AF_INET, address.c_str(), &ignored) == 1) return 32;
+    return inet_pton(AF_INET6, address.c_str(), &ignored) == 1 ? 128 : 0;
   }
-  static const char* kind_of(const json& value) {
-    if (value.is_object()) return "an object";
-    if (value.is_array()) return "a list";
-    if (value.is_string()) return "text";
-    if (value.is_boolean()) return "true or false";
-    return value.is_null() ? "null" : "a number";
+  static std::string range(int64_t lowest, int64_t highest) {
+    if (highest == most) return "at least " + std::to_string(lowest);
+    return std::to_string(lowest) + " to " + std::to_string(highest);
   }
-  [[noreturn]] static void refuse(const std::string& path, const char* wanted, const json& value) {
-    throw Failure(SKEP_E_INVALID, quoted(path) + " " + wanted + ", not " + kind_of(value));
+  Value below(std::string_view name, const json& value) const {
+    return Value(value, path_.empty() ? std::string(name) : path_ + "." + std::string(name));
   }
-  static std::string text_of(const json& value, const std::string& path) {
-    if (!value.is_string()) refuse(path, "must be text", value);
-    return value.get<std::string>();
+  const char* kind() const {
+    if (value_.is_object()) return "an object";
+    if (value_.is_array()) return "a list";
+    if (value_.is_string()) return "text";
+    if (value_.is_boolean()) return "true or false";
+    return value_.is_null() ? "null" : "a number";
   }
-  static std::string id_of(const json& value, const std::string& path) {
-    std::string text = text_of(value, path);
-    if (text.empty() || text.size() > SKEP_ID_MAX) {
-      throw Failure(SKEP_E_INVALID, quoted(path) + " must have 1 to 128 bytes");
-    }
-    return text;
+  [[noreturn]] void refuse(const std::string& why) const {
+    throw Failure(SKEP_E_INVALID, (path_.empty() ? "the document " : "\"" + path_ + "\" ") + why);
   }
-  static int64_t integer_of(const json& value, const std::string& path) {
-    if (!value.is_number_integer()) refuse(path, "must be a whole number", value);
-    constexpr auto most = static_cast<uint64_t>(std::numeric_limits<int64_t>::max());
-    if (value.is_number_unsigned() && value.get<uint64_t>() > most) {
-      throw Failure(SKEP_E_INVALID, quoted(path) + " is too large");
-    }
-    return value.get<int64_t>();
+  void need_type(bool fits, const char* wanted) const {
+    if (!fits) refuse(std::string("must be ") + wanted + ", not " + kind());
   }
-  int64_t within(int64_t value, std::string_view name, int64_t lowest, int64_t highest) const {
-    if (value >= lowest && value <= highest) return value;
-    const std::string upper =
-        highest == std::numeric_limits<int64_t>::max()
-            ? "at least " + std::to_string(lowest)
-            : "from " + std::to_string(lowest) + " to " + std::to_string(highest);
-    throw Failure(SKEP_E_INVALID, quoted(path_to(name)) + " must be " + upper);
+  void need_size(int64_t size, int64_t lowest, int64_t highest, const char* unit) const {
+    if (size < lowest || size > highest) refuse("must have " + range(lowest, highest) + unit);
   }
-  const json* find(std::string_view name) const {
-    if (!object_.is_object()) return nullptr;
-    const auto found = object_.find(name);
-    return found == object_.end() || found->is_null() ? nullptr : &*found;
-  }
-  const json& needed(std::string_view name) const {
-    if (const json* value = find(name)) return *value;
-    throw Failure(SKEP_E_INVALID, quoted(path_to(name)) + " is missing");
-  }
-  template <class Entry, class Read>
-  std::vector<Entry> list(std::string_view name, Read&& read) const {
-    std::vector<Entry> result;
-    const json* value = find(name);
-    if (value == nullptr) return result;
-    if (!value->is_array()) refuse(path_to(name), "must be a list", *value);
-    result.reserve(value->size());
-    for (const json& entry : *value) {
-      result.push_back(read(entry, path_to(name) + "[" + std::to_string(result.size()) + "]"));
-    }
-    return result;
-  }
-  template <class Take>
-  void for_each_member(std::string_view name, Take&& take) const {
-    const json* value = find(name);
-    if (value == nullptr) return;
-    if (!value->is_object()) refuse(path_to(name), "must be an object", *value);
-    for (const auto& [key, member] : value->items()) {
-      take(key, member, path_to(name) + "." + key);
-    }
+  std::string text_if(bool fits, const char* wanted) const {
+    if (!fits) refuse(std::string("must be ") + wanted);
+    return text();
   }
 
-  const json& object_;
+  const json& value_;
   std::string path_;
 };
+
+// One JSON object, borrowed. Null counts as {}.
+class Members {
+ public:
+  explicit Members(Value value) : object_(std::move(value)) {
+    object_.need_type(document().is_object() || document().is_null(), "an object");
+  }
+  // `value` is the JSON at `path`.
+  explicit Members(const json& value, std::string path = "") : Members(Value(value, std::move(path))) {}
+
+  const json& document() const noexcept { return object_.value_; }
+  // Any JSON; null when absent. Borrowed from this document.
+  const json& any(std::string_view name) const {
+    static const json absent;
+    const auto found = document().find(name);
+    return found == document().end() ? absent : *found;
+  }
+  bool has(std::string_view name) const { return !any(name).is_null(); }
+  // Throws if the field is missing.
+  Value at(std::string_view name) const {
+    Value field = object_.below(name, any(name));
+    if (field.value_.is_null()) field.refuse("is missing");
+    return field;
+  }
+  // Throws if one of these fields is missing. Use it for lists and objects, whose readers below
+  // return {} when absent.
+  const Members& with(std::initializer_list<std::string_view> names) const {
+    for (const std::string_view name : names) (void)at(name);
+    return *this;
+  }
+
+  // Shorthands. A field with a fallback may be absent.
+  std::string id(std::string_view name) const { return at(name).id(); }
+  std::string text(std::string_view name) const { return at(name).text(); }
+  std::string text(std::string_view name, std::string_view fallback) const {
+    return has(name) ? text(name) : std::string(fallback);
+  }
+  int64_t integer(std::string_view name) const { return at(name).integer(); }
+  int64_t integer(std::string_view name, int64_t fallback) const {
+    return has(name) ? integer(name) : fallback;
+  }
+  std::optional<int64_t> maybe_integer(std::string_view name) const {
+    return has(name) ? std::optional(integer(name)) : std::nullopt;
+  }
+  int64_t integer_within(std::string_view name, int64_t lowest, int64_t highest) const {
+    return at(name).integer(lowest, highest);
+  }
+  int64_t integer_within(std::string_view name, int64_t fallback, int64_t lowest,
+                         int64_t highest) const {
+    return has(name) ? integer_within(name, lowest, highest) : fallback;
+  }
+  bool boolean(std::string_view name, bool fallback) const {
+    return has(name) ? at(name).boolean() : fallback;
+  }
+
+  // A list whose entries are converted by read(Value).
+  template <class Read>
+  auto list(std::string_view name, Read&& read) const {
+    return has(name) ? at(name).list(read) : std::vector<decltype(read(object_))>();
+  }
+  // A list of objects, each converted by read(Members).
+  template <class Read>
+  auto objects(std::string_view name, Read&& read) const {
+    return list(name, [&read](const Value& entry) { return read(Members(entry)); });
+  }
+  std::vector<std::string> texts(std::string_view name) const {
+    return list(name, [](const Value& entry) { return entry.text(); });
+  }
+  std::vector<std::string> ids(std::string_view name) const {
+    return list(name, [](const Value& entry) { return entry.id(); });
+  }
+  TextMap text_map(std::string_view name) const { return has(name) ? at(name).text_map() : TextMap(); }
+  // A nested object. Borrowed from this document.
+  Members object(std::string_view name) const {
+    static const json nothing = json::object();
+    return Members(object_.below(name, has(name) ? any(name) : nothing));
+  }
+
+ private:
+  Value object_;
+};
+
+namespace detail {
+// A JSON list with write(entry) for each entry.
+template <class Entry>
+json write_list(const std::vector<Entry>& entries, json (*write)(const Entry&)) {
+  json list = json::array();
+  for (const Entry& entry : entries) list.push_back(write(entry));
+  return list;
+}
+}  // namespace detail
 
 // Throws for the first of `options` that isn't in `known`, and names it.
 inline void only_known_options(const TextMap& options,

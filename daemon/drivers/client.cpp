@@ -1,0 +1,211 @@
+// How a typed client makes a call: its key and deadline, the pages of a large set, and the reading of
+// replies. The clients' generated methods are included at the end.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/drivers/client.hpp"
+
+#include <algorithm>
+#include <boost/asio/post.hpp>
+#include <boost/asio/use_awaitable.hpp>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "clients/lb.hpp"
+#include "clients/network.hpp"
+#include "clients/runtime.hpp"
+#include "clients/volume.hpp"
+#include "daemon/base/log.hpp"
+#include "daemon/drivers/plugin.hpp"
+#include "sdk/os/json.hpp"
+#include "skep/cpp/members.hpp"
+
+namespace skep::drivers {
+namespace {
+
+namespace asio = boost::asio;
+
+constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
+// Leaves space for the members around the entries.
+constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
+// Other handlers run after this much text, which takes a few milliseconds to write.
+constexpr size_t kBytesPerBatch = 64 << 10;
+
+using OnItem = std::function<void(std::string_view)>;
+template <class T>
+using Reader = T (*)(const sdk::Members&);
+
+// Text that isn't JSON can't have come from a driver. It becomes null, which counts as absent.
+json from_text(const std::string& text) {
+  const json value = parse_json(text);
+  return value.is_discarded() ? json() : value;
+}
+
+// Calls with the same key run in order. An empty key imposes no order.
+std::string key_of(const host::Operation& operation, const json& request) {
+  const std::string key = request.value(std::string(operation.key), "");
+  // A read of the data plane waits too, so that it doesn't take a change in progress for drift.
+  if (operation.interface == SKEP_NETWORK_1) return request.value("endpoint", key);
+  if (operation.interface == SKEP_LB_1) return key;
+  // A reference with a digest is often longer than a key may be. Two that end alike merely wait for
+  // each other.
+  if (operation.interface == SKEP_RUNTIME_IMAGES_1 && operation.effect != host::Effect::reads)
+    return key.substr(key.size() - std::min<size_t>(key.size(), SKEP_ID_MAX));
+  return operation.effect == host::Effect::changes ? key : "";
+}
+
+int64_t deadline_ms_of(const host::Operation& operation, const json& request) {
+  if (operation.interface != SKEP_RUNTIME_1) return operation.deadline_ms;
+  if (request.contains("grace_ms")) return request.at("grace_ms").get<int64_t>() + kStopExtraMs;
+  for (const json& mount : request.value("mounts", json::array())) {
+    if (mount.contains("populate")) return host::kFillingCreateMs;
+  }
+  return operation.deadline_ms;
+}
+
+// Makes the call, and passes its reply to `read` unless that is empty.
+asio::awaitable<Status> ask(Plugin* plugin, const host::Operation& operation, json request,
+                            OnItem on_item, std::function<void(const json&)> read = nullptr) {
+  if (plugin == nullptr)
+    co_return fail(ErrorKind::unimplemented, "no driver has " + std::string(operation.interface));
+  CallOptions options{deadline_ms_of(operation, request), std::move(on_item)};
+  SKEP_CO_TRY_ASSIGN(const std::string reply,
+                     co_await plugin->call(operation, key_of(operation, request), to_text(request),
+                                           std::move(options)));
+  co_return read ? read_document(*plugin, reply, read) : Status();
+}
+
+template <class T>
+asio::awaitable<Result<T>> ask(Plugin* plugin, const host::Operation& operation, json request,
+                               OnItem on_item, Reader<T> read) {
+  T value{};
+  const auto keep = [&value, read](const json& reply) { value = read(sdk::Members(reply)); };
+  SKEP_CO_TRY(co_await ask(plugin, operation, std::move(request), std::move(on_item), keep));
+  co_return value;
+}
+
+// Parses each item of a stream for `on_item`. A malformed item is logged and skipped, since the next
+// may be fine.
+template <class T>
+OnItem items_to(std::function<void(T)> on_item, const Plugin* plugin, Reader<T> read) {
+  if (!on_item) return nullptr;
+  return [on_item = std::move(on_item), plugin, read](std::string_view text) {
+    T value{};
+    const Status status =
+        read_document(*plugin, text, [&](const json& item) { value = read(sdk::Members(item)); });
+    if (status) return on_item(std::move(value));
+    base::log_error("drivers", "plugin misbehaving: " + status.error().message);
+  };
+}
+
+// Writes one entry of a numbered set as JSON.
+using LazyDocument = std::function<json()>;
+
+template <class Entry>
+NumberedChange<LazyDocument> as_documents(NumberedChange<Entry> change,
+                                          json (*write)(const Entry&)) {
+  NumberedChange<LazyDocument> documents{
+      change.base_generation, change.generation, {}, std::move(change.remove)};
+  for (Entry& entry : change.upsert)
+    documents.upsert.push_back([write, own = std::move(entry)] { return write(own); });
+  return documents;
+}
+
+// `entries` are JSON values with commas between them.
+std::string page_text(const json& members, const std::string& entries) {
+  std::string text = to_text(members);
+  if (!entries.empty()) text.insert(text.size() - 1, R"(,"upsert":[)" + entries + "]");
+  return text;
+}
+
+// Splits the entries by their serialized size. Each page has `scope` in the field `key`, if there is one.
+asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string scope,
+                                                   NumberedChange<LazyDocument> change) {
+  const auto loop = co_await asio::this_coro::executor;
+  json members = {{"base_generation", change.base_generation},
+                  {"generation", change.generation},
+                  {"more", true}};
+  if (!key.empty()) members[key] = scope;
+  std::vector<std::string> pages;
+  std::string entries;
+  size_t bytes_in_batch = 0;
+  for (LazyDocument& document : change.upsert) {
+    const std::string text = to_text(std::exchange(document, nullptr)());
+    if (!entries.empty() && entries.size() + text.size() > kPageBytesMax)
+      pages.push_back(page_text(members, std::exchange(entries, "")));
+    entries += (entries.empty() ? "" : ",") + text;
+    bytes_in_batch += text.size();
+    if (bytes_in_batch < kBytesPerBatch) continue;
+    bytes_in_batch = 0;
+    co_await asio::post(loop, asio::use_awaitable);
+  }
+  members.erase("more");
+  if (!change.remove.empty()) members["remove"] = change.remove;
+  pages.push_back(page_text(members, entries));
+  co_return pages;
+}
+
+// Sends a change in as many messages as it needs, and returns the generation in force. Calls for one
+// scope run in order. Errors: also those of numbered_change.hpp.
+asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Operation& operation,
+                                                std::string scope,
+                                                NumberedChange<LazyDocument> change) {
+  if (plugin == nullptr)
+    co_return fail(ErrorKind::unimplemented, "no driver has " + std::string(operation.interface));
+  const bool full = change.base_generation == 0;
+  std::vector<std::string> pages =
+      co_await pages_of(std::string(operation.key), scope, std::move(change));
+  if (!full && (pages.size() > 1 || pages.front().size() > SKEP_REQUEST_MAX)) {
+    co_return fail(ErrorKind::precondition, "the difference is too large for one message");
+  }
+  const CallOptions options{operation.deadline_ms};
+  int64_t in_force = 0;
+  const auto keep = [&in_force](const json& reply) {
+    in_force = sdk::Members(reply).integer("generation");
+  };
+  for (std::string& page : pages) {
+    SKEP_CO_TRY_ASSIGN(const std::string reply,
+                       co_await plugin->call(operation, scope, std::move(page), options));
+    SKEP_CO_TRY(read_document(*plugin, reply, keep));
+  }
+  co_return in_force;
+}
+
+}  // namespace
+
+Status read_document(const Plugin& plugin, std::string_view text,
+                     const std::function<void(const json&)>& read) {
+  const auto unreadable = [&](const std::string& why) {
+    return fail(ErrorKind::internal,
+                "driver " + plugin.identity().id + " gave a document that can't be read: " + why);
+  };
+  const json document = parse_json(text);
+  if (document.is_discarded()) return unreadable("it " + why_discarded(text));
+  try {
+    read(document);
+  } catch (const json::exception& bad) {
+    return unreadable(bad.what());
+  } catch (const sdk::Failure& bad) {
+    return unreadable(bad.what());
+  }
+  return {};
+}
+
+std::string to_text(const json& document) {
+  return document.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+asio::awaitable<Status> Client::restore_from(RestoreSource source) {
+  return plugin_->restore_from(std::move(source));
+}
+
+void Client::forget_source() {
+  plugin_->forget_source();
+}
+
+asio::awaitable<Status> Client::restore_done(std::vector<std::string> ids) {
+  return ask(plugin_, SKEP_OPERATION(SKEP_BASE_1, skep_base_1, restore_done), {{"ids", ids}},
+             nullptr);
+}
+
+#include "clients/methods.inc"
+
+}  // namespace skep::drivers
