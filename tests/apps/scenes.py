@@ -281,7 +281,7 @@ for one in SCENES:
         begun = time.monotonic()
         try:
             one()
-        except SystemExit:
+        except (SystemExit, AssertionError):
             show_state()
             raise
         print(f"ok: {one.__name__.replace('_', ' ')} ({time.monotonic() - begun:.0f} s)", flush=True)

@@ -36,7 +36,7 @@ NEED_FOLLOWERS = {"restart", "failover"}
 def noting_a_miss(line):
     try:
         yield
-    except (Missed, playground.Lost, OSError, EOFError, SystemExit) as error:  # playground.py exits on a failure
+    except (Missed, playground.Lost, OSError, EOFError, SystemExit, AssertionError) as error:
         line.setdefault("MISSED", str(error) or "skepd has ended")
 
 

@@ -94,7 +94,7 @@ def leader():
             for row in engine(node, 5).get("/nodes"):
                 if row.get("ManagerStatus", {}).get("Leader"):
                     return int(row["Description"]["Hostname"].removeprefix(PREFIX))
-        except (Lost, SystemExit):
+        except (Lost, SystemExit, AssertionError):
             continue
     return None
 

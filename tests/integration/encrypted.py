@@ -18,19 +18,18 @@ import sys
 import threading
 import time
 
-from playground import NODES, folder, playground, wait_until
+from playground import folder, node_numbers, playground, wait_until
 from traffic import OUTSIDE, address_of, differs, expect, get, inside, skep, socket_in
 
 IN_KERNEL = subprocess.run("unshare -n ip link add wg type wireguard".split(), capture_output=True).returncode == 0
 PORT = 9000  # UDP, in the tasks
 SO_RCVBUFFORCE, IP_TRANSPARENT, SOL_PACKET, PACKET_STATISTICS, ETH_P_ALL = 33, 19, 263, 6, 3
 
-if not IN_KERNEL and not shutil.which("wireguard-go"):
-    print("SKIP: the kernel has no WireGuard, and the package wireguard-go is not installed")
-    sys.exit(77)
-
 
 def offer_wireguard(*nodes):
+    if not IN_KERNEL and not shutil.which("wireguard-go"):
+        print("SKIP: the kernel has no WireGuard, and the package wireguard-go is not installed")
+        sys.exit(77)
     for node in () if IN_KERNEL else nodes:
         # One whose device was deleted removes its socket when it ends.
         playground("exec", node, "--", "timeout", "60", "sh", "-ec", """
@@ -73,7 +72,7 @@ def wait_for_encrypted_fabrics():
     def complaint(node):
         shown = playground("exec", node, "--", "ip", "link", "show", "type", "vxlan")
         return "mtu 1370" not in shown and f"node {node} has [{shown}]"
-    wait_until(60, "the fabrics' MTU", lambda: [said for node in NODES if (said := complaint(node))])
+    wait_until(60, "the fabrics' MTU", lambda: [said for node in node_numbers() if (said := complaint(node))])
 
 
 class Repeated(threading.Thread):

@@ -25,9 +25,14 @@ POLL_S = 0.05
 def playground(word, *words):
     done = subprocess.run([SKEP, "playground", word, "--dir", DIR, *map(str, words)], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    if done.returncode != 0:
-        sys.exit(f"FAIL: skep playground {word} {words}: {done.stdout}")
+    assert done.returncode == 0, f"skep playground {word} {words}: {done.stdout}"
     return done.stdout
+
+
+def node_numbers():
+    """Of the playground that is up."""
+    with open(os.path.join(DIR, "playground.json")) as file:
+        return range(1, 1 + json.load(file)["nodes"])
 
 
 def folder(node):
@@ -42,14 +47,13 @@ def pid_of(node, label):
 
 
 def wait_until(limit_s, what, check):
-    """Polls until `check` returns no complaint. Reports the last complaint on timeout."""
+    """Polls until `check` returns no complaint. Reports the last complaint on timeout. tests/nodes uses `eventually`."""
     deadline = time.monotonic() + limit_s
     while True:
         complaint = check()
         if not complaint:
             return
-        if time.monotonic() > deadline:
-            sys.exit(f"FAIL: {what} not within {limit_s} s: {complaint}")
+        assert time.monotonic() < deadline, f"{what} not within {limit_s} s: {complaint}"
         time.sleep(POLL_S)
 
 
@@ -78,8 +82,9 @@ class Engine(http.client.HTTPConnection):
         return status, answer
 
     def exchange(self, method, path, body=None):
+        """Returns (status, bytes), whatever the status. A body is sent as JSON unless it is bytes."""
         try:
-            self.request(method, "/v1.41" + path, None if body is None else json.dumps(body),
+            self.request(method, "/v1.41" + path, body if isinstance(body, bytes | None) else json.dumps(body),
                          {"Content-Type": "application/json", "Connection": "close"})
             reply = self.getresponse()
             text = reply.read()
@@ -91,14 +96,12 @@ class Engine(http.client.HTTPConnection):
 
     def text(self, path):
         status, text = self.exchange("GET", path)
-        if status != 200:
-            sys.exit(f"FAIL: GET {path}: {status} {text}")
+        assert status == 200, f"GET {path}: {status} {text}"
         return text.decode()
 
     def get(self, path):
         status, answer = self.call("GET", path)
-        if status != 200:
-            sys.exit(f"FAIL: GET {path}: {status} {answer}")
+        assert status == 200, f"GET {path}: {status} {answer}"
         return answer
 
 

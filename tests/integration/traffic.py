@@ -16,11 +16,10 @@ import os
 import socket
 import struct
 import subprocess
-import sys
 import threading
 import time
 
-from playground import NODES, PREFIX, SKEP, Reality, container_id, engine, folder, pid_of, playground, wait_until
+from playground import PREFIX, SKEP, Reality, container_id, engine, folder, node_numbers, pid_of, playground, wait_until
 
 OUTSIDE = "/run/netns/skep-net"
 OUTSIDE_ADDRESS = "10.77.0.1"
@@ -29,8 +28,7 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 def expect(what, got, wanted):
-    if got != wanted:
-        sys.exit(f"FAIL: {what}: {differs(got, wanted)}")
+    assert got == wanted, f"{what}: {differs(got, wanted)}"
 
 
 def differs(got, wanted):
@@ -51,8 +49,7 @@ def skep(command, *words, node=1, check=True):
     """Returns the CLI's output. `command` is split at spaces; `words` are not."""
     done = subprocess.run([SKEP, *command.split(), *words], text=True, capture_output=True, timeout=120,
                           env={**os.environ, "DOCKER_HOST": f"unix://{folder(node)}/skep.sock"})
-    if check and done.returncode != 0:
-        sys.exit(f"FAIL: skep {command} {words}: {done.stdout}{done.stderr}")
+    assert done.returncode == 0 or not check, f"skep {command} {words}: {done.stdout}{done.stderr}"
     return done.stdout
 
 
@@ -106,7 +103,7 @@ def virtual_ip(service, network):
 
 def wait_for_nodes():
     wait_until(60, "all nodes ready",
-               lambda: differs(skep("node ls --format {{.Status}}", check=False).split(), ["Ready"] * len(NODES)))
+               lambda: differs(skep("node ls --format {{.Status}}", check=False).split(), ["Ready"] * len(node_numbers())))
 
 
 # ---- clients ----
@@ -175,10 +172,10 @@ def lookup(replica, name):
 TRIES_PER_REPLICA = 20
 
 
-def wrong_port(port, serving, nodes=NODES):
+def wrong_port(port, serving, nodes=None):
     """Whether the port leads to exactly these replicas through each node."""
     wanted = {one.hostname for one in serving}
-    for node in nodes:
+    for node in nodes or node_numbers():
         seen = set()
         for _ in range(TRIES_PER_REPLICA * len(wanted)):
             seen.add(get(address_of(node), port))
@@ -229,8 +226,8 @@ class Load(threading.Thread):
         self.failures = []
 
     @classmethod
-    def connections(cls, port, rate, nodes=NODES):
-        return cls(OUTSIDE, socket.SOCK_STREAM, [(address_of(node), port) for node in nodes],
+    def connections(cls, port, rate, nodes=None):
+        return cls(OUTSIDE, socket.SOCK_STREAM, [(address_of(node), port) for node in nodes or node_numbers()],
                    b"GET /who HTTP/1.0\r\n\r\n", lambda reply: b"\r\n\r\n2.4." in reply, rate)
 
     @classmethod
@@ -321,7 +318,7 @@ def remove_everything():
     skep("service rm", *skep("service ls -q").split())
     skep("network prune -f")
     expect("overlays", skep("network ls --filter driver=overlay --format {{.Name}}").split(), ["ingress"])
-    for node in NODES:
+    for node in node_numbers():
         wait_until(60, f"an empty node {node}", lambda: kernel_objects(node) or Reality(node).complaint_if_not_empty()
                    or (pid_of(node, "process:skep-dns") and "skep-dns still runs")
                    or (pid_of(node, "process:skep-ports") and "skep-ports still runs"))

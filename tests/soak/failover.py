@@ -232,7 +232,7 @@ def main(mode, moves, seed):
         if fenced:
             sys.exit(f"FAIL: {damage}")
         print(f"without the fence, as expected: {damage}")
-    except SystemExit:
+    except (SystemExit, AssertionError):
         for node in MANAGERS[:2]:  # one may be down
             print(skep("service ps --no-trunc db", node=node, check=False), skep("volume inspect ledger", node=node, check=False))
         raise

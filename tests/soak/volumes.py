@@ -134,7 +134,7 @@ def main(rounds, seed):
         for number, victim in enumerate(victims, 1):
             soak.round(number, victim)
         soak.clear()
-    except SystemExit:
+    except (SystemExit, AssertionError):
         print(skep("service ps --no-trunc", *(f"web{node}" for node in soak.users), check=False))
         raise
     print(f"volumes: ok; {rounds} rounds in {time.monotonic() - begun:.0f} s")
