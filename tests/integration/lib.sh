@@ -130,3 +130,9 @@ no_ceph="Ceph's volumes need ceph-mon, ceph-osd, rbd-fuse, /dev/fuse and loop de
 shared_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground_up --nodes 1 >/dev/null; }
 # For such a test that sets a trap of its own.
 leave_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground down >&2; }
+
+# node_tests NAME...: runs tests/nodes/test_NAME.py, with its long tests.
+node_tests() {
+  local files=("${@/#/$tree/tests/nodes/test_}")
+  /usr/bin/python3 -m pytest "${files[@]/%/.py}"
+}

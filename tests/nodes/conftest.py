@@ -4,8 +4,12 @@ A test that only uses a cluster takes `cluster` or `node`. The tests of a file s
 objects names of its own. A test that damages nodes, or needs another shape, calls `new_cluster`. One playground is up
 at a time. A failed test prints the end of each node's log. `./dev nodes -k WORDS` runs tests by their names.
 
+A file whose tests build on the same services has the mark `cluster` instead, and uses `node1`, `node2` and so on. Its
+tests that do lasting damage come last. pytest.ini explains the marks.
+
 SPDX-License-Identifier: Apache-2.0
 """
+import inspect
 import os
 import shutil
 
@@ -25,6 +29,31 @@ def shared():
         pytest.skip("docker is not installed")
     yield {}
     Cluster.remove()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def marked_cluster(request):
+    if mark := request.node.get_closest_marker("cluster"):
+        request.getfixturevalue("shared")
+        Cluster(*mark.args)
+
+
+@pytest.fixture(scope="module")
+def started_tests():
+    return set()
+
+
+@pytest.fixture(autouse=True)
+def earlier_tests(request, started_tests):
+    """Runs the tests that `@after` names, unless they have run."""
+    def prepare(test):
+        started_tests.add(test)
+        for earlier in getattr(test, "earlier", ()):
+            if earlier not in started_tests:
+                prepare(earlier)
+                earlier(*map(request.getfixturevalue, inspect.signature(earlier).parameters))
+
+    prepare(request.function)
 
 
 def shared_cluster(shared, nodes):
