@@ -47,12 +47,45 @@ function(skep_script_tests timeout_s)
   endif()
 endfunction()
 
+# skep_node_tests(timeout_s marks files...): each nodes/test_NAME.py becomes the isolated test FOLDER_NAME, which runs
+# those of its tests that the expression `marks` selects.
+function(skep_node_tests timeout_s marks)
+  cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME folder)
+  foreach(file ${ARGN})
+    string(REGEX REPLACE ".*/test_(.*)\\.py$" "\\1" name ${file})
+    skep_isolated_test(${folder}_${name} ${timeout_s} /usr/bin/python3 -B -m pytest -m ${marks} ${file})
+  endforeach()
+endfunction()
+
+# Sorts these files by whether they have tests with the mark `endurance`, without it, or both.
+file(GLOB node_tests CONFIGURE_DEPENDS nodes/test_*.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${node_tests})
+foreach(file ${node_tests})
+  file(READ ${file} text)
+  if(text MATCHES "mark\\.endurance")
+    list(APPEND SKEP_LONG_NODE_TESTS ${file})
+  endif()
+  if(NOT text MATCHES "\npytestmark = [^\n]*mark\\.endurance")
+    list(APPEND SKEP_QUICK_NODE_TESTS ${file})
+  endif()
+endforeach()
+
 # skep_conformance_test(name kind driver mode): runs the kit over a shipped driver; see integration/conformance.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 function(skep_conformance_test name kind driver mode)
   skep_isolated_test(${name} 600 ${Python3_EXECUTABLE}
     ${CMAKE_SOURCE_DIR}/tests/integration/conformance/${kind}_conformance.py $<TARGET_FILE:skep-plugin-test>
     $<TARGET_FILE:skep-plugin-host> $<TARGET_FILE:${driver}> ${mode})
+endfunction()
+
+# skep_balancer_tests(names...): runs each integration/lb_ebpf/NAME_test.py.
+function(skep_balancer_tests)
+  foreach(name ${ARGN})
+    add_test(NAME integration.lb_ebpf.${name}
+      COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_SOURCE_DIR}/tests/integration/lb_ebpf/${name}_test.py)
+    set_tests_properties(integration.lb_ebpf.${name} PROPERTIES
+      TIMEOUT 120 SKIP_RETURN_CODE 77 ENVIRONMENT SKEP_PLUGINS=${SKEP_PLUGIN_OUTPUT_DIRECTORY})
+  endforeach()
 endfunction()
 
 file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}

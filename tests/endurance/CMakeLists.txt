@@ -1,7 +1,10 @@
-# Long runs on real nodes, for `./dev test --all`. A quicker test in tests/unit or tests/integration covers each feature.
+# Long runs on real nodes, for `./dev test --all`. A quicker test in tests/unit or tests/nodes covers each feature.
 skep_script_tests(1200)
-# This holds skep to deadlines of a few seconds, so it gets the processors to itself.
-set_tests_properties(endurance_load PROPERTIES RUN_SERIAL ON)
+skep_node_tests(1200 "endurance or aftermath" ${SKEP_LONG_NODE_TESTS})
+skep_balancer_tests(full_tables repair)
+# These hold skep to deadlines of a few seconds, so they get the processors to themselves.
+set_tests_properties(endurance_load
+  PROPERTIES RUN_SERIAL ON)
 # Another cluster could stall a skepd, and so raise an alert before its fault.
 set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
 # These start containers as fast as they can, which would starve another cluster.

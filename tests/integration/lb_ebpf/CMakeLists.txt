@@ -1,11 +1,5 @@
 # lb-ebpf with the two network drivers, against a real kernel and with real traffic, in namespaces of its own.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-foreach(name forwarding full_tables overlays published_ports repair strangers virtual_ips)
-  add_test(NAME integration.lb_ebpf.${name}
-    COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
-  set_tests_properties(integration.lb_ebpf.${name} PROPERTIES
-    TIMEOUT 120 SKIP_RETURN_CODE 77 ENVIRONMENT SKEP_PLUGINS=${SKEP_PLUGIN_OUTPUT_DIRECTORY})
-endforeach()
+skep_balancer_tests(forwarding overlays published_ports strangers virtual_ips)  # tests/endurance has the long ones
 
 # The conformance kit gives each case a network of its own.
 foreach(mode "" --in-process)
