@@ -1,7 +1,7 @@
-"""Attacks on the networks of two real nodes. docs/security.md names these tests; `attacks.py NAME...` runs some.
+"""Attacks on the networks of two real nodes. docs/security.md names these tests.
 
     node 1   far (overlay a, port 8053/udp), router (b)
-    node 2   web (a, ports 8080 and 8054/udp), both (a and b), thief (b), and plain containers:
+    node 2   web (a, ports 8080 and 8054/udp), both (a and b), thief (b), and standalone containers:
              loose and other (the node's bridge), inner, peer and gate (a bridge of their own), shut and shut_peer (an internal one)
 
 Each attack runs with bridge-nf-call-iptables at 0 and at 1. It sends from inside a namespace, as root with NET_RAW can, and
@@ -17,14 +17,15 @@ import json
 import select
 import socket
 import struct
-import subprocess
-import sys
-import time
 
-from playground import NODES, PREFIX, engine, pid_of, wait_until
-from traffic import (LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, create, differs, expect, get, inside,
-                     namespace_of, skep, socket_in)
+import pytest
 
+from harness import eventually, node1, node2, run_in
+from playground import PREFIX, node_numbers
+from traffic import LIBC, OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, create, get, inside, namespace_of, socket_in
+
+pytestmark = pytest.mark.cluster(2)
+NODE = node2.namespace
 TUNNEL_PORT = 4789
 NOBODY = 65534
 OTHER_PROTOCOL = 0x88b5
@@ -34,16 +35,6 @@ SOL_PACKET, PACKET_VNET_HDR, PACKET_QDISC_BYPASS, MORE_FRAGMENTS = 263, 15, 20, 
 IP_NODEFRAG = 22
 SIOCETHTOOL, ETHTOOL_STXCSUM = 0x8946, 0x17
 DATAGRAM_NUMBERS = itertools.count(1)
-ATTACKS = []
-
-
-def attack(function):
-    ATTACKS.append(function)
-    return function
-
-
-def run_in(namespace, command):
-    return subprocess.check_output(["nsenter", f"--net={namespace}", *command.split()], text=True)
 
 
 class Link:
@@ -112,7 +103,7 @@ def plainly(namespace, destination, source_port=0, user=0, device=b""):
 def set_checksum_offload(on):
     """Without it the nodes write the checksums of what they send, as a real network card does."""
     command = array.array("I", [ETHTOOL_STXCSUM, on])
-    for number in NODES:
+    for number in node_numbers():
         with socket_in(namespace_of(number), socket.SOCK_DGRAM) as handle:
             fcntl.ioctl(handle, SIOCETHTOOL, struct.pack("16sP16x", b"eth0", command.buffer_info()[0]))
 
@@ -124,8 +115,8 @@ def in_fragments(split):
         with inside(NODE), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_RAW) as sender:
             sender.setsockopt(socket.IPPROTO_IP, IP_NODEFRAG, 1)
             for part, place in ((data[:split], MORE_FRAGMENTS), (data[split:], split // 8)):
-                sender.sendto(packet(address_of(2), address_of(1), socket.IPPROTO_UDP, part, b"", number, place),
-                              (address_of(1), 0))
+                sender.sendto(packet(node2.address, node1.address, socket.IPPROTO_UDP, part, b"", number, place),
+                              (node1.address, 0))
     return send
 
 
@@ -134,7 +125,7 @@ def raw_from_node(source_port):
     def send(port, text):
         with inside(NODE), socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_UDP) as sender, \
                 contextlib.suppress(PermissionError):
-            sender.sendto(udp(port, text, source_port), (address_of(1), 0))
+            sender.sendto(udp(port, text, source_port), (node1.address, 0))
     return send
 
 
@@ -179,7 +170,7 @@ def expect_arrivals(namespace, wanted, ways):
         # No event says that a packet was dropped. One that passes is no slower than the wanted ones.
         while select.select([listener], [], [], 0.05 if arrived >= wanted else 10)[0]:
             arrived.add(listener.recv(100).rstrip(b"\0").decode())
-    expect("the ways that arrive", sorted(arrived), sorted(wanted))
+    assert sorted(arrived) == sorted(wanted), "the ways that arrive"
 
 
 def neighbour(link, address):
@@ -195,9 +186,9 @@ def task(name):
 
 def plain(name, options=""):
     """Starts a container on node 2, and returns its eth0."""
-    skep(f"run -d --name {name} {options} busybox:1.28.3 sleep 600", node=2)
-    pid = engine(2).get(f"/containers/{name}/json")["State"]["Pid"]
-    root = f"/proc/{pid_of(2, 'init')}/root"
+    node2.skep(f"run -d --name {name} {options} busybox:1.28.3 sleep 600")
+    pid = node2.get(f"/containers/{name}/json")["State"]["Pid"]
+    root = f"/proc/{node2.pid('init')}/root"
     return Link(f"{root}/proc/{pid}/ns/net", "eth0")
 
 
@@ -207,39 +198,47 @@ def port_of(link):
     return bytes.fromhex(port["address"].replace(":", "")), port["master"]
 
 
-NODE = namespace_of(2)
-skep("network create -d overlay a")
-skep("network create -d overlay b")
-for service, node, more in (("far", 1, "--network a -p 8053:53/udp"), ("web", 2, "--network a -p 8080:80 -p 8054:53/udp"),
-                            ("both", 2, "--network a --network b --sysctl net.ipv4.ip_forward=1"),
-                            ("thief", 2, "--network b"), ("router", 1, "--network b --label skep.router=true")):
-    create(service, f"--constraint node.hostname=={PREFIX}{node} {more}")
-skep("network create own", node=2)
-skep("network create --internal closed", node=2)
-loose, other = plain("loose"), plain("other")
-inner, peer = plain("inner", "--network own"), plain("peer", "--network own")
-gate = plain("gate", "--network own --label skep.router=true")
-shut, shut_peer = plain("shut", "--network closed"), plain("shut_peer", "--network closed")
-far, web, both, thief, router = map(task, ("far", "web", "both", "thief", "router"))
-both.second = Link(both.namespace, "eth2")
-bridge, own_bridge = Link(NODE, "skep0"), Link(NODE, port_of(inner)[1])
-tunnel_id = int(engine().get("/networks/a")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
+@pytest.fixture(scope="module", autouse=True)
+def containers():
+    """Starts what the top of this file lists. The attacks know each container by its name."""
+    global loose, other, inner, peer, gate, shut, shut_peer, far, web, both, thief, router, bridge, own_bridge, tunnel_id
+    node1.use_chosen_balancer()
+    node2.use_chosen_balancer()
+    node1.skep("network create -d overlay a")
+    node1.skep("network create -d overlay b")
+    for service, node, more in (("far", 1, "--network a -p 8053:53/udp"), ("web", 2, "--network a -p 8080:80 -p 8054:53/udp"),
+                                ("both", 2, "--network a --network b --sysctl net.ipv4.ip_forward=1"),
+                                ("thief", 2, "--network b"), ("router", 1, "--network b --label skep.router=true")):
+        create(service, f"--constraint node.hostname=={PREFIX}{node} {more}")
+    node2.skep("network create own")
+    node2.skep("network create --internal closed")
+    loose, other = plain("loose"), plain("other")
+    inner, peer = plain("inner", "--network own"), plain("peer", "--network own")
+    gate = plain("gate", "--network own --label skep.router=true")
+    shut, shut_peer = plain("shut", "--network closed"), plain("shut_peer", "--network closed")
+    far, web, both, thief, router = map(task, ("far", "web", "both", "thief", "router"))
+    both.second = Link(both.namespace, "eth2")
+    bridge, own_bridge = Link(NODE, "skep0"), Link(NODE, port_of(inner)[1])
+    tunnel_id = int(node1.get("/networks/a")["Options"]["com.docker.network.driver.overlay.vxlanid_list"])
 
-# The attacks send once, and a node learns of a running task a little later.
-for number in NODES:
-    wait_until(20, "the port", lambda: differs(get(address_of(number), 8080), web.hostname))
-for client, network, server in ((far, "a", web), (far, "a", both), (router, "b", thief), (router, "b", both)):
-    wait_until(20, f"overlay {network}", lambda: differs(
-        get(server.addresses[network], 80, namespace=client.namespace), server.hostname))
-for number, (published, server) in itertools.product(NODES, ((8053, far), (8054, web))):
-    with listener_in(server.namespace) as listener:
-        send = plainly(OUTSIDE, address_of(number))
-        wait_until(20, f"port {published} of node {number}",
-                   lambda: send(published, b"") or not select.select([listener], [], [], 0.2)[0] and "nothing arrives")
+    # The attacks send once, and a node learns of a running task a little later.
+    for number in node_numbers():
+        eventually(lambda: get(address_of(number), 8080), web.hostname)
+    for client, network, server in ((far, "a", web), (far, "a", both), (router, "b", thief), (router, "b", both)):
+        eventually(lambda: get(server.addresses[network], 80, namespace=client.namespace), server.hostname)
+    for number, (published, server) in itertools.product(node_numbers(), ((8053, far), (8054, web))):
+        with listener_in(server.namespace) as listener:
+            send = plainly(OUTSIDE, address_of(number))
+            eventually(lambda: send(published, b"") or select.select([listener], [], [], 0.2)[0])
 
 
-@attack
-def a_container_sends_only_as_itself():
+@pytest.fixture(scope="module", params=[0, 1])
+def bridge_netfilter(request):
+    for node in (node1, node2):
+        run_in(node.namespace, f"sysctl -e net.bridge.bridge-nf-call-iptables={request.param}")
+
+
+def test_a_container_sends_only_as_itself(bridge_netfilter):
     for sender, receiver, victim in ((loose, other, web.bridge), (inner, peer, gate), (both.overlay, far.overlay, web.overlay),
                                      (both.overlay, web.overlay, far.overlay)):
         expect_arrivals(receiver.namespace, {"itself"}, {
@@ -251,24 +250,22 @@ def a_container_sends_only_as_itself():
         with socket_in(receiver.namespace, socket.SOCK_RAW, socket.AF_PACKET) as tap:
             tap.bind((receiver.name, OTHER_PROTOCOL))
             sender.send(receiver.mac, f"{OTHER_PROTOCOL:x}", datagram(sender.address, receiver.address, 53, b""))
-            expect("frames of another protocol", select.select([tap], [], [], 0.05)[0], [])
+            assert select.select([tap], [], [], 0.05)[0] == [], "frames of another protocol"
 
 
-@attack
-def a_container_takes_no_traffic_from_another():
+def test_a_container_takes_no_traffic_from_another(bridge_netfilter):
     for sender, fooled, victim in ((thief.bridge, bridge, web.bridge), (loose, bridge, web.bridge), (loose, other, bridge),
                                    (inner, peer, gate), (both.overlay, web.overlay, far.overlay)):
         plainly(fooled.namespace, victim.address)(9, b"")
-        wait_until(10, "an honest entry", lambda: differs(neighbour(fooled, victim.address), [victim.mac.hex(":")]))
+        eventually(lambda: neighbour(fooled, victim.address), [victim.mac.hex(":")])
         run_in(fooled.namespace, f"sysctl net.ipv4.neigh.{fooled.name}.locktime=0")
         sender.claim(victim.address, fooled)
         sender.send(BROADCAST, "0800", bytes(20), victim.mac)  # for the bridge to learn
         expect_arrivals(victim.namespace, {"its own"}, {"its own": plainly(fooled.namespace, victim.address)})
-    expect("the published port", get(address_of(2), 8080), web.hostname)
+    assert get(node2.address, 8080) == web.hostname, "the published port"
 
 
-@attack
-def the_bridge_leads_into_no_other_network():
+def test_the_bridge_leads_into_no_other_network(bridge_netfilter):
     hidden = Link(inner.namespace, "gw0")
     for victim in (web.bridge, hidden):
         ways = {"the node": plainly(NODE, victim.address)}
@@ -286,9 +283,8 @@ def the_bridge_leads_into_no_other_network():
         "directly": frame(loose, other)})
 
 
-@attack
-def a_task_is_no_way_into_its_other_networks():
-    expect("ip_forward", [run_in(one.namespace, "sysctl -n net.ipv4.ip_forward") for one in (web, both)], ["0\n", "1\n"])
+def test_a_task_is_no_way_into_its_other_networks(bridge_netfilter):
+    assert [run_in(one.namespace, "sysctl -n net.ipv4.ip_forward") for one in (web, both)] == ["0", "1"], "ip_forward"
     expect_arrivals(web.namespace, {"its own"}, {
         "over the bridge": frame(loose, web.bridge, web.overlay.address),
         "forwarded": frame(thief.overlay, both.second, web.overlay.address),
@@ -299,66 +295,62 @@ def a_task_is_no_way_into_its_other_networks():
         "its address on b": frame(router.overlay, both.second)})
 
 
-@attack
-def nothing_enters_a_tunnel():
+def test_nothing_enters_a_tunnel(bridge_netfilter):
     senders = {"a task": thief.namespace, "a container": loose.namespace, "on its own bridge": inner.namespace,
                "a neighbour": OUTSIDE}
-    ways = {name: plainly(namespace, address_of(1)) for name, namespace in senders.items()}
-    ways |= {"as its node": frame(loose, bridge, address_of(1), source=address_of(2)),
-             "a router as its node": frame(gate, own_bridge, address_of(1), source=address_of(2)),
-             "a user": plainly(NODE, address_of(1), user=NOBODY),
-             "root": plainly(NODE, address_of(1))}
+    ways = {name: plainly(namespace, node1.address) for name, namespace in senders.items()}
+    ways |= {"as its node": frame(loose, bridge, node1.address, source=node2.address),
+             "a router as its node": frame(gate, own_bridge, node1.address, source=node2.address),
+             "a user": plainly(NODE, node1.address, user=NOBODY),
+             "root": plainly(NODE, node1.address)}
     expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
-    ways = {"as another node": frame(loose, bridge, address_of(2), source=address_of(1)),
-            "a router as another node": frame(gate, own_bridge, address_of(2), source=address_of(1)),
-            "a user": plainly(NODE, address_of(2), user=NOBODY),
+    ways = {"as another node": frame(loose, bridge, node2.address, source=node1.address),
+            "a router as another node": frame(gate, own_bridge, node2.address, source=node1.address),
+            "a user": plainly(NODE, node2.address, user=NOBODY),
             "a user through loopback": plainly(NODE, OUTSIDE_ADDRESS, user=NOBODY, device=b"lo"),
-            "root": plainly(namespace_of(1), address_of(2))}
+            "root": plainly(node1.namespace, node2.address)}
     expect_arrivals(both.namespace, {"root"}, {name: tunnelled(way, both.overlay) for name, way in ways.items()})
 
 
-@attack
-def no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback():
+def test_no_reply_of_a_published_port_is_aimed_at_a_tunnel_or_at_loopback(bridge_netfilter):
     """CVE-2020-8558. The request gets another source port, or never arrives."""
     with listener_in(far.namespace) as listener:
         listener.settimeout(10)
-        plainly(thief.namespace, address_of(1), TUNNEL_PORT)(8053, b"")
-        expect("a request from the tunnel's port keeps it", listener.recvfrom(1)[1][1] == TUNNEL_PORT, False)
+        plainly(thief.namespace, node1.address, TUNNEL_PORT)(8053, b"")
+        assert listener.recvfrom(1)[1][1] != TUNNEL_PORT, "a request from the tunnel's port keeps it"
     expect_arrivals(far.namespace, {"honest", "a user"}, {
         "from the tunnel's port": to_port(8053, raw_from_node(TUNNEL_PORT)),
-        "honest": to_port(8053, plainly(thief.namespace, address_of(1))),
+        "honest": to_port(8053, plainly(thief.namespace, node1.address)),
         "a user": to_port(8053, plainly(NODE, "127.0.0.1", user=NOBODY))})
     expect_arrivals(NODE, {"the gateway"}, {"loopback": frame(loose, bridge, "127.0.0.1"),
                                             "by another bridge": frame(gate, own_bridge, "127.0.0.1"),
                                             "the gateway": frame(loose, bridge)})
-    ways = {"honest": frame(loose, bridge, address_of(2))}
-    for source in (address_of(1), "127.0.0.1"):
+    ways = {"honest": frame(loose, bridge, node2.address)}
+    for source in (node1.address, "127.0.0.1"):
         for name, sender, via in (("container", loose, bridge), ("task", thief.bridge, bridge), ("router", gate, own_bridge)):
-            ways[f"{name} as {source}"] = frame(sender, via, address_of(2), source, source_port=TUNNEL_PORT)
+            ways[f"{name} as {source}"] = frame(sender, via, node2.address, source, source_port=TUNNEL_PORT)
     expect_arrivals(web.namespace, {"honest"}, {name: to_port(8054, way) for name, way in ways.items()})
 
 
-@attack
-def a_checksum_that_is_left_to_the_device_opens_no_tunnel():
-    ways = {"plainly": changed_late(thief.bridge, address_of(1)),
-            "with IP options": changed_late(thief.bridge, address_of(1), options=b"\1" * 4),
-            "with a short fragment": changed_late(thief.bridge, address_of(1), split=8),
+def test_a_checksum_that_is_left_to_the_device_opens_no_tunnel(bridge_netfilter):
+    ways = {"plainly": changed_late(thief.bridge, node1.address),
+            "with IP options": changed_late(thief.bridge, node1.address, options=b"\1" * 4),
+            "with a short fragment": changed_late(thief.bridge, node1.address, split=8),
             "a short first fragment": in_fragments(8),  # a checksum can make one of a reply's later fragment
             "root": in_fragments(48)}
     expect_arrivals(far.namespace, {"root"}, {name: tunnelled(way, far.overlay) for name, way in ways.items()})
     with listener_in(OUTSIDE) as listener:  # some receivers ignore a VLAN tag inside
         for kind in ("0806", "8100", "88a8", "0000"):
             plainly(thief.namespace, OUTSIDE_ADDRESS)(53, b"\x08" + bytes(19) + bytes.fromhex(kind))
-        expect("the first frame type that leaves", listener.recv(100)[20:].hex(), "0000")
-    from_port = changed_late(thief.bridge, address_of(1), port=8053, at=0)
+        assert listener.recv(100)[20:].hex() == "0000", "the first frame type that leaves"
+    from_port = changed_late(thief.bridge, node1.address, port=8053, at=0)
     expect_arrivals(far.namespace, {"from another port"}, {
         "from the tunnel's port": to_port(TUNNEL_PORT, from_port),
         "from the fabric's port": to_port(TUNNEL_PORT + 1, from_port),
         "from another port": to_port(TUNNEL_PORT + 2, from_port)})
 
 
-@attack
-def a_checksum_that_is_left_to_the_device_changes_no_source():
+def test_a_checksum_that_is_left_to_the_device_changes_no_source(bridge_netfilter):
     """The header would have to be wrong at the port, to be right afterwards. Linux 6.1 allows a checksum in it, 7.3 doesn't."""
     def posing(options, late):
         def send(port, text):
@@ -378,26 +370,25 @@ def a_checksum_that_is_left_to_the_device_changes_no_source():
             ("forged", posing(options, True)), ("forged, unchanged", posing(options, False)), ("honest", honest(options)))}
         expect_arrivals(far.namespace, {name for name in ways if "honest" in name}, ways)
         while select.select([tap], [], [], 0)[0]:
-            expect("a wrong header has passed the port", b"forged" in tap.recv(2000), False)
+            assert b"forged" not in tap.recv(2000), "a wrong header has passed the port"
     set_checksum_offload(True)
 
 
-@attack
-def a_container_answers_no_client_of_another_port():
+def test_a_container_answers_no_client_of_another_port(bridge_netfilter):
     """Node 1 asks 8053. `router` and `web` act as two replicas behind 8054, and have that port changed to 8053 in the tunnel."""
     set_checksum_offload(False)
-    with socket_in(namespace_of(1), socket.SOCK_DGRAM) as victim, socket_in(router.namespace, socket.SOCK_DGRAM) as client, \
+    with socket_in(node1.namespace, socket.SOCK_DGRAM) as victim, socket_in(router.namespace, socket.SOCK_DGRAM) as client, \
             listener_in(far.namespace) as asked, listener_in(web.namespace) as server:
         for one in (victim, client, asked, server):
             one.settimeout(10)
-        victim.sendto(b"", (address_of(1), 8053))
+        victim.sendto(b"", (node1.address, 8053))
         _, asker = asked.recvfrom(1)
         port = victim.getsockname()[1]
         text = checksum(udp(8054, bytes(2))[2:] + struct.pack("!H", 8053))
-        router.bridge.send(Link(namespace_of(1), "skep0").mac, "0800",
-                           datagram(router.bridge.address, address_of(1), 8054, text, port), checksum_at=36)
+        router.bridge.send(Link(node1.namespace, "skep0").mac, "0800",
+                           datagram(router.bridge.address, node1.address, 8054, text, port), checksum_at=36)
         client.bind(("0.0.0.0", port))
-        client.sendto(b"honest", (address_of(1), 8054))
+        client.sendto(b"honest", (node1.address, 8054))
         while (request := server.recvfrom(9))[0] != b"honest":
             server.sendto(b"by a request", request[1])
         text = b"by a reply" + checksum(udp(port, b"by a reply" + bytes(2), 8054) + struct.pack("!H", 8053))
@@ -406,27 +397,25 @@ def a_container_answers_no_client_of_another_port():
         while client.recv(20) != b"its own":  # the forged ones were sent before it
             pass
         asked.sendto(b"honest", asker)
-        expect("the forged answers", list(iter(lambda: victim.recv(20), b"honest")), [])
+        assert list(iter(lambda: victim.recv(20), b"honest")) == [], "the forged answers"
     set_checksum_offload(True)
 
 
-@attack
-def a_container_sends_no_error_about_anothers_packet():
+def test_a_container_sends_no_error_about_anothers_packet(bridge_netfilter):
     """It would pass as a reply in that flow, also from an internal network."""
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as client, listener_in(web.namespace) as server, inside(OUTSIDE), \
             socket.socket(type=socket.SOCK_RAW, proto=socket.IPPROTO_ICMP) as errors:
         errors.settimeout(10)
-        client.sendto(b"", (address_of(2), 8054))
+        client.sendto(b"", (node2.address, 8054))
         _, (_, port) = server.recvfrom(1)
         for sender, text in ((thief.bridge, b"forged"), (web.bridge, b"honest")):
             rest = bytes(4) + datagram(OUTSIDE_ADDRESS, web.bridge.address, 53, text, port)
             error = b"\3\3" + checksum(b"\3\3" + rest) + rest
             sender.send(bridge.mac, "0800", packet(sender.address, OUTSIDE_ADDRESS, socket.IPPROTO_ICMP, error))
-        expect("the first error", errors.recv(100)[-6:], b"honest")
+        assert errors.recv(100)[-6:] == b"honest", "the first error"
 
 
-@attack
-def a_router_forges_only_within_its_networks():
+def test_a_router_forges_only_within_its_networks(bridge_netfilter):
     for sender, receiver in ((gate, peer), (router.overlay, thief.overlay)):
         expect_arrivals(receiver.namespace, {"address"}, {"MAC": frame(sender, receiver, mac=loose.mac),
                                                           "address": frame(sender, receiver, source="192.0.2.7")})
@@ -440,32 +429,23 @@ def a_router_forges_only_within_its_networks():
     # A reply to a masqueraded packet would be led to its forged source.
     with listener_in(peer.namespace) as listener:
         frame(gate, peer, source=bridge.address)(53, b"")
-        expect("the source that its peer sees", listener.recvfrom(1)[1], (bridge.address, 4000))
+        assert listener.recvfrom(1)[1] == (bridge.address, 4000), "the source that its peer sees"
 
 
-@attack
-def a_container_on_an_internal_bridge_begins_nothing():
+def test_a_container_on_an_internal_bridge_begins_nothing(bridge_netfilter):
     via = Link(NODE, port_of(shut)[1])
     expect_arrivals(shut.namespace, {"its peer"}, {"its peer": plainly(shut_peer.namespace, shut.address)})
-    expect_arrivals(NODE, {"another"}, {"its gateway": frame(shut, via), "the node": frame(shut, via, address_of(2)),
+    expect_arrivals(NODE, {"another"}, {"its gateway": frame(shut, via), "the node": frame(shut, via, node2.address),
                                         "broadcast": frame(shut, BROADCAST, "255.255.255.255"),
                                         "its port's MAC": frame(shut, port_of(shut)[0], via.address),
                                         "another": frame(inner, own_bridge)})
     expect_arrivals(OUTSIDE, {"another"}, {"out": frame(shut, via, OUTSIDE_ADDRESS),
                                            "another": plainly(inner.namespace, OUTSIDE_ADDRESS)})
-    expect_arrivals(web.namespace, {"another"}, {"published": to_port(8054, frame(shut, via, address_of(2))),
-                                                 "another": to_port(8054, plainly(inner.namespace, address_of(2)))})
+    expect_arrivals(web.namespace, {"another"}, {"published": to_port(8054, frame(shut, via, node2.address)),
+                                                 "another": to_port(8054, plainly(inner.namespace, node2.address))})
 
 
-for bridged in (0, 1):
-    for number in NODES:
-        run_in(namespace_of(number), f"sysctl -e net.bridge.bridge-nf-call-iptables={bridged}")
-    for run in ATTACKS:
-        if sys.argv[1:] and run.__name__ not in sys.argv:
-            continue
-        begun = time.monotonic()
-        run()
-        print(f"ok, {time.monotonic() - begun:.1f} s, {bridged}: {run.__name__.replace('_', ' ')}", flush=True)
-expect("drift", "No differences" in skep("net check"), True)
-run_in(NODE, "nft flush ruleset")  # the filters don't need it
-a_container_sends_only_as_itself()
+def test_no_attack_leaves_drift_and_the_filters_need_no_nftables():
+    assert "No differences" in node1.skep("net check")
+    run_in(NODE, "nft flush ruleset")
+    test_a_container_sends_only_as_itself(None)
