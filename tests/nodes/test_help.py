@@ -5,10 +5,13 @@ daemon looks for unsupported fields first. The node leaves its cluster on the wa
 
 SPDX-License-Identifier: Apache-2.0
 """
-import os
 import re
-import subprocess
-import sys
+from subprocess import STDOUT
+
+import pytest
+
+from harness import node1, run
+from playground import SKEP
 
 # They need no daemon, need this machine's Docker, or don't end.
 NOT_RUN = ("playground", "import", "plugin new", "plugin run", "plugin test", "events")
@@ -26,24 +29,20 @@ ARGUMENTS = {
     "snapshot save": "/no/such/file",
 }
 BEFORE_OPTION = {"network create": "-d overlay --subnet 10.9.0.0/24"}
-wrong = []
 
 
-def skep(*words):
-    return subprocess.run([os.environ["SKEP"], *words], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, timeout=60).stdout
+def printed(*arguments):
+    return node1.skep("", *arguments, check=False, stderr=STDOUT, input="")
 
 
 def walk(*words):
     """(command, its help) for each command that isn't a group."""
-    text = skep(*words, "--help")
+    text = run(SKEP, *words, "--help") + "\n"
     tables = "".join(re.findall(r"^[\w ]*commands:\n((?: .*\n)+)", text, re.M | re.I))
     rows = re.findall(r"^  (\S+) *(.*)", tables, re.M)
     for name, about in rows:
-        if not about:
-            wrong.append(f"{' '.join(words)} --help shows the internal command {name}")
-        else:
-            yield from walk(*words, name)
+        assert about, f"{' '.join(words)} --help shows the internal command {name}"
+        yield from walk(*words, name)
     if not rows:
         yield " ".join(words), text
 
@@ -56,32 +55,21 @@ def try_options(command, text):
         options.append([f"{name}={VALUES.get(name) or VALUES.get(kind, 'x')}" if kind else name])
     for option in options:
         if command in ("swarm init", "swarm join"):
-            skep("swarm", "leave", "--force")
+            printed("swarm", "leave", "--force")
         before = BEFORE_OPTION.get(command, "").split() if "--subnet" not in str(option) else ["-d", "overlay"]
-        said = skep(*command.split(), *before, *option, *rest)
-        if re.search("not implemented|not built", said):
-            wrong.append(f"{command} {' '.join(option)}: {said.strip()}")
+        assert not re.search("not implemented|not built", printed(*command.split(), *before, *option, *rest)), (command, option)
     return len(options)
 
 
-def try_docker_commands():
+def test_a_command_that_only_docker_has_is_named():
     for typed, named in (("cp -a web:/a b", "cp"), ("context ls", "context"), ("compose --help", "compose"),
                          ("-H unix:///x container restart web", "container restart"), ("image tag a b", "image tag")):
-        said = skep(*typed.split())
-        if f"`docker {named}`" not in said or said.count("\n") != 1:
-            wrong.append(f"{typed}: {said.strip()}")
+        assert "\n" not in run(SKEP, *typed.split(), fails=f"`docker {named}`")
 
 
-def main():
-    skep("service", "create", "-d", "--name", "web", "--replicas", "0", "httpd")
+@pytest.mark.endurance
+def test_the_help_offers_only_what_works(new_cluster):
+    new_cluster(1)[1].skep("service create -d --name web --replicas 0 httpd")
     commands = [(command, text) for command, text in walk() if not command.startswith(NOT_RUN)]
     commands.sort(key=lambda row: (row[0] in ("swarm init", "swarm join", "swarm leave"), row[0].startswith("swarm")))
-    runs = sum(try_options(*row) for row in commands)
-    try_docker_commands()
-    if wrong or runs < 300:
-        sys.exit("\n".join([f"FAIL: in {runs} runs", *wrong]))
-    print(f"help: ok, {runs} runs of {len(commands)} commands")
-
-
-if __name__ == "__main__":
-    main()
+    assert sum(try_options(*row) for row in commands) >= 300
