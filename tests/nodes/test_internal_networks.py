@@ -10,13 +10,16 @@ import json
 import select
 import socket
 import struct
-import subprocess
 import time
 
-from playground import NODES, PREFIX, engine, folder, playground, wait_until
-from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, differs, dns_query, expect, get, inside, lookup,
-                     namespace_of, skep, socket_in, virtual_ip, wait_for_nodes, wrong_port)
+import pytest
 
+from harness import containing, eventually, node1, node2, run_in
+from playground import folder, node_numbers
+from traffic import (OUTSIDE, OUTSIDE_ADDRESS, address_of, converged, dns_query, get, inside, lookup, namespace_of,
+                     socket_in, virtual_ip, wait_for_nodes, wrong_port)
+
+pytestmark = pytest.mark.cluster(2)
 STACK = f"""
 services:
   db:
@@ -40,7 +43,7 @@ services:
     stop_signal: KILL
     ports: [{{target: 80, published: 8090, mode: host}}]
     networks: [bridge]
-    deploy: {{placement: {{constraints: [node.hostname=={PREFIX}2]}}}}
+    deploy: {{placement: {{constraints: [node.hostname=={node2.name}]}}}}
 networks:
   back:
     name: back
@@ -54,27 +57,15 @@ networks:
   bridge: {{external: true, name: bridge}}
 """
 SOL_PACKET, PACKET_QDISC_BYPASS = 263, 20
-STEPS = []
-step = STEPS.append
-
-
-def docker(command, fails=False, text="y\n"):
-    done = subprocess.run(["docker", *command.split()], input=text, text=True, capture_output=True, timeout=60)
-    expect(f"docker {command} fails, with {done.stdout}{done.stderr}", done.returncode != 0, fails)
-    return done.stdout + done.stderr
 
 
 def on_node_2(service):
     return next(one for one in converged(service) if one.node == 2)
 
 
-def run_in(namespace, *words):
-    return subprocess.run(["nsenter", f"--net={namespace}", *words], check=True, text=True, capture_output=True).stdout
-
-
 def link(namespace, name):
     """The MAC as bytes, and the address."""
-    (shown,) = json.loads(run_in(namespace, "ip", "-j", "address", "show", name))
+    (shown,) = json.loads(run_in(namespace, f"ip -j address show {name}"))
     return bytes.fromhex(shown["address"].replace(":", "")), shown["addr_info"][0]["local"]
 
 
@@ -91,11 +82,11 @@ def send_frame(namespace, interface, macs, source, destination, port):
 def ways_out(task):
     """The names of the ways on which a datagram from this task arrives."""
     plain = on_node_2("s_plain")
-    bridge, gateway = link(namespace_of(2), "skep0")
+    bridge, gateway = link(node2.namespace, "skep0")
     own, address = link(task.namespace, "eth0")
     neighbour, neighbours_address = link(plain.namespace, "eth0")
     ways = {"outside": (OUTSIDE, bridge + own, address, OUTSIDE_ADDRESS),
-            "node": (namespace_of(2), bridge + own, address, gateway),
+            "node": (node2.namespace, bridge + own, address, gateway),
             "neighbour": (plain.namespace, neighbour + own, address, neighbours_address),
             "broadcast": (plain.namespace, b"\xff" * 6 + own, address, "255.255.255.255"),
             "forged MAC": (OUTSIDE, bridge + b"\x02\x42\x00\x00\x00\x01", address, OUTSIDE_ADDRESS),
@@ -109,7 +100,7 @@ def ways_out(task):
             send_frame(task.namespace, "eth0", macs, source, destination, listener.getsockname()[1])
         client = stack.enter_context(socket_in(task.namespace))
         client.setblocking(False)
-        client.connect_ex((address_of(2), 8090))
+        client.connect_ex((node2.address, 8090))
         # No event says that a packet was dropped. One that passes arrives within microseconds.
         time.sleep(0.2)
         readable, connected, _ = select.select(listeners, [client], [], 0)
@@ -118,137 +109,129 @@ def ways_out(task):
 
 def wait_for_answer(client, address, servers):
     wanted = {one.hostname for one in servers}
-    wait_until(5, f"{address}, from {client.addresses}", lambda: {get(address, 80, namespace=client.namespace)} - wanted)
+    eventually(lambda: get(address, 80, namespace=client.namespace) in wanted)
 
 
 def wait_for_net_check(text):
-    wait_until(10, text, lambda: text not in (shown := skep("net check", check=False)) and shown)
+    eventually(lambda: node1.skep("net check", check=False), containing(text))
 
 
 def expect_confinement():
-    expect("the ways out of db", ways_out(on_node_2("s_db")), set())
-    expect("db's published port", wrong_port(8080, converged("s_db")), "")
+    assert ways_out(on_node_2("s_db")) == set(), "the ways out of db"
+    assert wrong_port(8080, converged("s_db")) == "", "db's published port"
 
 
-@step
-def the_stack_starts():
-    for node in NODES:
+@pytest.fixture(scope="module", autouse=True)
+def stack():
+    for node in node_numbers():
         with open(f"{folder(node)}/resolv.conf", "w") as file:
             file.write(f"nameserver {OUTSIDE_ADDRESS}\n")
-    docker("stack deploy --detach --resolve-image never -c - s", text=STACK)
-    wait_until(10, "the port", lambda: wrong_port(8080, converged("s_db")))
-    shown = engine().get("/networks/back")
-    expect("back", (shown["Internal"], [one["Gateway"] for one in shown["IPAM"]["Config"]]),
-           (True, ["10.9.2.1", "10.9.1.1", "10.9.0.1"]))
+    node1.docker("stack deploy --detach --resolve-image never -c - s", input=STACK)
+    eventually(lambda: wrong_port(8080, converged("s_db")), "")
+
+
+def test_networks_and_attachments_have_their_settings():
+    shown = node1.get("/networks/back")
+    assert (shown["Internal"], [one["Gateway"] for one in shown["IPAM"]["Config"]]) == \
+        (True, ["10.9.2.1", "10.9.1.1", "10.9.0.1"]), "back"
     files = "/proc/sys/net/ipv4/conf/front0/log_martians /sys/class/net/front0/mtu"
-    expect("front0", on_node_2("s_app").shell(f"cat {files}").split(), ["1", "1300"])
+    assert on_node_2("s_app").shell(f"cat {files}").split() == ["1", "1300"], "front0"
 
 
-@step
-def all_subnets_reach_each_other_and_the_virtual_ips():
+def test_all_subnets_reach_each_other_and_the_virtual_ips():
     """docker/for-linux 548"""
-    docker("service create -dq --no-resolve-image --name late --stop-signal KILL --network back httpd:2.4.34")
+    node1.docker("service create -dq --no-resolve-image --name late --stop-signal KILL --network back httpd:2.4.34")
     services = {name: converged(name) for name in ("s_db", "s_app", "late")}
     tasks = sum(services.values(), [])
     used = [one.addresses["back"] for one in tasks] + [virtual_ip(name, "back") for name in services]
-    expect("addresses in each subnet", [sum(one.startswith(f"10.9.{n}.") for one in used) for n in (2, 1, 0)], [1, 5, 2])
+    assert [sum(one.startswith(f"10.9.{n}.") for one in used) for n in (2, 1, 0)] == [1, 5, 2], "addresses in each subnet"
     for client in tasks:
         for server in tasks:
             wait_for_answer(client, server.addresses["back"], [server])
         for name, servers in services.items():
             vip = virtual_ip(name, "back")
             wait_for_answer(client, vip, servers)
-            expect(name, lookup(client, name), {vip})
+            assert lookup(client, name) == {vip}, name
 
 
-@step
-def a_confined_task_has_no_way_out():
+def test_a_confined_task_has_no_way_out():
     """Also with a published port (moby 34273)."""
-    expect("the ways out of app", ways_out(on_node_2("s_app")),
-           {"outside", "node", "published port"})
+    assert ways_out(on_node_2("s_app")) == {"outside", "node", "published port"}, "the ways out of app"
     for bridged in (0, 1):
-        run_in(namespace_of(2), "sysctl", "-e", f"net.bridge.bridge-nf-call-iptables={bridged}")
+        run_in(node2.namespace, f"sysctl -e net.bridge.bridge-nf-call-iptables={bridged}")
         expect_confinement()
 
 
-@step
-def a_peer_does_not_forward_for_it():
+def test_a_peer_does_not_forward_for_a_confined_task():
     db, app = on_node_2("s_db"), on_node_2("s_app")
     macs = link(app.namespace, "eth1")[0] + link(db.namespace, "eth1")[0]
-    expect("app's settings", app.shell("cd /proc/sys/net/ipv4/conf/eth1; cat forwarding rp_filter").split(), ["0", "1"])
+    assert app.shell("cd /proc/sys/net/ipv4/conf/eth1; cat forwarding rp_filter").split() == ["0", "1"], "app's settings"
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as listener:
         listener.bind(("0.0.0.0", 0))
         send_frame(db.namespace, "eth1", macs, link(db.namespace, "eth0")[1], OUTSIDE_ADDRESS, listener.getsockname()[1])
-        expect("what arrives outside", select.select([listener], [], [], 0.2)[0], [])
+        assert select.select([listener], [], [], 0.2)[0] == [], "what arrives outside"
 
 
 def expect_no_forwarded_query():
     """db asks first, and has its answer before app asks."""
     with socket_in(OUTSIDE, socket.SOCK_DGRAM) as server, socket_in(on_node_2("s_app").namespace, socket.SOCK_DGRAM) as app:
         server.bind((OUTSIDE_ADDRESS, 53))
-        expect("db's answer", lookup(on_node_2("s_db"), "db.example"), set())
+        assert lookup(on_node_2("s_db"), "db.example") == set(), "db's answer"
         app.sendto(dns_query("app.example"), ("127.0.0.11", 53))
         query, resolver = server.recvfrom(512)
         server.sendto(query[:2] + b"\x81\x83" + query[4:], resolver)
-        expect("the first query outside", query[12:], dns_query("app.example")[12:])
+        assert query[12:] == dns_query("app.example")[12:], "the first query outside"
 
 
-@step
-def its_queries_stay_inside():
+def test_the_queries_of_a_confined_task_stay_inside():
     """moby's CVE-2024-29018"""
     expect_no_forwarded_query()
 
 
-@step
-def that_holds_after_a_restart_and_damage():
-    playground("kill", 2)
+@pytest.mark.endurance
+def test_a_task_stays_confined_after_a_restart_and_damage():
+    node2.playground("kill")
     expect_confinement()
-    playground("start", 2)
+    node2.playground("start")
     wait_for_nodes()
     wait_for_net_check("No differences")
     expect_no_forwarded_query()
     db = on_node_2("s_db")
-    peer = json.loads(run_in(db.namespace, *"ip -j link show eth0".split()))[0]["link_index"]
-    (port,) = [one["ifname"] for one in json.loads(run_in(namespace_of(2), *"ip -j link".split())) if one["ifindex"] == peer]
-    run_in(namespace_of(2), "tc", "qdisc", "del", "dev", port, "clsact")
-    run_in(db.namespace, "ip", "route", "del", "10.9.2.0/30")
+    peer = json.loads(run_in(db.namespace, "ip -j link show eth0"))[0]["link_index"]
+    (port,) = [one["ifname"] for one in json.loads(run_in(node2.namespace, "ip -j link")) if one["ifindex"] == peer]
+    run_in(node2.namespace, f"tc qdisc del dev {port} clsact")
+    run_in(db.namespace, "ip route del 10.9.2.0/30")
     wait_for_net_check("lacks its address filter")
     wait_for_net_check("route to 10.9.2.0/30")
-    wait_until(10, "the repair", lambda: ways_out(db) or "10.9.2.0/30" not in run_in(db.namespace, "ip", "route"))
-    run_in(namespace_of(2), "nft", "flush", "ruleset")
-    skep("net check", check=False)  # starts the repair now
-    wait_until(10, "the repair of all rules", lambda: ways_out(db))
-    wait_until(10, "the repair of the tunnel's rules", lambda: wrong_port(8080, converged("s_db")))
+    eventually(lambda: not ways_out(db) and "10.9.2.0/30" in run_in(db.namespace, "ip route"), within_s=10)
+    run_in(node2.namespace, "nft flush ruleset")
+    node1.skep("net check", check=False)  # starts the repair now
+    eventually(lambda: ways_out(db), set(), within_s=10)
+    eventually(lambda: wrong_port(8080, converged("s_db")), "")
 
 
-@step
-def ingress_is_replaced_without_a_restart():
+@pytest.mark.endurance
+def test_ingress_is_replaced_without_a_restart():
     db, plain = converged("s_db"), on_node_2("s_plain")
 
     def wait_for_host_port():
         wait_for_net_check("No differences")
-        wait_until(5, "the host-mode port", lambda: differs(get(address_of(2), 8090), plain.hostname))
+        eventually(lambda: get(node2.address, 8090), plain.hostname)
 
-    expect("refusal", "in use by service s_db" in docker("network rm ingress", fails=True), True)
-    docker("service update -dq --no-resolve-image --publish-rm 80 s_db")
-    docker("network rm ingress")
-    wait_until(5, "the worker's list", lambda: "ingress" in (shown := skep("network ls", node=2)) and shown)
+    node1.docker("network rm ingress", input="y\n", fails="in use by service s_db")
+    node1.docker("service update -dq --no-resolve-image --publish-rm 80 s_db")
+    node1.docker("network rm ingress", input="y\n")
+    eventually(lambda: "ingress" not in node2.skep("network ls"))
     wait_for_host_port()
     publish = "service update -dq --no-resolve-image --publish-add 8080:80 s_db"
-    expect("refusal", "without an ingress network" in docker(publish, fails=True), True)
-    docker("service create -dq --no-resolve-image --name edge -p mode=host,published=8091,target=80 httpd:2.4.34")
+    node1.docker(publish, fails="without an ingress network")
+    node1.docker("service create -dq --no-resolve-image --name edge -p mode=host,published=8091,target=80 httpd:2.4.34")
     (edge,) = converged("edge")
-    expect("a new host-mode port", get(address_of(edge.node), 8091), edge.hostname)
-    docker("network create --ingress -d overlay --subnet 10.8.0.0/16 --opt com.docker.network.driver.mtu=1200 mesh")
-    docker(publish)
-    wait_until(10, "the port", lambda: wrong_port(8080, db))
+    assert get(address_of(edge.node), 8091) == edge.hostname, "a new host-mode port"
+    node1.docker("network create --ingress -d overlay --subnet 10.8.0.0/16 --opt com.docker.network.driver.mtu=1200 mesh")
+    node1.docker(publish)
+    eventually(lambda: wrong_port(8080, db), "")
     wait_for_host_port()
-    for node in NODES:
-        tunnels = json.loads(run_in(namespace_of(node), *"ip -j link show type vxlan".split()))
-        expect("the tunnel's MTU", [one["mtu"] for one in tunnels if one and "skx" in one["ifname"]], [1200])
-
-
-for run in STEPS:
-    begun = time.monotonic()
-    run()
-    print(f"ok, {time.monotonic() - begun:.1f} s: {run.__name__.replace('_', ' ')}", flush=True)
+    for node in node_numbers():
+        tunnels = json.loads(run_in(namespace_of(node), "ip -j link show type vxlan"))
+        assert [one["mtu"] for one in tunnels if one and "skx" in one["ifname"]] == [1200], "the tunnel's MTU"
