@@ -4,46 +4,44 @@ Many of these froze a container or its stop in Docker: moby issues 40063, 44511,
 
 SPDX-License-Identifier: Apache-2.0
 """
-import concurrent.futures
 import gzip
 import json
 import os
-import pathlib
 import re
 import signal
 import socket
 import ssl
 import subprocess
-import sys
 import tempfile
 import time
+from pathlib import Path
+
+import pytest
+
+from harness import TREE, eventually
 
 ID = "c" * 64
-scratch = tempfile.TemporaryDirectory()
-socket.setdefaulttimeout(20)
+PROGRAM = str(TREE / "out/lib/skep/plugins/skep-log")
 
 
-def same(wanted, got):
-    assert wanted == got, f"wanted {str(wanted)[:300]}, got {str(got)[:300]}"
-
-
-def until(fact):
-    deadline = time.monotonic() + 20
-    while not fact():
-        assert time.monotonic() < deadline, "not within the deadline"
-        time.sleep(0.02)
+@pytest.fixture(autouse=True)
+def folder_and_timeout(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    socket.setdefaulttimeout(20)
+    yield
+    socket.setdefaulttimeout(None)
 
 
 class Logger:
     def __init__(self, forward=None, folder=None, **arguments):
-        self.folder = folder or pathlib.Path(tempfile.mkdtemp(dir=scratch.name), ID)
+        self.folder = folder or Path(tempfile.mkdtemp(dir=os.getcwd()), ID)
         self.folder.mkdir(exist_ok=True)
         if forward:
             settings = dict(host="127.0.0.1", tag="tag", container_id=ID, container_name="web.1", retry_ms=20, facility=3)
             (self.folder / "forward").write_text(json.dumps(settings | forward))
-            arguments["forwarder"] = sys.argv[1] + "-forward"
+            arguments["forwarder"] = PROGRAM + "-forward"
         words = [str(word) for pair in dict(dir=self.folder, **arguments).items() for word in pair]
-        self.process = subprocess.Popen(["sh", "-c", 'exec "$@" 3<&0 4</dev/null 5>/dev/null </dev/null', "-", sys.argv[1], *words],
+        self.process = subprocess.Popen(["sh", "-c", 'exec "$@" 3<&0 4</dev/null 5>/dev/null </dev/null', "-", PROGRAM, *words],
                                         stdin=subprocess.PIPE)
 
     def say(self, text):
@@ -58,7 +56,7 @@ class Logger:
 
     def end(self):
         self.process.stdin.close()
-        same(0, self.process.wait(10))
+        assert self.process.wait(10) == 0
 
     def text(self):
         paths = sorted(self.folder.glob("*-json.log*"), reverse=True)
@@ -89,53 +87,54 @@ def unpack(stream):
     if kind >> 4 == 9:
         return [unpack(stream) for _ in range(kind & 15)]
     if kind == 0xD7:
-        same(0, number(1))
+        assert number(1) == 0
         return number(4) + number(4) / 1e9
     if kind == 0xCE:
         return number(4)
     return stream.read(kind & 31 if kind >> 5 == 5 else number({0xD9: 1, 0xDA: 2}[kind])).decode()
 
 
-def a_server_that_starts_late_or_restarts_gets_every_line_once():
+def test_a_server_that_starts_late_or_restarts_gets_every_line_once():
     server, port = bound()
     logger = Logger(dict(protocol="syslog", transport="tcp", port=port), max_bytes=50_000, max_files=100)
     logger.say(numbered(5000))
-    until(lambda: logger.problem() == f"can't send to syslog at 127.0.0.1:{port}: Connection refused")
+    eventually(lambda: logger.problem() == f"can't send to syslog at 127.0.0.1:{port}: Connection refused")
     server.listen()
     for _ in range(2):
         with server.accept()[0] as peer, peer.makefile() as stream:
-            same(numbered(5000), syslog_texts(stream, 5000))
-            until(lambda: not logger.problem())
+            assert syslog_texts(stream, 5000) == numbered(5000)
+            eventually(lambda: not logger.problem())
         logger.say(numbered(5000))
     logger.end()
 
 
-def a_server_that_never_reads_blocks_neither_output_nor_the_end():
+@pytest.mark.endurance
+def test_a_server_that_never_reads_blocks_neither_output_nor_the_end():
     server, port = bound()
     server.listen()
     logger = Logger(dict(protocol="syslog", transport="tcp", port=port))
     logger.say(numbered(20_000, 1000))
-    until(lambda: logger.problem().endswith("it takes no more"))
+    eventually(lambda: logger.problem().endswith("it takes no more"))
     logger.end()
-    same(numbered(20_000, 1000), logger.text())
+    assert logger.text() == numbered(20_000, 1000)
 
 
-def lines_that_are_rotated_away_are_reported_and_the_newest_arrive():
+def test_lines_that_are_rotated_away_are_reported_and_the_newest_arrive():
     server, port = bound()
     logger = Logger(dict(protocol="syslog", transport="tcp", port=port), max_bytes=1000, max_files=2)
     logger.say("first\n")
-    until(logger.problem)
+    eventually(logger.problem)
     logger.say(numbered(1000) + "last\n")
-    until(lambda: "last" in subprocess.getoutput(f"cat {logger.folder}/*.log"))
+    eventually(lambda: "last" in subprocess.getoutput(f"cat {logger.folder}/*.log"))
     server.listen()
     stream = server.accept()[0].makefile()
     while not stream.readline().endswith(": last\n"):
         pass
-    until(lambda: logger.problem().startswith("lines may be missing on the log server"))
+    eventually(lambda: logger.problem().startswith("lines may be missing on the log server"))
     logger.end()
 
 
-def syslog_has_three_formats_and_a_closed_udp_port_is_reported():
+def test_syslog_has_three_formats_and_a_closed_udp_port_is_reported():
     for format, start in {"": r"\w+ [ \d]\d [\d:]{8} tag\[\d+\]:", "rfc3164": r"\w+ [ \d]\d [\d:]{8} \S+ tag\[\d+\]:",
                           "rfc5424micro": r"1 [\d-]+T[\d:]+\.\d{6}Z \S+ tag \d+ tag -"}.items():
         server, port = bound(socket.SOCK_DGRAM)
@@ -144,13 +143,12 @@ def syslog_has_three_formats_and_a_closed_udp_port_is_reported():
         got = server.recv(1000).decode()
         assert re.fullmatch(f'<30>{start} "\u00e9"\t\n', got), got
         server.close()
-        # More than once: a child of another thread holds the socket between its fork and its exec.
-        until(lambda: logger.say("more\n") or logger.problem().endswith("Connection refused"))
+        eventually(lambda: logger.say("more\n") or logger.problem().endswith("Connection refused"))
         logger.end()
 
 
-def tls_checks_the_servers_certificate():
-    pem = scratch.name + "/server.pem"
+def test_tls_checks_the_servers_certificate():
+    pem = os.getcwd() + "/server.pem"
     subprocess.run(f"openssl req -x509 -newkey ed25519 -nodes -subj /CN=logs -addext subjectAltName=DNS:localhost "
                    f"-keyout {pem} -out {pem}".split(), check=True, capture_output=True)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -163,22 +161,22 @@ def tls_checks_the_servers_certificate():
         logger.say("secret\n")
         try:
             length, message = context.wrap_socket(server.accept()[0], server_side=True).makefile().readline().split(" ", 1)
-            same((True, int(length), "secret\n"), (trusted, len(message), message[-7:]))
+            assert (trusted, len(message), message[-7:]) == (True, int(length), "secret\n")
         except ssl.SSLError:
             assert not trusted
-            until(lambda: logger.problem().endswith("TLS: certificate verify failed"))
+            eventually(lambda: logger.problem().endswith("TLS: certificate verify failed"))
         server.close()
         logger.end()
 
 
-def fluentd_gets_dockers_fields_and_again_what_it_did_not_confirm():
+def test_fluentd_gets_dockers_fields_and_again_what_it_did_not_confirm():
     server, port = bound()
     server.listen()
     logger = Logger(dict(protocol="fluentd", transport="tcp", port=port, acknowledged=True, sub_second=True, attrs={"a": "b"}))
     logger.say("hello\n" + "x" * 20_000 + "\nunfinished")
     with server.accept()[0] as peer, peer.makefile("rb") as stream:
         tag, moment, record, options = unpack(stream)
-    same(("tag", dict(container_id=ID, container_name="/web.1", source="stdout", log="hello", a="b")), (tag, record))
+    assert (tag, record) == ("tag", dict(container_id=ID, container_name="/web.1", source="stdout", log="hello", a="b"))
     assert isinstance(moment, float) and abs(moment - time.time()) < 60
     peer = server.accept()[0]
     stream, got = peer.makefile("rb"), []
@@ -186,25 +184,26 @@ def fluentd_gets_dockers_fields_and_again_what_it_did_not_confirm():
         *_, record, options = unpack(stream)
         got.append((len(record["log"]), record.get("partial_ordinal"), record.get("partial_last")))
         peer.sendall(b"\x81\xa3ack" + bytes([0xA0 + len(options["chunk"])]) + options["chunk"].encode())
-    same([(5, None, None), (16384, "1", "false"), (3616, "2", "true"), (10, "1", "false")], got)
+    assert got == [(5, None, None), (16384, "1", "false"), (3616, "2", "true"), (10, "1", "false")]
     logger.end()
 
 
-def a_limit_on_retries_gives_lines_up_and_says_so():
+def test_a_limit_on_retries_gives_lines_up_and_says_so():
     server, port = bound()
     logger = Logger(dict(protocol="fluentd", transport="tcp", port=port, retries_max=2))
     logger.say("lost\n")
-    until(lambda: logger.problem().endswith("the retries were used up"))
+    eventually(lambda: logger.problem().endswith("the retries were used up"))
     logger.end()
 
 
-def the_end_of_the_forwarder_is_reported():
+def test_the_end_of_the_forwarder_is_reported():
     logger = Logger(dict(protocol="fluentd", transport="tcp", port="damaged"))
-    until(lambda: logger.say("x\n") or logger.problem() == "skep-log-forward has ended")
+    eventually(lambda: logger.say("x\n") or logger.problem() == "skep-log-forward has ended")
     logger.end()
 
 
-def a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was():
+@pytest.mark.endurance
+def test_a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was():
     server, port = bound()
     server.listen()
     logger = Logger(dict(protocol="syslog", transport="tcp", port=port), max_bytes=5000, max_files=100)
@@ -216,16 +215,16 @@ def a_killed_forwarder_is_replaced_after_growing_pauses_and_goes_on_where_it_was
             first = syslog_texts(stream, 1)
             if pause and first == "199\n":  # it was killed between sending a line and noting that
                 first = syslog_texts(stream, 1)
-            same(numbered(200), first + syslog_texts(stream, 199))
-            same("lines may be missing on the log server: skep-log-forward was restarted" if pause else "", logger.problem())
+            assert first + syslog_texts(stream, 199) == numbered(200)
+            assert logger.problem() == ("lines may be missing on the log server: skep-log-forward was restarted" if pause else "")
             child = int(subprocess.check_output(["pgrep", "-P", str(logger.process.pid)]))
             killed_at = time.monotonic()
             os.kill(child, signal.SIGKILL)
-            until(lambda: not os.path.exists(f"/proc/{child}"))
+            eventually(lambda: not os.path.exists(f"/proc/{child}"))
     logger.end()
 
 
-def a_container_that_runs_again_does_not_send_its_old_lines_again():
+def test_a_container_that_runs_again_does_not_send_its_old_lines_again():
     server, port = bound()
     server.listen()
     folder = None
@@ -233,23 +232,23 @@ def a_container_that_runs_again_does_not_send_its_old_lines_again():
         logger = Logger(dict(protocol="syslog", transport="tcp", port=port), folder)
         logger.say(text)
         with server.accept()[0] as peer, peer.makefile() as stream:
-            same(text, syslog_texts(stream, 1))
+            assert syslog_texts(stream, 1) == text
             logger.end()
-        same("", logger.problem())
+        assert logger.problem() == ""
         folder = logger.folder
 
 
-def rotated_files_are_compressed():
+def test_rotated_files_are_compressed():
     logger = Logger(max_bytes=10_000, max_files=3, compress=1)
     logger.say(numbered(1000))
     logger.end()
-    same([ID + "-json.log" + ending for ending in ("", ".1.gz", ".2.gz")], sorted(os.listdir(logger.folder)))
+    assert sorted(os.listdir(logger.folder)) == [ID + "-json.log" + ending for ending in ("", ".1.gz", ".2.gz")]
     assert numbered(1000).endswith(logger.text()) and logger.text().count("\n") > 250
 
 
-def a_stalled_writer_does_not_block_in_non_blocking_mode():
+def test_a_stalled_writer_does_not_block_in_non_blocking_mode():
     logger = Logger(buffer_bytes=65536)
-    until(lambda: os.listdir(logger.folder))
+    eventually(lambda: os.listdir(logger.folder))
     logger.process.send_signal(signal.SIGSTOP)
     logger.say(numbered(1000, 999))
     logger.process.send_signal(signal.SIGCONT)
@@ -257,10 +256,4 @@ def a_stalled_writer_does_not_block_in_non_blocking_mode():
     note = r"\nskep: (\d+) bytes of output were dropped.*\n"
     dropped = sum(map(int, re.findall(note, logger.text())))
     assert dropped > 0
-    same(1_000_000, dropped + len(re.sub(note, "", logger.text())))
-
-
-CASES = [value for name, value in list(globals().items()) if name.count("_") > 2 and callable(value)]
-with concurrent.futures.ThreadPoolExecutor(len(CASES)) as pool:
-    list(pool.map(lambda case: case(), CASES))
-print(f"logger: {len(CASES)} cases ok")
+    assert dropped + len(re.sub(note, "", logger.text())) == 1_000_000
