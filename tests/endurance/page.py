@@ -1,7 +1,7 @@
 """What a user does with the web page, and what a hostile page or a hostile container tries.
 
 Each case starts in a new login as admin, beside the service `web`, and fails if the page throws. The last one leaves the
-cluster without a leader. tests/integration/logins.py has the server's side of logins.
+cluster without a leader. tests/nodes/test_logins.py has the server's side of logins.
 
 SPDX-License-Identifier: Apache-2.0
 """
