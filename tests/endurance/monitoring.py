@@ -20,11 +20,11 @@ import time
 import urllib.parse
 
 import images
-from metrics import PATHS, TREE, open_port
 from playground import NODES, PREFIX, engine, folder, pid_of, playground, wait_until
 from traffic import converged, create, differs, expect, inside, replicas, skep, wait_for_nodes
 
-SHIPPED = TREE / "packaging/monitoring"
+PATHS = ("/metrics", "/metrics/cadvisor")
+SHIPPED = pathlib.Path(__file__).resolve().parents[2] / "packaging/monitoring"
 COPY = pathlib.Path(folder(1)) / "monitoring"
 fired = set()
 
@@ -174,7 +174,10 @@ playground("kill", 2)
 on(2, "mv data old; mkdir data; mount -t tmpfs -o size=100m,mode=711 small data; cp -a old/. data/")
 playground("start", 2)
 for number in NODES:
-    open_port(number)
+    playground("kill", number)
+    with open(f"{folder(number)}/skepd.toml", "a") as node_config:
+        node_config.write('[metrics]\nlisten = "0.0.0.0:9323"\n')
+    playground("start", number)
 wait_for_nodes()
 prometheus = deploy()
 wait_until(60, "both paths of all nodes", lambda: differs(numbers("up"), [1] * 6))
