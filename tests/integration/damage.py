@@ -1,6 +1,6 @@
 """Kinds of manual damage to a node's network, and the message expected for each.
 
-lb_ebpf/repair_test.py tries each kind on the drivers, net_repair.py some of them on whole nodes.
+lb_ebpf/repair_test.py tries each kind on the drivers, tests/nodes/test_net_repair.py some of them on whole nodes.
 SPDX-License-Identifier: Apache-2.0
 """
 import re
