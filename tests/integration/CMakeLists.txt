@@ -2,5 +2,5 @@
 skep_script_tests(600)
 
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
-set_tests_properties(integration_networks integration_restart
+set_tests_properties(integration_restart
   integration_large_decision PROPERTIES RUN_SERIAL ON)
