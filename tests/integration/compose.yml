@@ -1,4 +1,4 @@
-# The project of compose_body.sh: services on two networks, with a port, a volume, a link and a sidecar.
+# The project of test_other_clients.py: services on two networks, with a port, a volume, a link and a sidecar.
 # SPDX-License-Identifier: Apache-2.0
 services:
   web:

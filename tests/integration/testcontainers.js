@@ -1,4 +1,4 @@
-// Uses testcontainers as a program's tests would. testcontainers_test.sh runs this file.
+// Uses testcontainers as a program's tests would. test_other_clients.py runs this file.
 //
 // The scenes run side by side. What they leave behind is for the reaper (reaper.py), and the script checks that it goes.
 // SPDX-License-Identifier: Apache-2.0

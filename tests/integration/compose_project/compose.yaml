@@ -1,4 +1,4 @@
-# The corners of the specification. compose_files_test.sh compares the result with Compose's.
+# The corners of the specification. test_other_clients.py compares the result with Compose's.
 name: corners${PLAIN}
 include: [part/compose.yaml]
 x-a: &a {user: first, tty: true}
