@@ -9,24 +9,25 @@ find_library(SKEP_RE2 re2 REQUIRED)
 skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_async skep_base skep_model)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp
-    row_copies.cpp task_container.cpp task_controller.cpp task_files.cpp
+  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp row_copies.cpp task_container.cpp
+    task_controller.cpp task_files.cpp
+    containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
+    containers/container_table.cpp containers/exec_streams.cpp containers/folder_watch.cpp containers/log_reader.cpp
+    containers/log_request.cpp containers/node_containers.cpp containers/node_execs.cpp containers/prober.cpp
+    containers/resolv_conf.cpp containers/secret_files.cpp
+    copies/node_copies.cpp
+    images/image_collector.cpp images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
-    lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/runtime_step.cpp
-    lifecycle/secrets_step.cpp lifecycle/node_access.cpp containers/attachments.cpp
-    containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
-    containers/exec_streams.cpp containers/log_reader.cpp containers/node_containers.cpp containers/node_execs.cpp
-    containers/folder_watch.cpp containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
-    volumes/archive_process.cpp copies/node_copies.cpp volumes/node_volumes_copies.cpp
-    images/image_config.cpp images/image_collector.cpp images/node_images.cpp images/task_images.cpp
+    lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/node_access.cpp
+    lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
+    networks/balancer_swap.cpp networks/balancers.cpp networks/cluster_network.cpp networks/cluster_networks.cpp
+    networks/data_plane.cpp networks/endpoint_steps.cpp networks/host_ports.cpp networks/kernel_tables.cpp
+    networks/local_network.cpp networks/network_audit.cpp networks/network_namespace.cpp networks/overlay_guests.cpp
+    networks/plain_networks.cpp networks/reserved_ports.cpp networks/served_ports.cpp networks/task_networks.cpp
+    networks/translate.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
-    volumes/node_volumes.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
-    volumes/node_volumes_cluster.cpp
-    networks/balancer_swap.cpp networks/balancers.cpp networks/served_ports.cpp
-    networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp networks/endpoint_steps.cpp
-    networks/kernel_tables.cpp networks/local_network.cpp networks/network_namespace.cpp networks/reserved_ports.cpp
-    networks/host_ports.cpp networks/network_audit.cpp networks/task_networks.cpp networks/translate.cpp
-    networks/overlay_guests.cpp networks/plain_networks.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
+    volumes/archive_process.cpp volumes/node_volumes.cpp volumes/node_volumes_cluster.cpp
+    volumes/node_volumes_copies.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
     skep_volume_queues Boost::headers Threads::Threads
   PRIVATE_LINK skep_allocator skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage skep_transport

@@ -95,14 +95,10 @@ class Agent::Core {
         tasks_changed_(loop),
         swept_(loop),
         flush_asked_(loop),
-        group_(loop),
-        alive_(std::make_shared<bool>(true)) {
+        group_(loop) {
     if (options_.cgroup_parent.empty()) options_.cgroup_parent = "/skep/" + options_.node_name;
   }
-  ~Core() {
-    *alive_ = false;
-    runtime_.forget_source();
-  }
+  ~Core() { runtime_.forget_source(); }
 
   asio::awaitable<Status> start();
   void assign(const AssignmentSet& wanted);
@@ -200,9 +196,7 @@ class Agent::Core {
   std::vector<TaskReport> collected_;
   RuntimeStatus runtime_status_;
   std::optional<base::MonoTime> runtime_lost_at_;
-  bool stopped_ = false;
   async::CoroutineGroup group_;
-  std::shared_ptr<bool> alive_;  // false once *this is destroyed; for posted handlers
 };
 
 asio::awaitable<Status> Agent::Core::start() {
@@ -386,7 +380,7 @@ asio::awaitable<void> Agent::Core::run(model::TaskId id) {
 }
 
 void Agent::Core::assign(const AssignmentSet& wanted) {
-  if (stopped_) return;
+  if (group_.cancelled()) return;
   collector_->in_cluster = true;
   volumes_->assigned().assign(wanted);
   if (!adoption_pending_) return reconcile(wanted);
@@ -444,7 +438,6 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
 }
 
 asio::awaitable<void> Agent::Core::stop() {
-  stopped_ = true;
   group_.cancel();
   co_await group_.done();
 }
@@ -472,7 +465,7 @@ bool Agent::Core::has_container_of(const std::string& image_id) const {
 }
 
 void Agent::Core::collect(TaskReport report) {
-  if (stopped_) return;
+  if (group_.cancelled()) return;
   const bool first = collected_.empty();
   const auto same = std::find_if(collected_.begin(), collected_.end(),
                                  [&](const TaskReport& other) { return other.id == report.id; });
@@ -482,12 +475,7 @@ void Agent::Core::collect(TaskReport report) {
     collected_.push_back(std::move(report));
   }
   if (!first) return;
-  asio::post(loop_, [this, alive = alive_] {
-    if (!*alive || stopped_) return;
-    std::vector<TaskReport> reports;
-    reports.swap(collected_);
-    report_(std::move(reports));
-  });
+  asio::post(loop_, group_.guard([this] { report_(std::exchange(collected_, {})); }));
 }
 
 void Agent::Core::note_health(const drivers::RuntimeHealth& health) {

@@ -70,7 +70,6 @@ class NodeContainers final : public Containers {
   std::deque<std::string> exec_order_;  // oldest first, for eviction
   const std::shared_ptr<FolderWatch::Shared> watches_ =
       std::make_shared<FolderWatch::Shared>(loop_);
-  const std::shared_ptr<const bool> alive_ = std::make_shared<const bool>(true);
 };
 
 }  // namespace skep::agent

@@ -154,17 +154,15 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> NodeContainers::start_crea
   co_return std::unique_ptr<ExecStreams>(std::move(streams));
 }
 
-// The pointer is weak because the streams may outlive this object during daemon shutdown.
+// The streams may outlive this object during daemon shutdown.
 FifoExecStreams::OnDetach NodeContainers::detach_handler(std::string exec_id,
                                                          std::shared_ptr<ExecProgress> exec) {
-  return [this, alive = std::weak_ptr<const bool>(alive_), exec_id = std::move(exec_id),
-          exec = std::move(exec)](std::shared_ptr<DetachedStreams> remains) {
-    if (alive.expired()) return;
+  return background_.guard([this, exec_id, exec](std::shared_ptr<DetachedStreams> remains) {
     if (remains->input_open && exec->state.running) {
       background_.start(end_input(exec_id, exec->state.config.container_id));
     }
     background_.start(discard_output(std::move(remains)));
-  };
+  });
 }
 
 void NodeContainers::release_old_execs() {

@@ -14,21 +14,21 @@ constexpr size_t kCopiesMax = 32;  // each is a process
 }  // namespace
 
 asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
-  if (holders_->size() >= kCopiesMax) {
+  if (holders_.size() >= kCopiesMax) {
     co_return fail(ErrorKind::exhausted,
                    std::to_string(kCopiesMax) + " copies are in progress, which is the limit");
   }
   SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
-  holders_->insert(holder);
-  // In the background, so that a client that leaves doesn't cancel it.
-  const auto at_the_end = [this, holder, all = std::weak_ptr(holders_)](void*) {
-    if (!all.expired()) node_.background.start(give_back(holder));
-  };
+  holders_.insert(holder);
+  // In the background, so that a client that leaves doesn't cancel it. A cancelled copy may end
+  // after this object.
+  const auto at_the_end =
+      node_.background.guard([this, holder](void*) { node_.background.start(give_back(holder)); });
   std::shared_ptr<void> guard(nullptr, at_the_end);
   const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
   guard.reset();
   // The client may remove the volumes as soon as it has the answer.
-  while (holders_->contains(holder)) co_await given_back_.changed();
+  while (holders_.contains(holder)) co_await given_back_.changed();
   co_return done;
 }
 
@@ -75,7 +75,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow
 asio::awaitable<void> NodeAccess::give_back(std::string holder) {
   const Status released = co_await node_.volumes.release(holder);
   if (!released) base::log_warning("agent", "after a copy: " + released.error().message);
-  holders_->erase(holder);
+  holders_.erase(holder);
   given_back_.notify();
 }
 

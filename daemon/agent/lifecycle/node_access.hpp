@@ -34,7 +34,7 @@ class NodeAccess final : public ContainerAccess {
   }
 
   // The ids of the copies in progress. Volumes of any other copy are left to the sweep.
-  const std::set<std::string>& holders() const { return *holders_; }
+  const std::set<std::string>& holders() const { return holders_; }
 
  private:
   asio::awaitable<Status> copy_as(std::string holder, std::string id, FileCopy wanted);
@@ -45,8 +45,7 @@ class NodeAccess final : public ContainerAccess {
   const NodeContext node_;
   drivers::FilesDriver files_;
   async::Signal given_back_{node_.loop};
-  // Shared, because a cancelled copy may end after this object.
-  const std::shared_ptr<std::set<std::string>> holders_ = std::make_shared<std::set<std::string>>();
+  std::set<std::string> holders_;
 };
 
 }  // namespace skep::agent

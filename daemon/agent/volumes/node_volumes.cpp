@@ -166,8 +166,8 @@ asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
     }
     co_await driver.changed.changed_within(left);
   }
-  const auto absent = driver.withheld->volumes.find(name);
-  if (absent == driver.withheld->volumes.end()) co_return Status();
+  const auto absent = driver.withheld.find(name);
+  if (absent == driver.withheld.end()) co_return Status();
   co_return fail(ErrorKind::unavailable, not_ready + absent->second);
 }
 

@@ -137,16 +137,9 @@ class NodeVolumes final : public Volumes {
                                            const std::vector<model::Mount>& mounts) const;
 
  private:
-  // The volumes whose restore failed with a transient error, and the errors. Shared, because a
-  // driver's restore may report after this object's owner is destroyed.
-  struct Withheld {
-    explicit Withheld(boost::asio::any_io_executor loop) : grown(std::move(loop)) {}
-    std::map<std::string, std::string> volumes;
-    async::Signal grown;
-  };
   struct Driver {
     explicit Driver(NamedVolumeDriver which, const boost::asio::any_io_executor& loop)
-        : named(std::move(which)), withheld(std::make_shared<Withheld>(loop)), changed(loop) {}
+        : named(std::move(which)), more_withheld(loop), changed(loop) {}
     NamedVolumeDriver named;
     std::string scope = "local";
     std::optional<model::ClusterDriver> cluster;
@@ -155,7 +148,9 @@ class NodeVolumes final : public Volumes {
     bool ready = false;               // its volumes are restored
     std::string trouble;              // why it isn't ready
     std::set<std::string> untracked;  // its volumes that have no row; they must not be removed
-    std::shared_ptr<Withheld> withheld;
+    // The volumes whose restore failed with a transient error, and the errors.
+    std::map<std::string, std::string> withheld;
+    async::Signal more_withheld;
     bool outdated = false;  // holders changed during its restore
     async::Signal changed;
   };
@@ -181,7 +176,7 @@ class NodeVolumes final : public Volumes {
   boost::asio::awaitable<Status> restore_again(Driver& driver);
   boost::asio::awaitable<Status> adopt(Driver& driver);
   Status adopt_one(Driver& driver, drivers::KnownVolume known);
-  drivers::RestorePlan plan(const Driver& driver) const;
+  drivers::RestorePlan plan(Driver& driver) const;
   VolumeHolders holders_at(const Driver& driver) const;
 
   boost::asio::awaitable<Status> read_cluster_support(Driver& driver);

@@ -83,9 +83,9 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
       driver.changed.notify();
       if (done) background_.start(settle());  // which may take minutes
     }
-    if (done && driver.withheld->volumes.empty() && !driver.outdated) {
+    if (done && driver.withheld.empty() && !driver.outdated) {
       backoff.reset();
-      while (driver.withheld->volumes.empty()) co_await driver.withheld->grown.changed();
+      while (driver.withheld.empty()) co_await driver.more_withheld.changed();
     }
     async::Signal never(loop_);
     co_await never.changed_within(backoff.next());
@@ -103,11 +103,11 @@ asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
 // Runs while the driver is serving. Doesn't list its volumes again: one that is being removed could
 // still appear and would be adopted as unknown.
 asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
-  std::erase_if(driver.withheld->volumes, [this](const auto& one) {
+  std::erase_if(driver.withheld, [this](const auto& one) {
     const auto at = rows_.find(one.first);
     return at == rows_.end() || at->second.stage != VolumeStage::made;
   });
-  if (driver.withheld->volumes.empty() && !driver.outdated) co_return Status();
+  if (driver.withheld.empty() && !driver.outdated) co_return Status();
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
@@ -174,7 +174,7 @@ Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
   return keep(std::move(row));
 }
 
-drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
+drivers::RestorePlan NodeVolumes::plan(Driver& driver) const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids(driver.untracked.begin(), driver.untracked.end());
   std::set<std::string> staged;
@@ -187,22 +187,23 @@ drivers::RestorePlan NodeVolumes::plan(const Driver& driver) const {
     plan.objects.push_back(drivers::restored_volume(name, row.handle, holders));
   }
   plan.ids = std::move(ids);
-  plan.told = [withheld = driver.withheld, of = driver.named.name, staged](const std::string& name,
-                                                                           const Status& back) {
-    const auto at = withheld->volumes.find(name);
-    const std::string before = at == withheld->volumes.end() ? "" : at->second;
+  // A driver's restore may report after this object is destroyed.
+  const auto told = [&driver, staged](const std::string& name, const Status& back) {
+    const auto at = driver.withheld.find(name);
+    const std::string before = at == driver.withheld.end() ? "" : at->second;
     if (!back && is_temporary(back.error().kind)) {
-      withheld->volumes[name] = back.error().message;
-      withheld->grown.notify();
+      driver.withheld[name] = back.error().message;
+      driver.more_withheld.notify();
     } else {
-      withheld->volumes.erase(name);
+      driver.withheld.erase(name);
     }
     // Keep the row. It is up to the operator to decide what to do about the lost data.
     if (back || back.error().message == before) return;
     if (back.error().kind == ErrorKind::not_found && staged.contains(name)) return;  // a reboot
-    base::log_warning("agent", "volume " + name + " of driver " + of +
+    base::log_warning("agent", "volume " + name + " of driver " + driver.named.name +
                                    " could not be restored: " + back.error().message);
   };
+  plan.told = background_.guard(told);
   return plan;
 }
 

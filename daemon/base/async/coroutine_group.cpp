@@ -27,6 +27,14 @@ struct CoroutineGroup::State {
 CoroutineGroup::CoroutineGroup(boost::asio::any_io_executor loop)
     : state_(std::make_shared<State>(loop)) {}
 
+CoroutineGroup::~CoroutineGroup() {
+  state_->cancelled = true;  // for guard()
+}
+
+bool CoroutineGroup::is_cancelled(const State& state) {
+  return state.cancelled;
+}
+
 void CoroutineGroup::start(boost::asio::awaitable<void> body) {
   if (state_->cancelled) return;
   const auto member = state_->members.emplace(state_->members.end());

@@ -19,18 +19,30 @@ namespace skep::async {
 class CoroutineGroup {
  public:
   explicit CoroutineGroup(boost::asio::any_io_executor loop);
+  ~CoroutineGroup();
   CoroutineGroup(const CoroutineGroup&) = delete;
   CoroutineGroup& operator=(const CoroutineGroup&) = delete;
 
   // Starts `body`, unless cancel() was called.
   void start(boost::asio::awaitable<void> body);
   void cancel();
+  bool cancelled() const { return is_cancelled(*state_); }
+  // Wraps a callback that may be called after the group's owner has stopped, such as a posted
+  // handler. The result does nothing once the group is cancelled or destroyed.
+  template <class Callback>
+  auto guard(Callback callback) const {
+    return [state = state_, callback](const auto&... arguments) {
+      if (!is_cancelled(*state)) callback(arguments...);
+    };
+  }
   boost::asio::awaitable<void> done();
   // Like done(), but returns at `deadline` at the latest. Unfinished coroutines keep running.
   boost::asio::awaitable<void> done_by(base::MonoTime deadline);
 
  private:
   struct State;
+  static bool is_cancelled(const State& state);
+
   std::shared_ptr<State> state_;  // shared with the coroutines
 };
 

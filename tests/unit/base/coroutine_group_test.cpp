@@ -84,5 +84,21 @@ TEST_CASE_METHOD(WaitingGroup, "a coroutine that misses the deadline may outlive
   CHECK(finished);
 }
 
+TEST_CASE("a guarded callback does nothing once its group is cancelled or destroyed") {
+  boost::asio::io_context loop;
+  auto group = std::make_unique<CoroutineGroup>(loop.get_executor());
+  int sum = 0;
+  const auto add = group->guard([&sum](int more) { sum += more; });
+  add(1);
+  SECTION("cancelled") {
+    group->cancel();
+  }
+  SECTION("destroyed") {
+    group.reset();
+  }
+  add(2);
+  CHECK(sum == 1);
+}
+
 }  // namespace
 }  // namespace skep::async
