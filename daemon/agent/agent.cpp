@@ -19,6 +19,7 @@
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/copies/node_copies.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
 #include "daemon/agent/images/node_images.hpp"
@@ -280,8 +281,8 @@ bool Agent::Core::is_orphan(const std::string& id) const {
 // Runs at startup. The same restore is repeated whenever a driver process restarts.
 asio::awaitable<void> Agent::Core::restore() {
   drivers::RestoreSource containers = [this] { return known_containers(); };
-  const Status back = co_await runtime_.restore_from(std::move(containers));
-  if (!back) base::log_warning("agent", "containers are not restored yet: " + back.error().message);
+  warn_on_error(co_await runtime_.restore_from(std::move(containers)),
+                "containers are not restored yet");
 }
 
 // Includes containers whose creation was requested but not confirmed, since they may exist.
@@ -552,8 +553,7 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
 
 asio::awaitable<void> Agent::Core::checkpoint_database() {
   std::function<Status()> work = [path = database_path()] { return AgentDb::checkpoint(path); };
-  const Status settled = co_await disk_.run(std::move(work));
-  if (!settled) base::log_warning("agent", settled.error().message);
+  warn_on_error(co_await disk_.run(std::move(work)));
 }
 
 // No manager remembers a plain container, so its row must soon be safe from a power loss.

@@ -17,8 +17,8 @@
 #include <cstring>
 
 #include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/plain/plain_spec.hpp"
-#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/sockets.hpp"

@@ -19,7 +19,7 @@
 #include <utility>
 
 #include "daemon/agent/containers/container_files.hpp"
-#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/base/folders.hpp"
 
 namespace skep::agent {

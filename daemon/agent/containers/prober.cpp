@@ -15,8 +15,8 @@
 
 #include "core/model/duration.hpp"
 #include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"

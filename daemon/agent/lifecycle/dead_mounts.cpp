@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "core/model/mounts.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
@@ -45,8 +46,7 @@ asio::awaitable<std::string> dead_volume(NodeContext& node, PathProbes& paths, c
   };
   for (const ContainerMount& mount : row.mounts) {
     if (mount.driver.empty() || mount.driver == model::kLocalVolumeDriver) continue;
-    const Status listed = co_await node.disk.run(read);
-    if (!listed) base::log_warning("agent", row.name + ": " + listed.error().message);
+    warn_on_error(co_await node.disk.run(read), row.name);
     if (devices->empty()) break;
     if (alive.contains(mount.name + *devices)) continue;
     const Result<PathKind> kind = co_await paths.kind_of(process + "/root/" + mount.target);

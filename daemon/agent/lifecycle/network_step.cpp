@@ -8,6 +8,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/networks.hpp"
 #include "daemon/agent/containers/container_files.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"
@@ -59,8 +60,7 @@ class NetworkStep final : public ContainerStep {
     SKEP_CO_TRY(co_await container_.node.networks.release(container_.config.sandbox));
     container_.stored.endpoints.clear();
     // If the old record is read again, the release is only repeated.
-    const Status saved = container_.owner.save_container();
-    if (!saved) base::log_warning("agent", container_.config.name + ": " + saved.error().message);
+    warn_on_error(container_.owner.save_container(), container_.config.name);
     co_return Status();
   }
 

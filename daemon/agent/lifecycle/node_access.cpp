@@ -2,9 +2,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/lifecycle/node_access.hpp"
 
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
-#include "daemon/base/log.hpp"
 
 namespace skep::agent {
 namespace {
@@ -73,8 +73,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow
 }
 
 asio::awaitable<void> NodeAccess::give_back(std::string holder) {
-  const Status released = co_await node_.volumes.release(holder);
-  if (!released) base::log_warning("agent", "after a copy: " + released.error().message);
+  warn_on_error(co_await node_.volumes.release(holder), "after a copy");
   holders_.erase(holder);
   given_back_.notify();
 }

@@ -4,7 +4,7 @@
 // again at any point: after an error, and after a restart of skepd, when it remembers only what is
 // in StoredContainer. So every call is idempotent, and undo() also works without a prepare().
 //
-// An error is one sentence for the user. After a temporary one (temporary_errors.hpp) the owner
+// An error is one sentence for the user. After a temporary one (errors.hpp) the owner
 // shows it and tries again; any other ends the container's preparation. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

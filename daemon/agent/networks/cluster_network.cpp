@@ -8,6 +8,7 @@
 #include <boost/asio/use_awaitable.hpp>
 
 #include "core/model/allowed_clients.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/networks/served_ports.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/backoff.hpp"
@@ -314,8 +315,7 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
   model::Labels ports = context_.reserved.to_store();
   if (present_ && ports != stored_.options) {
     stored_.options = std::move(ports);
-    const Status saved = context_.db.put(stored_);
-    if (!saved) base::log_warning("agent", "storing the reserved ports: " + saved.error().message);
+    warn_on_error(context_.db.put(stored_), "storing the reserved ports");
   }
   if (yields_changed) {
     services_.mark_all();

@@ -7,8 +7,7 @@
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
-#include "daemon/agent/temporary_errors.hpp"
-#include "daemon/base/log.hpp"
+#include "daemon/agent/errors.hpp"
 
 namespace skep::agent {
 
@@ -103,8 +102,7 @@ boost::asio::awaitable<void> DataPlane::end_guard() {
   const async::NameLocks::Held lock = co_await locks_.hold("nodes");
   if (!configured() || !informed_ || !directory_.empty()) co_return;
   guarded_ = false;
-  const Status sent = co_await nodes_.send();
-  if (!sent) base::log_warning("agent", "removing the tunnels' guard: " + sent.error().message);
+  warn_on_error(co_await nodes_.send(), "removing the tunnels' guard");
 }
 
 void DataPlane::take(const endpoints::Change& change, model::NodeId self) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/log.hpp"
@@ -123,13 +124,10 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
 
 boost::asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints()> known) {
   drivers::RestoreSource source = [this, known = std::move(known)] { return plan(known()); };
-  const Status back = co_await driver_.restore_from(std::move(source));
-  if (!back) base::log_warning("agent", "networks are not restored yet: " + back.error().message);
+  warn_on_error(co_await driver_.restore_from(std::move(source)), "networks are not restored yet");
   // Create it now: users expect to see it before the first task, and that task need not wait for
   // it.
-  const Status made = co_await ensure();
-  if (!made)
-    base::log_warning("agent", "network " + std::string(kName) + ": " + made.error().message);
+  warn_on_error(co_await ensure(), "network " + std::string(kName));
 }
 
 boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> endpoints) {
@@ -165,8 +163,7 @@ boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::str
     StoredEndpoint stale;
     stale.network = endpoint.network;
     stale.endpoint = endpoint.endpoint;
-    const Status gone = co_await detach(stale, "");
-    if (!gone) base::log_warning("agent", gone.error().message);
+    warn_on_error(co_await detach(stale, ""));
   }
 }
 

@@ -9,6 +9,7 @@
 
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
@@ -321,8 +322,7 @@ asio::awaitable<Result<TaskNetworks::Endpoints>> TaskNetworks::change_plain(mode
   const auto wanted = std::make_shared<const model::TaskSpec>(std::move(spec));
   const Status changed = co_await reshape(id, wanted);
   if (changed) co_return task.endpoints;
-  const Status undone = co_await reshape(id, before);
-  if (!undone) base::log_warning("agent", task.plain->name + ": " + undone.error().message);
+  warn_on_error(co_await reshape(id, before), task.plain->name);
   co_return fail(changed.error());
 }
 

@@ -7,6 +7,7 @@
 #include "core/model/allowed_clients.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/stack.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/folders.hpp"
@@ -398,8 +399,7 @@ asio::awaitable<void> TaskNetworks::sweep() {
   for (const std::string& name : namespaces_.list()) {
     const async::NameLocks::Held lock = co_await locks_.hold(name);
     if (const auto id = model::TaskId::parse(name); id && knows(*id)) continue;
-    const Status gone = co_await namespaces_.remove(name);
-    if (!gone) base::log_warning("agent", gone.error().message);
+    warn_on_error(co_await namespaces_.remove(name));
   }
   std::function<std::set<std::string>()> wanted = [this] {
     std::set<std::string> ids;

@@ -8,8 +8,8 @@
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/resolv_conf.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -98,8 +98,7 @@ asio::awaitable<Status> PlainContainer::create() {
   if (made) made = enter(PlainStage::idle);
   if (made) co_return made;
   enter_or_warn(PlainStage::removing);
-  const Status removed = co_await settle();
-  if (!removed) base::log_warning("agent", record().name + ": " + removed.error().message);
+  warn_on_error(co_await settle(), record().name);
   co_return made;
 }
 
@@ -272,8 +271,7 @@ asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
   const model::TaskSpec before = record().spec.task;
   const Status changed = co_await set_networks(std::move(wanted));
   if (changed || record().spec.task == before) co_return changed;
-  const Status undone = co_await set_networks(before);
-  if (!undone) base::log_warning("agent", record().name + ": " + undone.error().message);
+  warn_on_error(co_await set_networks(before), record().name);
   co_return changed;
 }
 
@@ -305,8 +303,7 @@ void PlainContainer::note_endpoints() {
   stored_.container.endpoints = node_.networks.endpoints_of(sandbox_of(record().id));
   enter_or_warn(record().stage);
   if (own_address(spec, stored_.container.endpoints) == address) return;
-  const Status written = write_network_files();
-  if (!written) base::log_warning("agent", record().name + ": " + written.error().message);
+  warn_on_error(write_network_files(), record().name);
 }
 
 // In place, because they are mounted. Its name servers change only together with its own address.
@@ -359,8 +356,7 @@ asio::awaitable<Status> PlainContainer::start_for_user() {
   // The user gets the error, so the rule doesn't try again.
   stored_.record.stopped_by_user = true;
   plan_next();
-  const Status settled = co_await settle();
-  if (!settled) base::log_warning("agent", record().name + ": " + settled.error().message);
+  warn_on_error(co_await settle(), record().name);
   co_return started;
 }
 

@@ -7,8 +7,8 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/words.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 
@@ -568,8 +568,7 @@ asio::awaitable<void> NodeVolumes::to_disk() {
   std::function<Status()> work = [path = options_.data_dir + "/agent.db"] {
     return AgentDb::checkpoint(path);
   };
-  const Status written = co_await disk_.run(std::move(work));
-  if (!written) base::log_warning("agent", written.error().message);
+  warn_on_error(co_await disk_.run(std::move(work)));
 }
 
 void NodeVolumes::publish_event(const StoredVolume& row, std::string action, model::Labels more) {

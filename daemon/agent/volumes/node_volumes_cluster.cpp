@@ -3,8 +3,8 @@
 // A step and a publish each hold the volume's lock. The grant is checked again in the same turn of
 // the loop in which its user becomes a holder. So no unmount is confirmed for a user that then mounts.
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/temporary_errors.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/log.hpp"
 

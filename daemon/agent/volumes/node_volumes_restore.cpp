@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
-#include "daemon/agent/temporary_errors.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
@@ -220,8 +220,7 @@ asio::awaitable<void> NodeVolumes::settle() {
     // The lock's holder is already working on it, which may take minutes.
     if (locks_.is_held(name)) continue;
     const async::NameLocks::Held lock = co_await locks_.hold(name);
-    const Status settled = co_await settle_one(name);
-    if (!settled) base::log_warning("agent", "volume " + name + ": " + settled.error().message);
+    warn_on_error(co_await settle_one(name), "volume " + name);
   }
 }
 
@@ -262,8 +261,7 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     for (const std::string& container : gone_from(at->second, existing())) {
       base::log_info("agent",
                      "container " + container + " is gone; releasing its hold on volume " + name);
-      const Status left = co_await release_hold(name, container, Hold::release);
-      if (!left) base::log_warning("agent", left.error().message);
+      warn_on_error(co_await release_hold(name, container, Hold::release));
     }
   }
   co_return complete;

@@ -1,0 +1,27 @@
+// Decides which driver errors the agent retries, and logs the errors that no caller waits for.
+//
+// Tasks and volumes must agree on the retries: a volume whose creation failed temporarily is kept,
+// because its task will ask for it again.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "core/model/result.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+
+// Whether a retry may succeed.
+inline bool is_temporary(ErrorKind kind) {
+  return kind == ErrorKind::unavailable || kind == ErrorKind::busy || kind == ErrorKind::deadline ||
+         kind == ErrorKind::plugin_lost || kind == ErrorKind::unknown_outcome ||
+         kind == ErrorKind::cancelled;
+}
+
+// Logs a failure as the warning "SUBJECT: REASON", or only its reason if `subject` is empty.
+inline void warn_on_error(const Status& done, const std::string& subject = "") {
+  if (done) return;
+  base::log_warning("agent",
+                    (subject.empty() ? done.error() : done.error().within(subject)).message);
+}
+
+}  // namespace skep::agent
