@@ -32,10 +32,6 @@ constexpr size_t kPacketBytes = 1 + (size_t{64} << 10);
 constexpr int kEndOfInputTriesMax = 120;
 constexpr std::chrono::milliseconds kEndOfInputPause{500};
 
-bool has_live_process(const Container& row) {
-  return row.state == ContainerState::running || row.state == ContainerState::paused;
-}
-
 bool says_no_process(const Error& error) {
   return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
 }
@@ -129,7 +125,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> Attachments::attach(std::s
   if (!connected && !says_no_process(connected.error())) {
     // Before a start the client can wait. If refused, `docker run --rm` leaves its container behind.
     const std::shared_ptr<const Container> row = table_.get(id);
-    if (!row || has_live_process(*row) || !is_temporary(connected.error().kind))
+    if (!row || row->has_process() || !is_temporary(connected.error().kind))
       co_return fail(connected.error());
   }
   co_return std::unique_ptr<ExecStreams>(std::make_unique<Streams>(*this, link));
@@ -158,7 +154,7 @@ asio::awaitable<void> Attachments::await_process(Link& link) {
   while (!link.output.is_open() && !link.exited) {
     const std::shared_ptr<const Container> row = table_.get(link.id);
     if (!row) co_return;
-    if (!has_live_process(*row)) {
+    if (!row->has_process()) {
       co_await table_.changed(link.id);
       continue;
     }
@@ -214,7 +210,7 @@ asio::awaitable<void> Attachments::send_end_of_input(const Link& link) {
 asio::awaitable<Status> Attachments::resize(std::string id, uint16_t rows, uint16_t columns) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
   if (!row->spec.tty) co_return Status();
-  if (has_live_process(*row)) {
+  if (row->has_process()) {
     const Status done = co_await runtime_.attach_resize(id, rows, columns);
     if (done || !says_no_process(done.error())) co_return done;
   }

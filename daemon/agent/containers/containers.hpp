@@ -84,6 +84,10 @@ struct Container {
   std::vector<model::PortConfig> host_ports;  // the node's ports that lead to it now
   std::vector<ContainerMount> mounts;
   std::shared_ptr<const PlainRecord> plain{};  // null for a task's container
+
+  bool has_process() const {
+    return state == ContainerState::running || state == ContainerState::paused;
+  }
 };
 
 struct LogLine {

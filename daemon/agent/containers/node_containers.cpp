@@ -31,7 +31,7 @@ Result<std::shared_ptr<const Container>> NodeContainers::find(std::string_view r
 asio::awaitable<Result<bool>> NodeContainers::stop(std::string id, std::string signal,
                                                    std::optional<model::Nanoseconds> grace) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
-  if (row->state != ContainerState::running && row->state != ContainerState::paused) {
+  if (!row->has_process()) {
     co_return false;
   }
   if (signal.empty()) signal = row->spec.stop_signal;
@@ -48,7 +48,7 @@ asio::awaitable<Result<bool>> NodeContainers::stop(std::string id, std::string s
 
 asio::awaitable<Status> NodeContainers::kill(std::string id, std::string signal) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
-  if (row->state != ContainerState::running && row->state != ContainerState::paused) {
+  if (!row->has_process()) {
     co_return fail(ErrorKind::conflict, "container " + row->id + " is not running");
   }
   if (signal.empty()) signal = "SIGKILL";
@@ -67,8 +67,7 @@ asio::awaitable<Status> NodeContainers::kill(std::string id, std::string signal)
 
 asio::awaitable<Status> NodeContainers::remove(std::string id, bool force) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
-  const bool runs = row->state == ContainerState::running || row->state == ContainerState::paused;
-  if (runs && !force) co_return fail(still_runs(row->name));
+  if (row->has_process() && !force) co_return fail(still_runs(row->name));
   const Status removed = co_await runtime_.remove(row->id, force);
   if (!removed && removed.error().kind == ErrorKind::precondition) {
     co_return fail(still_runs(row->name));
@@ -85,10 +84,9 @@ asio::awaitable<Result<int64_t>> NodeContainers::wait(std::string id, WaitCondit
   SKEP_CO_TRY_ASSIGN(std::shared_ptr<const Container> row, table_.find(id));
   const std::string full = row->id;
   const auto done = [condition, first = row->finished_at](const Container& now) {
-    const bool runs = now.state == ContainerState::running || now.state == ContainerState::paused;
     switch (condition) {
       case WaitCondition::not_running:
-        return !runs;  // includes never started, as in Docker
+        return !now.has_process();  // includes never started, as in Docker
       case WaitCondition::next_exit:
         return now.finished_at > first;
       case WaitCondition::removed:

@@ -87,9 +87,7 @@ Result<std::string> namespace_of(const StepContext& container) {
   if (other.empty() || container.dormant)
     return node.networks.namespace_path(container.config.sandbox);
   const std::shared_ptr<const Container> row = node.table.get(other);
-  const bool runs =
-      row && (row->state == ContainerState::running || row->state == ContainerState::paused);
-  if (!runs || !node.owned.contains(other)) {
+  if (!row || !row->has_process() || !node.owned.contains(other)) {
     return fail(ErrorKind::conflict,
                 "can't use the network of container " +
                     (row ? row->name + ": it isn't running" : other + ": it was removed"));

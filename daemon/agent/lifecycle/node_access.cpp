@@ -35,7 +35,7 @@ asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
 asio::awaitable<Status> NodeAccess::copy_as(std::string holder, std::string id, FileCopy wanted) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
   drivers::ContainerPath where{id, wanted.path};
-  if (row->state != ContainerState::running && row->state != ContainerState::paused) {
+  if (!row->has_process()) {
     SKEP_CO_TRY_ASSIGN(where.mounts, co_await borrow_mounts(holder, id));
   }
   if (wanted.source) co_return co_await files_.write(where, wanted.rules, wanted.source);
