@@ -1,5 +1,4 @@
-// SQL and protobuf are confined to this file. Tasks and specs are stored in wire format, the
-// rest as text.
+// The agent's database in SQLite. Tasks and specs are stored in wire format, the rest as JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent_db.hpp"
 
@@ -19,7 +18,57 @@
 #include "daemon/base/log.hpp"
 #include "sdk/os/descriptor.hpp"
 
+// Lists the fields of a struct that are stored as JSON. A field that a row lacks gets its default.
+// An enum is stored as its number, unless it has a list of names.
+#define SKEP_STORED_FIELDS NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT
+
+namespace skep::model {
+
+static void to_json(nlohmann::json& out, WallTime at) {
+  out = at.unix_ns;
+}
+static void from_json(const nlohmann::json& in, WallTime& at) {
+  in.get_to(at.unix_ns);
+}
+SKEP_STORED_FIELDS(Cidr, address.bits, prefix)
+
+}  // namespace skep::model
+
+namespace skep::health {
+
+NLOHMANN_JSON_SERIALIZE_ENUM(Condition, {{Condition::starting, "starting"},
+                                         {Condition::healthy, "healthy"},
+                                         {Condition::unhealthy, "unhealthy"}})
+SKEP_STORED_FIELDS(Probe, began_at, ended_at, exit_code, output)
+SKEP_STORED_FIELDS(State, condition, failures, log)
+static void to_json(nlohmann::json& out, const std::optional<State>& state) {
+  if (state) out = *state;
+}
+static void from_json(const nlohmann::json& in, std::optional<State>& state) {
+  if (!in.is_null()) in.get_to(state.emplace());
+}
+
+}  // namespace skep::health
+
 namespace skep::agent {
+
+SKEP_STORED_FIELDS(StoredEndpoint, network, endpoint, handle, address, mac, gateway)
+SKEP_STORED_FIELDS(StoredContainer, endpoints, intended, handle, image_config, health)
+SKEP_STORED_FIELDS(StoredTask, assigned.service_labels, container)
+SKEP_STORED_FIELDS(PlainSpec, restart, restarts_max, auto_remove, stdin_once, exposed_ports,
+                   as_given, network_of, port_ranges)
+SKEP_STORED_FIELDS(PlainRecord, name, spec, image_id, anonymous_volumes, port_numbers, stage,
+                   stopped_by_user, restarts, exit_code, oom_killed, error, created_at, started_at,
+                   finished_at)
+SKEP_STORED_FIELDS(StoredPlain, record, container)
+SKEP_STORED_FIELDS(StoredNetwork, name, handle, subnet, gateway, created_at, user_defined, internal,
+                   attachable, labels, options, ip_range, auxiliary)
+NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
+                                           {VolumeStage::made, "made"},
+                                           {VolumeStage::leaving, "leaving"}})
+SKEP_STORED_FIELDS(StoredVolume, driver, options, labels, created_at, stage, handle, path, owner,
+                   holders, stopped, cluster)
+
 namespace {
 
 using json = nlohmann::json;
@@ -73,194 +122,39 @@ auto decoded(std::string_view bytes) -> decltype(codec::decode(std::declval<Mess
   return codec::decode(message);
 }
 
-json health_json(const health::State& state) {
-  json log = json::array();
-  for (const health::Probe& probe : state.log) {
-    log.push_back({{"began_at", probe.began_at.unix_ns},
-                   {"ended_at", probe.ended_at.unix_ns},
-                   {"exit_code", probe.exit_code},
-                   {"output", probe.output}});
+// Bytes that aren't UTF-8 are replaced.
+std::string row_text(const json& fields) {
+  return fields.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+// Returns false if `fields` is no object, or if a field has the wrong type.
+template <class Row>
+bool read_fields(const json& fields, Row& row) {
+  try {
+    fields.get_to(row);
+    return true;
+  } catch (const json::exception&) {
+    return false;
   }
-  return {{"condition", health::condition_name(state.condition)},
-          {"failures", state.failures},
-          {"log", std::move(log)}};
-}
-
-json container_json(const StoredContainer& container) {
-  json more = {{"container_intended", container.intended},
-               {"container_handle", container.handle},
-               {"image_config", container.image_config}};
-  if (container.health) more["health"] = health_json(*container.health);
-  for (const StoredEndpoint& one : container.endpoints) {
-    more["endpoints"].push_back({{"network", one.network},
-                                 {"endpoint", one.endpoint},
-                                 {"handle", one.handle},
-                                 {"address", one.address},
-                                 {"mac", one.mac},
-                                 {"gateway", one.gateway}});
-  }
-  return more;
-}
-
-std::string more_of(const StoredTask& task) {
-  json more = container_json(task.container);
-  more["service_labels"] = task.assigned.service_labels;
-  return more.dump(-1, ' ', false, json::error_handler_t::replace);
-}
-
-// Calls `visit(name, member)` for all of a record that is stored as JSON. An enum is its number.
-template <class Record, class Visit>
-void each_plain_member(Record& record, const Visit& visit) {
-  visit("name", record.name);
-  visit("restart", record.spec.restart);
-  visit("restarts_max", record.spec.restarts_max);
-  visit("auto_remove", record.spec.auto_remove);
-  visit("stdin_once", record.spec.stdin_once);
-  visit("exposed_ports", record.spec.exposed_ports);
-  visit("as_given", record.spec.as_given);
-  visit("network_of", record.spec.network_of);
-  visit("port_ranges", record.spec.port_ranges);
-  visit("image_id", record.image_id);
-  visit("anonymous_volumes", record.anonymous_volumes);
-  visit("port_numbers", record.port_numbers);
-  visit("stage", record.stage);
-  visit("stopped_by_user", record.stopped_by_user);
-  visit("restarts", record.restarts);
-  visit("exit_code", record.exit_code);
-  visit("oom_killed", record.oom_killed);
-  visit("error", record.error);
-  visit("created_at", record.created_at.unix_ns);
-  visit("started_at", record.started_at.unix_ns);
-  visit("finished_at", record.finished_at.unix_ns);
-}
-
-std::string more_of(const StoredPlain& plain, uint64_t revision) {
-  json more = container_json(plain.container);
-  more["revision"] = revision;
-  each_plain_member(plain.record,
-                    [&more](const char* name, const auto& value) { more[name] = value; });
-  return more.dump(-1, ' ', false, json::error_handler_t::replace);
-}
-
-std::string member(const json& object, const char* name) {
-  const auto at = object.find(name);
-  return at != object.end() && at->is_string() ? at->get<std::string>() : std::string();
-}
-
-std::map<std::string, std::string> texts(const json& object, const char* name) {
-  std::map<std::string, std::string> all;
-  const auto at = object.find(name);
-  if (at == object.end() || !at->is_object()) return all;
-  for (const auto& [key, value] : at->items()) {
-    if (value.is_string()) all[key] = value.get<std::string>();
-  }
-  return all;
-}
-
-std::set<std::string> text_set(const json& object, const char* name) {
-  std::set<std::string> all;
-  for (const json& one : object.value(name, json::array())) {
-    if (one.is_string()) all.insert(one.get<std::string>());
-  }
-  return all;
-}
-
-// Whether the member is absent or of this kind. We never write anything else.
-bool is_kind(const json& object, const char* name, json::value_t kind) {
-  const auto at = object.find(name);
-  const bool whole = kind == json::value_t::number_integer;
-  return at == object.end() || (whole ? at->is_number_integer() : at->type() == kind);
-}
-
-health::State read_health(const json& stored) {
-  const auto number = [](const json& object, const char* name) {
-    const auto at = object.find(name);
-    return at != object.end() && at->is_number_integer() ? at->get<int64_t>() : 0;
-  };
-  health::State state{.failures = number(stored, "failures")};
-  for (const auto known : {health::Condition::healthy, health::Condition::unhealthy}) {
-    if (member(stored, "condition") == health::condition_name(known)) state.condition = known;
-  }
-  if (!stored.contains("log")) return state;
-  for (const json& probe : stored.at("log")) {
-    state.log.push_back({model::WallTime{number(probe, "began_at")},
-                         model::WallTime{number(probe, "ended_at")}, number(probe, "exit_code"),
-                         member(probe, "output")});
-  }
-  return state;
-}
-
-Status read_container(const json& more, StoredContainer* container) {
-  if (!more.is_object() || !is_kind(more, "container_intended", json::value_t::boolean)) {
-    return fail(ErrorKind::internal, "the stored text is damaged");
-  }
-  container->intended = more.value("container_intended", false);
-  container->handle = member(more, "container_handle");
-  container->image_config = member(more, "image_config");
-  if (more.contains("health")) container->health = read_health(more.at("health"));
-  for (const json& one : more.value("endpoints", json::array())) {
-    container->endpoints.push_back({member(one, "network"), member(one, "endpoint"),
-                                    member(one, "handle"), member(one, "address"),
-                                    member(one, "mac"), member(one, "gateway")});
-  }
-  return {};
-}
-
-constexpr std::pair<VolumeStage, std::string_view> kStages[] = {
-    {VolumeStage::intended, "intended"},
-    {VolumeStage::made, "made"},
-    {VolumeStage::leaving, "leaving"},
-};
-
-std::string more_of(const StoredVolume& volume) {
-  json more = {{"driver", volume.driver},   {"options", volume.options},
-               {"labels", volume.labels},   {"created_at", volume.created_at.unix_ns},
-               {"handle", volume.handle},   {"path", volume.path},
-               {"owner", volume.owner},     {"holders", volume.holders},
-               {"stopped", volume.stopped}, {"cluster", volume.cluster}};
-  for (const auto& [stage, word] : kStages) {
-    if (stage == volume.stage) more["stage"] = word;
-  }
-  return more.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
 Result<StoredVolume> read_volume(const Statement& row) {
-  StoredVolume volume;
-  volume.name = row.bytes(0);
-  const json more = json::parse(row.bytes(1), nullptr, false);
-  const std::string word = more.is_object() ? member(more, "stage") : "";
-  bool known = false;
-  for (const auto& [stage, text] : kStages) {
-    if (text != word) continue;
-    volume.stage = stage;
-    known = true;
-  }
-  if (!known || !is_kind(more, "created_at", json::value_t::number_integer) ||
-      !is_kind(more, "holders", json::value_t::array) || member(more, "driver").empty()) {
+  StoredVolume volume{.name = std::string(row.bytes(0))};
+  json more = json::parse(row.bytes(1), nullptr, false);
+  // The library reads an unknown stage as the first one.
+  if (!read_fields(more, volume) || more["stage"] != json(volume.stage) || volume.driver.empty())
     return fail(ErrorKind::internal, "volume " + volume.name + " is damaged");
-  }
-  volume.driver = member(more, "driver");
-  volume.options = texts(more, "options");
-  volume.labels = texts(more, "labels");
-  volume.created_at = model::WallTime{more.value("created_at", int64_t{0})};
-  volume.handle = member(more, "handle");
-  volume.path = member(more, "path");
-  volume.owner = member(more, "owner");
-  volume.holders = text_set(more, "holders");
-  volume.stopped = text_set(more, "stopped");
-  volume.cluster = more.contains("cluster") && more["cluster"] == true;
   return volume;
 }
 
 Result<StoredTask> decode_task(const Statement& row) {
   StoredTask task;
+  if (!read_fields(json::parse(row.bytes(4), nullptr, false), task))
+    return fail(ErrorKind::internal, "the stored text is damaged");
   SKEP_TRY_ASSIGN(task.assigned.task, decoded<proto::Task>(row.bytes(1)));
   SKEP_TRY_ASSIGN(model::TaskSpec spec, decoded<proto::TaskSpec>(row.bytes(2)));
   task.assigned.spec = std::make_shared<const model::TaskSpec>(std::move(spec));
   SKEP_TRY_ASSIGN(task.status, decoded<proto::TaskStatus>(row.bytes(3)));
-  const json more = json::parse(row.bytes(4), nullptr, false);
-  SKEP_TRY(read_container(more, &task.container));
-  task.assigned.service_labels = texts(more, "service_labels");
   return task;
 }
 
@@ -272,19 +166,12 @@ Result<StoredTask> read_task(const Statement& row) {
 
 Result<StoredPlain> read_plain(const Statement& row) {
   StoredPlain plain;
-  plain.record.id = row.bytes(0);
-  const auto damaged = fail(ErrorKind::internal, "container " + plain.record.id + " is damaged");
-  const json more = json::parse(row.bytes(2), nullptr, false);
+  const std::string id(row.bytes(0));
   Result<model::TaskSpec> spec = decoded<proto::TaskSpec>(row.bytes(1));
-  if (!spec || !read_container(more, &plain.container)) return damaged;
+  if (!spec || !read_fields(json::parse(row.bytes(2), nullptr, false), plain))
+    return fail(ErrorKind::internal, "container " + id + " is damaged");
+  plain.record.id = id;
   plain.record.spec.task = std::move(*spec);
-  try {
-    each_plain_member(plain.record, [&more](const char* name, auto& value) {
-      if (more.contains(name)) more.at(name).get_to(value);
-    });
-  } catch (const json::exception&) {
-    return damaged;
-  }
   return plain;
 }
 
@@ -292,44 +179,11 @@ bool is_bridge_row(const StoredNetwork& network) {
   return network.user_defined || network.name == model::kBridgeNetwork;
 }
 
-std::string more_of(const StoredNetwork& network) {
-  const json more = {{"name", network.name},
-                     {"handle", network.handle},
-                     {"subnet", network.subnet},
-                     {"gateway", network.gateway},
-                     {"created_at", network.created_at.unix_ns},
-                     {"user_defined", network.user_defined},
-                     {"internal", network.internal},
-                     {"attachable", network.attachable},
-                     {"labels", network.labels},
-                     {"options", network.options},
-                     {"ip_range", network.ip_range.str()},
-                     {"auxiliary", network.auxiliary}};
-  return more.dump(-1, ' ', false, json::error_handler_t::replace);
-}
-
 Result<StoredNetwork> read_network(const Statement& row) {
-  const std::string id(row.bytes(0));
-  const json text = json::parse(row.bytes(1), nullptr, false);
-  if (!text.is_object() || !is_kind(text, "created_at", json::value_t::number_integer)) {
-    return fail(ErrorKind::internal, "network " + id + " is damaged");
-  }
-  const auto is_true = [&](const char* name) {
-    return text.contains(name) && text.at(name) == true;
-  };
-  return StoredNetwork{id,
-                       member(text, "name"),
-                       member(text, "handle"),
-                       member(text, "subnet"),
-                       member(text, "gateway"),
-                       model::WallTime{text.value("created_at", int64_t{0})},
-                       is_true("user_defined"),
-                       is_true("internal"),
-                       is_true("attachable"),
-                       texts(text, "labels"),
-                       texts(text, "options"),
-                       model::Cidr::parse(member(text, "ip_range")).value_or(model::Cidr()),
-                       texts(text, "auxiliary")};
+  StoredNetwork network{.id = std::string(row.bytes(0))};
+  if (!read_fields(json::parse(row.bytes(1), nullptr, false), network))
+    return fail(ErrorKind::internal, "network " + network.id + " is damaged");
+  return network;
 }
 
 Result<std::string> read_first_column(const Statement& row) {
@@ -440,7 +294,7 @@ Status AgentDb::merge_bridge_copies() {
     SKEP_TRY(write("INSERT OR IGNORE INTO network VALUES(?, ?)", Text{id}, Text{copy}));
   SKEP_TRY_ASSIGN(const std::vector<StoredNetwork> rows, networks());
   for (const StoredNetwork& row : rows) {
-    if (is_bridge_row(row) && !copies.contains(row.id)) bridge_copies_.put(row.id, more_of(row));
+    if (is_bridge_row(row) && !copies.contains(row.id)) bridge_copies_.put(row.id, row_text(row));
   }
   return {};
 }
@@ -461,7 +315,7 @@ Status AgentDb::put(const StoredTask& task) {
   return write("INSERT OR REPLACE INTO task VALUES(?, ?, ?, ?, ?)",
                Text{task.assigned.task.id.str()}, encoded<proto::Task>(task.assigned.task),
                encoded<proto::TaskSpec>(*task.assigned.spec),
-               encoded<proto::TaskStatus>(task.status), Text{more_of(task)});
+               encoded<proto::TaskStatus>(task.status), Text{row_text(task)});
 }
 
 Status AgentDb::put_status(model::TaskId id, const model::TaskStatus& status) {
@@ -479,7 +333,9 @@ Result<std::vector<StoredPlain>> AgentDb::plain_containers() {
 
 Status AgentDb::put(const StoredPlain& plain) {
   const std::string spec = encoded<proto::TaskSpec>(plain.record.spec.task);
-  const std::string more = more_of(plain, ++revision_);
+  json fields = plain;
+  fields["revision"] = ++revision_;
+  const std::string more = row_text(fields);
   SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{plain.record.id}, spec,
                  Text{more}));
   // If such a copy stayed behind on a full disk, it would have the container removed.
@@ -498,7 +354,7 @@ Result<std::vector<StoredNetwork>> AgentDb::networks() {
 }
 
 Status AgentDb::put(const StoredNetwork& network) {
-  const std::string text = more_of(network);
+  const std::string text = row_text(network);
   SKEP_TRY(write("INSERT OR REPLACE INTO network VALUES(?, ?)", Text{network.id}, Text{text}));
   if (is_bridge_row(network)) bridge_copies_.put(network.id, text);
   return {};
@@ -538,7 +394,7 @@ Result<std::vector<StoredVolume>> AgentDb::volumes() {
 
 Status AgentDb::put(const StoredVolume& volume) {
   return write("INSERT OR REPLACE INTO volume VALUES(?, ?)", Text{volume.name},
-               Text{more_of(volume)});
+               Text{row_text(volume)});
 }
 
 Status AgentDb::remove_volume(const std::string& name) {
