@@ -143,7 +143,6 @@ class Agent::Core {
   asio::awaitable<void> sweep_forever();
   asio::awaitable<void> sweep();
   asio::awaitable<void> sweep_volumes_forever();
-  asio::awaitable<void> checkpoint_database();
   asio::awaitable<void> flush_when_asked();
   // Calls `remove` for each entry of `folder` that is named by a container without an owner.
   void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const;
@@ -545,22 +544,17 @@ asio::awaitable<void> Agent::Core::sweep_forever() {
     sweep_due_ = false;
     co_await sweep();
     co_await images_->recount();
-    co_await checkpoint_database();
+    co_await db_->checkpoint(disk_);
     // Also wake when the runtime recovers, to check what it could not list before.
     if (!sweep_due_) co_await runtime_recovered_.changed_within(options_.sweep_period);
   }
-}
-
-asio::awaitable<void> Agent::Core::checkpoint_database() {
-  std::function<Status()> work = [path = database_path()] { return AgentDb::checkpoint(path); };
-  warn_on_error(co_await disk_.run(std::move(work)));
 }
 
 // No manager remembers a plain container, so its row must soon be safe from a power loss.
 asio::awaitable<void> Agent::Core::flush_when_asked() {
   while (true) {
     while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
-    co_await checkpoint_database();
+    co_await db_->checkpoint(disk_);
   }
 }
 

@@ -15,6 +15,7 @@
 #include "core/model/codec/service.pb.h"
 #include "core/model/codec/task.pb.h"
 #include "core/model/networks.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/descriptor.hpp"
 
@@ -231,8 +232,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open(const std::string& path) {
   SKEP_TRY(connection->take_over_checkpoints());  // keeps the reserve while skepd is stopped
   if (const Status reserved = connection->reserve_log(kReservedLogBytes); !reserved)
     base::log_info("agent", reserved.error().message);
-  return std::unique_ptr<AgentDb>(
-      new AgentDb(std::move(*connection), storage::folder_of(path) + "/records"));
+  return std::unique_ptr<AgentDb>(new AgentDb(std::move(*connection), path));
 }
 
 Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& path) {
@@ -299,11 +299,14 @@ Status AgentDb::merge_bridge_copies() {
   return {};
 }
 
-Status AgentDb::checkpoint(const std::string& path) {
-  Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
-  const Status done = connection ? connection->checkpoint() : fail(connection.error());
-  if (done || done.error().kind == ErrorKind::conflict) return {};
-  return fail(ErrorKind::internal, path + ": " + done.error().message);
+boost::asio::awaitable<void> AgentDb::checkpoint(async::BlockingWork& disk) const {
+  std::function<Status()> work = [path = path_]() -> Status {
+    Result<storage::Connection> connection = storage::Connection::open(path, kVfs);
+    const Status done = connection ? connection->checkpoint() : fail(connection.error());
+    if (done || done.error().kind == ErrorKind::conflict) return {};
+    return fail(ErrorKind::internal, path + ": " + done.error().message);
+  };
+  warn_on_error(co_await disk.run(std::move(work)));
 }
 
 Result<std::vector<StoredTask>> AgentDb::tasks() {

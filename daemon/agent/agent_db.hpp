@@ -27,6 +27,7 @@
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/plain/plain_spec.hpp"
 #include "daemon/agent/row_copies.hpp"
+#include "daemon/base/async/blocking_work.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 
 namespace skep::agent {
@@ -114,8 +115,8 @@ class AgentDb {
   AgentDb& operator=(const AgentDb&) = delete;
 
   // Checkpoints the write-ahead log into the database file and waits for the disk. Uses its own
-  // connection, because the other calls never wait for the disk. [any thread]
-  static Status checkpoint(const std::string& path);
+  // connection on a thread of `disk`, because the other calls never wait. A failure is logged.
+  boost::asio::awaitable<void> checkpoint(async::BlockingWork& disk) const;
 
   Result<std::vector<StoredTask>> tasks();
   Status put(const StoredTask& task);
@@ -146,10 +147,8 @@ class AgentDb {
   Status put_volume_driver(const std::string& name);
 
  private:
-  AgentDb(storage::Connection connection, const std::string& records)
-      : connection_(std::move(connection)),
-        plain_copies_(records + "/containers"),
-        bridge_copies_(records + "/networks") {}
+  AgentDb(storage::Connection connection, std::string path)
+      : connection_(std::move(connection)), path_(std::move(path)) {}
   Status check_all_rows();
   Status merge_plain_copies();
   Status merge_bridge_copies();
@@ -158,8 +157,9 @@ class AgentDb {
   Result<int64_t> reserve_generations();  // returns the last
 
   storage::Connection connection_;
-  RowCopies plain_copies_;
-  RowCopies bridge_copies_;
+  std::string path_;
+  RowCopies plain_copies_{storage::folder_of(path_) + "/records/containers"};
+  RowCopies bridge_copies_{storage::folder_of(path_) + "/records/networks"};
   uint64_t revision_ = 0;  // the highest of any plain container; tells whether row or copy is newer
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file

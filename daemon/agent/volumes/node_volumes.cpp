@@ -564,13 +564,6 @@ Status NodeVolumes::forget(const std::string& name) {
   return {};
 }
 
-asio::awaitable<void> NodeVolumes::to_disk() {
-  std::function<Status()> work = [path = options_.data_dir + "/agent.db"] {
-    return AgentDb::checkpoint(path);
-  };
-  warn_on_error(co_await disk_.run(std::move(work)));
-}
-
 void NodeVolumes::publish_event(const StoredVolume& row, std::string action, model::Labels more) {
   NodeEvent event;
   event.type = "volume";

@@ -214,7 +214,7 @@ class NodeVolumes final : public Volumes {
   Status forget(const std::string& name);
 
   // Makes earlier writes durable against power loss.
-  boost::asio::awaitable<void> to_disk();
+  boost::asio::awaitable<void> to_disk() { return db_.checkpoint(disk_); }
   // The containers that prevent the volume's removal.
   static std::set<std::string> users(const StoredVolume& row);
   Volume shown(const StoredVolume& row) const;
