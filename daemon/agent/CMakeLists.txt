@@ -20,10 +20,10 @@ skep_library(skep_agent
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/node_access.cpp
     lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
-    networks/balancer_swap.cpp networks/balancers.cpp networks/cluster_network.cpp networks/cluster_networks.cpp
-    networks/data_plane.cpp networks/endpoint_steps.cpp networks/host_ports.cpp networks/kernel_tables.cpp
-    networks/local_network.cpp networks/network_audit.cpp networks/network_namespace.cpp networks/overlay_guests.cpp
-    networks/plain_networks.cpp networks/reserved_ports.cpp networks/served_ports.cpp networks/task_networks.cpp
+    networks/balancers.cpp networks/cluster_network.cpp networks/cluster_networks.cpp networks/data_plane.cpp
+    networks/endpoint_steps.cpp networks/host_ports.cpp networks/kernel_tables.cpp networks/local_network.cpp
+    networks/network_audit.cpp networks/network_namespace.cpp networks/node_networks.cpp networks/overlay_guests.cpp
+    networks/reserved_ports.cpp networks/sandbox_ports.cpp networks/sandboxes.cpp networks/served_ports.cpp
     networks/translate.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     volumes/archive_process.cpp volumes/node_volumes.cpp volumes/node_volumes_cluster.cpp

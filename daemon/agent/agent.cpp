@@ -26,7 +26,7 @@
 #include "daemon/agent/lifecycle/dead_mounts.hpp"
 #include "daemon/agent/lifecycle/node_access.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
-#include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/agent/networks/node_networks.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/plain/node_plain_containers.hpp"
 #include "daemon/agent/task_controller.hpp"
@@ -118,9 +118,9 @@ class Agent::Core {
     return {*containers_, *images_, *volumes_, *networks_, events_, *plain_, *access_, *copies_};
   }
   NodeVolumes& volumes() { return *volumes_; }
-  TaskNetworks& networks() { return *networks_; }
+  NodeNetworks& networks() { return *networks_; }
   NetworkAudit& audit() { return *audit_; }
-  TunnelProbes& probes() { return networks_->cluster().probes(); }
+  TunnelProbes& probes() { return networks_->cluster.probes(); }
   bool disk_full() const { return collector_ && collector_->full(); }
   bool out_of_space() const { return out_of_space_; }
 
@@ -129,7 +129,7 @@ class Agent::Core {
   void begin(StoredTask stored, bool adopted);
   void reconcile(const AssignmentSet& wanted);
   std::set<model::TaskId> lost_tasks() const;
-  bool has_files_without_row(const std::vector<StoredTask>& rows) const;
+  bool has_files_without_row(const std::vector<StoredSandbox>& rows) const;
   // Whether the container belongs to no task and no user, and may be removed.
   bool is_orphan(const std::string& id) const;
   asio::awaitable<void> adopt_existing();
@@ -170,7 +170,7 @@ class Agent::Core {
   bool out_of_space_ = false;  // data_dir has no room for a new container
   bool flush_due_ = false;
   bool sweep_due_ = false;  // the runtime has recovered since the last sweep began
-  std::optional<TaskNetworks> networks_;
+  std::optional<NodeNetworks> networks_;
   std::optional<NetworkAudit> audit_;
   std::unique_ptr<NodeVolumes> volumes_;
   OwnedContainers owned_;
@@ -231,10 +231,11 @@ asio::awaitable<Status> Agent::Core::start() {
   containers_->release_old_execs();
   collector_.emplace(*images_, std::bind_front(&Core::has_container_of, this), options_);
   SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, db_->plain_containers());
-  std::vector<StoredTask> network_users = tasks;
-  for (const StoredPlain& one : plain) network_users.push_back(as_network_user(one));
-  adoption_pending_ = network_users.empty() || has_files_without_row(network_users);
-  SKEP_CO_TRY(co_await networks_->start(network_users, !adoption_pending_));
+  std::vector<StoredSandbox> sandboxes;
+  for (const StoredTask& task : tasks) sandboxes.push_back(stored_sandbox_of(task));
+  for (const StoredPlain& one : plain) sandboxes.push_back(stored_sandbox_of(one));
+  adoption_pending_ = sandboxes.empty() || has_files_without_row(sandboxes);
+  SKEP_CO_TRY(co_await networks_->start(sandboxes, !adoption_pending_));
   const auto flush = [this] {
     flush_due_ = true;
     flush_asked_.notify();
@@ -261,11 +262,10 @@ asio::awaitable<Status> Agent::Core::start() {
 }
 
 // A container's folder is made after its row, and removed before it.
-bool Agent::Core::has_files_without_row(const std::vector<StoredTask>& rows) const {
+bool Agent::Core::has_files_without_row(const std::vector<StoredSandbox>& rows) const {
   std::set<std::string> known;
-  for (const StoredTask& row : rows)
-    known.insert(row.assigned.plain ? row.assigned.plain->id
-                                    : container_id_of(row.assigned.task.id));
+  for (const Sandbox& row : rows)
+    known.insert(row.plain ? row.plain->id : container_id_of(model::TaskId{row.id.bits}));
   const auto found = storage::machine_files()->list(options_.data_dir + "/containers");
   return !found || !std::ranges::includes(known, *found);
 }
@@ -353,13 +353,19 @@ asio::awaitable<void> Agent::Core::adopt_existing() {
     base::log_warning("agent",
                       "the runtime driver did not finish its restore: " + done.error().message);
   }
-  co_await networks_->adopt_existing(first);
+  std::vector<StoredSandbox> lost;
+  for (const AssignedTask& task : first) {
+    lost.push_back(stored_sandbox_of(StoredTask{task, task.task.status}));
+    if (task.task.ended()) lost.back().open_ports.clear();
+  }
+  co_await networks_->sandboxes.adopt_existing(std::move(lost));
   adoption_pending_ = false;
   const AssignmentSet wanted = std::move(*first_wanted_);  // the latest: it may have changed
   first_wanted_.reset();
   // An adopted task needs a controller to remove it, even if it is no longer assigned.
   for (const AssignedTask& task : first) {
-    if (networks_->knows(task.task.id)) begin({.assigned = task}, /*adopted=*/false);
+    if (networks_->sandboxes.knows(sandbox_of(task).id))
+      begin({.assigned = task}, /*adopted=*/false);
   }
   reconcile(wanted);
   tasks_changed_.notify();
@@ -434,7 +440,8 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     co_await tasks_changed_.changed_within(left);
   }
   co_await volumes_->unstage_strays(how);
-  co_return co_await networks_->cluster_removed(deadline - base::mono_time());
+  co_return co_await networks_->cluster.all_removed(deadline - base::mono_time(),
+                                                    networks_->sandboxes.ports().lone_network());
 }
 
 asio::awaitable<void> Agent::Core::stop() {
@@ -584,7 +591,7 @@ asio::awaitable<void> Agent::Core::sweep() {
     strays_ = std::move(strays);
     sweep_folders(options_.data_dir + "/logs", remove_folder);
   }
-  co_await networks_->sweep();
+  co_await networks_->sandboxes.sweep();
   swept_.notify();
 }
 
@@ -661,7 +668,7 @@ asio::awaitable<void> Agent::probe_nodes() {
   const netcheck::NodeChoice sample;
   co_await core_->probes().examine(sample, base::mono_time() + kJoinProbingLimit);
   // This waits for the node's key. The guard's own coroutine reports a failure.
-  std::ignore = co_await core_->networks().cluster().plane().guard_tunnels();
+  std::ignore = co_await core_->networks().cluster.plane().guard_tunnels();
 }
 
 std::string Agent::tunnel_trouble() const {
@@ -678,12 +685,12 @@ void Agent::take(const NetworkChanges& news) {
 }
 
 void Agent::take_row(const model::Node& row) {
-  core_->networks().guests().seen(row.guests);
-  core_->networks().cluster().plane().set_seen_address(model::seen_address(row));
+  core_->networks().sandboxes.overlay_addresses().seen(row.guests);
+  core_->networks().cluster.plane().set_seen_address(model::seen_address(row));
 }
 
 asio::awaitable<Status> Agent::swap_balancer() {
-  return core_->networks().swap_balancer();
+  return core_->networks().sandboxes.swap_balancer();
 }
 
 std::vector<TaskReport> Agent::reports() const {
@@ -709,8 +716,8 @@ model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugi
     node.trouble =
         "the disk that holds skep's data has no space or inodes left: remove containers, volumes "
         "or files there";
-  ClusterNetworks& cluster = core_->networks().cluster();
-  core_->networks().describe_ports(node);
+  ClusterNetworks& cluster = core_->networks().cluster;
+  core_->networks().sandboxes.ports().describe(node);
   if (const std::string outage = core_->runtime_outage(); !outage.empty()) {
     node.takes_no_tasks = true;
     model::append_item(node.trouble, "; ", outage);

@@ -32,7 +32,7 @@
 
 namespace skep::agent {
 
-// A task's endpoint in one of this node's networks.
+// A container's endpoint in one of this node's networks.
 struct StoredEndpoint {
   std::string network;
   std::string endpoint;
@@ -40,6 +40,11 @@ struct StoredEndpoint {
   std::string address;  // CIDR
   std::string mac;
   std::string gateway;
+
+  // nullopt for an endpoint on a bridge, whose id has another form.
+  std::optional<model::NetworkId> overlay() const { return model::NetworkId::parse(network); }
+  // Unset until it has an address.
+  model::Cidr cidr() const { return model::Cidr::parse(address).value_or(model::Cidr()); }
   bool operator==(const StoredEndpoint&) const = default;
 };
 

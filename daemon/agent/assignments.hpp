@@ -30,12 +30,6 @@ namespace skep::agent {
 // Configs and secrets with their data, by id. They are kept in memory only.
 using AssignedFiles = std::map<std::string, std::shared_ptr<const model::FileSpec>>;
 
-// What the networks know of a plain container, beside its spec.
-struct PlainName {
-  std::string id;  // 64 hex
-  std::string name;
-};
-
 // A task assigned to this node, with everything needed to run it.
 struct AssignedTask {
   model::Task task;                             // includes desired state; status may be stale
@@ -44,7 +38,6 @@ struct AssignedTask {
   // Those that its spec refers to, while the task is wanted. Absent for a task that was read from
   // agent.db and that no manager has confirmed yet.
   std::optional<AssignedFiles> files{};
-  std::optional<PlainName> plain{};  // only if this stands for a plain container
 };
 
 // The cluster volumes that this node has an attachment of, or is the controller of. They are kept in

@@ -19,6 +19,10 @@ std::string sha256_hex(std::string_view text);
 
 std::string container_id_of(model::TaskId task);
 
+// Names a container's network namespace with its endpoints and ports (networks/sandbox.hpp). It has
+// the bits of a task's id, or the first half of a plain container's.
+using SandboxId = model::Id<struct SandboxTag>;
+
 // 64 hex digits from the operating system's random source. Errors: internal if that is unavailable.
 Result<std::string> random_hex_id();
 

@@ -8,6 +8,7 @@
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -84,8 +85,9 @@ templates::Value template_context(const AssignedTask& assigned, const AgentOptio
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options) {
   const model::Task& task = assigned.task;
-  TaskContainer made{{container_id_of(task.id), model::task_name(task), task.id, *assigned.spec},
-                     model::validate_image_reference("image", assigned.spec->container.image)};
+  TaskContainer made{
+      {container_id_of(task.id), model::task_name(task), SandboxId{task.id.bits}, *assigned.spec},
+      model::validate_image_reference("image", assigned.spec->container.image)};
   if (model::keeps_anonymous_volumes(assigned.service_labels))
     made.config.anonymous_volume_prefix = model::anonymous_volume_prefix(task);
   made.config.expected_volumes = task.expected_volumes;
@@ -94,6 +96,21 @@ TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& o
     if (made.usable) made.usable = rewrite(assigned, options, &made.config.spec);
   }
   return made;
+}
+
+Sandbox sandbox_of(const AssignedTask& assigned) {
+  const auto stack = assigned.service_labels.find(model::kStackLabel);
+  return {.id = SandboxId{assigned.task.id.bits},
+          .spec = assigned.spec,
+          .addresses = assigned.task.addresses,
+          .stack = stack == assigned.service_labels.end() ? "" : stack->second};
+}
+
+StoredSandbox stored_sandbox_of(const StoredTask& stored) {
+  const model::TaskState state = stored.status.state;
+  const bool attached = state >= model::TaskState::ready && state <= model::TaskState::running;
+  return {sandbox_of(stored.assigned), stored.container.endpoints, attached,
+          stored.status.local_address, stored.status.host_ports};
 }
 
 }  // namespace skep::agent

@@ -8,6 +8,7 @@
 #include "core/model/templates/value.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/networks/sandbox.hpp"
 #include "daemon/agent/options.hpp"
 
 namespace skep::agent {
@@ -21,5 +22,9 @@ struct TaskContainer {
 templates::Value template_context(const AssignedTask& assigned, const AgentOptions& options);
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options);
+
+// What the task needs from the networks, and what it had of them when it was stored.
+Sandbox sandbox_of(const AssignedTask& assigned);
+StoredSandbox stored_sandbox_of(const StoredTask& stored);
 
 }  // namespace skep::agent

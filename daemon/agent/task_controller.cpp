@@ -119,6 +119,28 @@ asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> 
   co_return shared;
 }
 
+enum class Listens : uint8_t { on_none, on_some, enough };
+
+// Whether the task listens on the targets of all its published TCP ports. One is enough if there
+// are more than kAwaitedTargetsMax: such a program, an FTP server say, opens them on demand.
+asio::awaitable<Result<Listens>> listens_on_ports(NodeContext& node, const AssignedTask& assigned) {
+  constexpr size_t kAwaitedTargetsMax = 16;
+  const SandboxId sandbox{assigned.task.id.bits};
+  std::set<model::Port> targets;
+  std::vector<model::PortConfig> ports = node.networks.cluster.ports_of(assigned.task);
+  std::ranges::copy(assigned.spec->host_ports, std::back_inserter(ports));
+  for (const model::PortConfig& port : ports) {
+    if (port.protocol == model::PortProtocol::tcp) targets.insert({port.target, port.protocol});
+  }
+  // Right after a restart the ports are unknown, and no manager would receive the result anyway.
+  if (targets.empty())
+    co_return node.networks.cluster.awaits_ports() ? Listens::on_some : Listens::enough;
+  SKEP_CO_TRY_ASSIGN(const auto open, co_await node.sandboxes.listening(sandbox, targets));
+  if (open.empty()) co_return Listens::on_none;
+  co_return targets.size() > kAwaitedTargetsMax || open == targets ? Listens::enough
+                                                                   : Listens::on_some;
+}
+
 bool has_process(const model::TaskStatus& status) {
   return status.container && status.container->pid != 0;
 }
@@ -140,7 +162,7 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
   // The transaction that stops a task also assigns its successor, so a port passes without a gap.
-  if (!unwanted()) node_.networks.keep_ports(stored_.assigned);
+  if (!unwanted()) node_.sandboxes.ports().keep(sandbox_of(stored_.assigned));
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
@@ -154,12 +176,13 @@ TaskController::TaskController(TaskContext& context, StoredTask stored, bool ado
     if (state == TaskState::running)
       stored_.container.health->condition = health::Condition::healthy;
   }
-  if (stored_.container.intended || stored_.status.holds_addresses || node_.networks.knows(id()))
+  if (stored_.container.intended || stored_.status.holds_addresses ||
+      node_.sandboxes.knows(sandbox()))
     reserve_endpoints();
 }
 
 void TaskController::reserve_endpoints() {
-  stored_.container.endpoints = node_.networks.reserve(stored_.assigned);
+  stored_.container.endpoints = node_.sandboxes.reserve(sandbox_of(stored_.assigned));
   stored_.status.holds_addresses = !stored_.assigned.task.addresses.empty();
 }
 
@@ -173,7 +196,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   stored_.assigned.task.desired = desired;
   listed_ = true;
   if (same) return;
-  if (unwanted()) node_.networks.free_ports(id());
+  if (unwanted()) node_.sandboxes.ports().free(sandbox());
   delay_.reset();
   if (const Status kept = context_.db.put(stored_); !kept) {
     base::log_error("agent", kept.error().message);
@@ -184,7 +207,7 @@ void TaskController::assign(const AssignedTask& assigned) {
 void TaskController::unlist() {
   if (!listed_) return;
   listed_ = false;
-  node_.networks.free_ports(id());
+  node_.sandboxes.ports().free(sandbox());
   delay_.reset();
   container_.changed().notify();
 }
@@ -272,7 +295,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   const std::vector<std::string> shared = co_await shared_binds(
       model::data_binds(container_.config().spec, stored_.assigned.service_labels), node_.paths);
   model::TaskStatus& status = stored_.status;
-  status.local_address = TaskNetworks::local_address(stored_.container.endpoints);
+  status.local_address = bridge_address(stored_.container.endpoints);
   status.binds_files_only = container_.binds_files_only().value_or(status.binds_files_only);
   status.nonlocal_volumes = nonlocal_volumes(container_.config().spec.container, node_.volumes);
   std::ranges::copy(shared, std::back_inserter(status.nonlocal_volumes));
@@ -335,7 +358,7 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
 asio::awaitable<Result<int64_t>> TaskController::start() {
   SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
-    SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.networks.open_host_ports(id()));
+    SKEP_CO_TRY_ASSIGN(stored_.status.host_ports, co_await node_.sandboxes.ports().open(sandbox()));
     show_host_ports();
     publish_status();
   }
@@ -380,11 +403,10 @@ asio::awaitable<void> TaskController::starting_step() {
 }
 
 asio::awaitable<std::string> TaskController::await_listening() {
-  using Listens = TaskNetworks::Listens;
   const base::MonoTime begun = base::mono_time();
   Backoff backoff(kListenPauseFirst, kListenPauseMax);
   while (goes_on()) {
-    const Result<Listens> listens = co_await node_.networks.listens(stored_.assigned.task);
+    const Result<Listens> listens = co_await listens_on_ports(node_, stored_.assigned);
     if (!listens) warn(listens.error());
     if (listens.value_or(Listens::enough) == Listens::enough) break;
     const bool deaf = *listens == Listens::on_none;
@@ -470,7 +492,7 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
   // Its volume is another node's now. It must not save anything.
   if (has_lost_a_volume()) co_return co_await container_.stop("SIGKILL", model::Nanoseconds(0));
   if (!std::exchange(drained_, true) && stored_.status.state == TaskState::running &&
-      node_.networks.is_backend(stored_.assigned.task)) {
+      node_.networks.cluster.is_backend(stored_.assigned.task)) {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
     model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
@@ -479,7 +501,7 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
     const auto end = base::mono_time() + wait;
     // Once its service is removed, no other task could take over the requests.
     while (!container_.exit() && base::mono_time() < end &&
-           !node_.networks.lost_its_service(stored_.assigned.task)) {
+           !node_.networks.cluster.lost_its_service(stored_.assigned.task)) {
       const model::Nanoseconds left = end - base::mono_time();
       co_await container_.changed().changed_within(std::min(left, model::kDrainDefault));
     }
@@ -546,11 +568,11 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   if (state <= stored_.status.state) return;
   // This keeps the task's connections on all nodes until its network is released.
   if (state > TaskState::running && container_.exit() &&
-      node_.networks.is_backend(stored_.assigned.task))
+      node_.networks.cluster.is_backend(stored_.assigned.task))
     stored_.status.holds_addresses = !stored_.container.endpoints.empty();
   // A successor starts on this report, so the ports must be free by then.
   if (state > TaskState::running && !stored_.assigned.spec->host_ports.empty()) {
-    node_.networks.cluster().close_host_ports(id());
+    node_.sandboxes.ports().close(sandbox());
     stored_.status.host_ports.clear();
     show_host_ports();
   }

@@ -110,6 +110,7 @@ class TaskController final : private ContainerOwner {
   void end_by_exit();
   asio::awaitable<void> pause();  // before the next try
   model::TaskId id() const { return stored_.assigned.task.id; }
+  SandboxId sandbox() const { return container_.config().sandbox; }
   bool unwanted() const { return intent() != Intent::run; }
   // Whether the container was ever fully prepared, in this run or an earlier one. If so, users may
   // inspect it, and what it left is part of the task's history. Stored with the status.

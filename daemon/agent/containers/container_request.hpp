@@ -10,6 +10,7 @@
 
 #include "core/model/docker_paths.hpp"
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -20,7 +21,7 @@ namespace skep::agent {
 struct ContainerConfig {
   std::string id;  // 64 hex
   std::string name;
-  model::TaskId sandbox;     // the key of its namespace and endpoints in TaskNetworks
+  SandboxId sandbox;
   model::TaskSpec spec;      // final: the steps take every value as it is
   bool keeps_files = false;  // it can be prepared and started again after it has ended
   std::vector<std::string> own_volumes{};  // named ones that are removed with it, unless in use

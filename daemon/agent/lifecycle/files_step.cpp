@@ -19,14 +19,14 @@ class FilesStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     const ContainerConfig& config = container_.config;
-    TaskNetworks& networks = container_.node.networks;
+    Sandboxes& sandboxes = container_.node.sandboxes;
     const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
     const ResolvConf resolv =
-        task_resolv_conf(config.spec, read_node_resolver(networks.has_resolver()));
+        task_resolv_conf(config.spec, read_node_resolver(sandboxes.has_resolver()));
     SKEP_CO_TRY(write_container_files(files, config.spec, container_hostname(config), resolv.text));
     if (container_.dormant || !resolv.uses_resolver || !config.network_of.empty())
       co_return Status();
-    co_return networks.use_resolver(config.sandbox);
+    co_return sandboxes.use_resolver(config.sandbox);
   }
 
   asio::awaitable<Status> undo(Undo extent) override {

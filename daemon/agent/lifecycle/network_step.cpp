@@ -29,7 +29,8 @@ class NetworkStep final : public ContainerStep {
   asio::awaitable<Status> prepare() override {
     if (container_.dormant) co_return Status();
     const ContainerConfig& config = container_.config;
-    if (config.network_of.empty()) co_return co_await container_.node.networks.open(config.sandbox);
+    if (config.network_of.empty())
+      co_return co_await container_.node.sandboxes.open(config.sandbox);
     SKEP_CO_TRY(namespace_of(container_));
     const ContainerFiles from{container_files_folder(container_.node.options, config.network_of)};
     const ContainerFiles to{container_files_folder(container_.node.options, config.id)};
@@ -40,8 +41,8 @@ class NetworkStep final : public ContainerStep {
   asio::awaitable<Status> prepare_concurrently() override {
     const ContainerConfig& config = container_.config;
     if (container_.dormant || !config.network_of.empty()) co_return Status();
-    TaskNetworks& networks = container_.node.networks;
-    SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await networks.attach(config.sandbox));
+    Sandboxes& sandboxes = container_.node.sandboxes;
+    SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await sandboxes.attach(config.sandbox));
     const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
     if (model::joins(config.spec, model::kHostNetwork)) {
       std::function<Status()> copy = [files, spec = config.spec.container] {
@@ -49,7 +50,7 @@ class NetworkStep final : public ContainerStep {
       };
       co_return co_await container_.node.disk.run(std::move(copy));
     }
-    const TaskNetworks::Endpoints& endpoints = container_.stored.endpoints;
+    const Endpoints& endpoints = container_.stored.endpoints;
     co_return rewrite_hosts(files, config.spec.container, container_hostname(config),
                             own_address(config.spec, endpoints), endpoints.front().gateway);
   }
@@ -57,7 +58,7 @@ class NetworkStep final : public ContainerStep {
   asio::awaitable<Status> undo(Undo extent) override {
     if (extent < Undo::release || container_.stored.endpoints.empty()) co_return Status();
     co_await await_sent();
-    SKEP_CO_TRY(co_await container_.node.networks.release(container_.config.sandbox));
+    SKEP_CO_TRY(co_await container_.node.sandboxes.release(container_.config.sandbox));
     container_.stored.endpoints.clear();
     // If the old record is read again, the release is only repeated.
     warn_on_error(container_.owner.save_container(), container_.config.name);
@@ -71,7 +72,7 @@ class NetworkStep final : public ContainerStep {
     Backoff backoff(kSendPauseFirst, kSendPauseMax);
     while (container_.owner.intent() != ContainerOwner::Intent::discard &&
            base::mono_time() < limit) {
-      const Result<bool> sending = co_await container_.node.networks.is_sending(config.sandbox);
+      const Result<bool> sending = co_await container_.node.sandboxes.is_sending(config.sandbox);
       if (!sending) base::log_warning("agent", config.name + ": " + sending.error().message);
       if (!sending.value_or(false)) co_return;
       co_await container_.changed.changed_within(backoff.next());
@@ -85,14 +86,14 @@ Result<std::string> namespace_of(const StepContext& container) {
   const NodeContext& node = container.node;
   const std::string& other = container.config.network_of;
   if (other.empty() || container.dormant)
-    return node.networks.namespace_path(container.config.sandbox);
+    return node.sandboxes.namespace_path(container.config.sandbox);
   const std::shared_ptr<const Container> row = node.table.get(other);
   if (!row || !row->has_process() || !node.owned.contains(other)) {
     return fail(ErrorKind::conflict,
                 "can't use the network of container " +
                     (row ? row->name + ": it isn't running" : other + ": it was removed"));
   }
-  return node.networks.namespace_path(node.owned.at(other)->config().sandbox);
+  return node.sandboxes.namespace_path(node.owned.at(other)->config().sandbox);
 }
 
 std::unique_ptr<ContainerStep> network_step(StepContext& container) {

@@ -26,7 +26,7 @@
 #include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/secret_files.hpp"
 #include "daemon/agent/images/task_images.hpp"
-#include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/agent/networks/node_networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/agent/volumes/node_volumes.hpp"
 #include "daemon/agent/volumes/path_probes.hpp"
@@ -49,7 +49,7 @@ struct NodeContext {
   const AgentOptions& options;
   drivers::RuntimeDriver& runtime;
   TaskImages& images;
-  TaskNetworks& networks;
+  NodeNetworks& networks;
   NodeVolumes& volumes;
   async::BlockingWork& disk;  // for the node's own folders; user paths are checked by `paths`
   PathProbes& paths;
@@ -58,6 +58,7 @@ struct NodeContext {
   async::CoroutineGroup& background;
   async::Signal& runtime_recovered;  // notified when the runtime recovers
   Attachments& attachments;
+  Sandboxes& sandboxes = networks.sandboxes;
   // No task's templated files are expanded before this time. Copies of the context share it.
   std::shared_ptr<base::MonoTime> next_expansion = std::make_shared<base::MonoTime>();
 };

@@ -208,9 +208,9 @@ void ClusterNetwork::allow_inner_address(std::vector<std::string>& allow) const 
     allow.push_back(context_.plane.inner_address().str() + "/32");
 }
 
-void ClusterNetwork::host_ports_changed(model::TaskId task) {
+void ClusterNetwork::host_ports_changed(SandboxId sandbox) {
   mark_host_ports();
-  if (present_ && !context_.host_ports.knows(task)) gone_.insert(task);
+  if (present_ && !context_.host_ports.knows(sandbox)) gone_.insert(model::TaskId{sandbox.bits});
   wake();
 }
 
@@ -218,15 +218,15 @@ void ClusterNetwork::close() {
   if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
 }
 
-// Without agent.db, a task that holds a network is the only sign that the drivers may have it.
-void ClusterNetwork::hold(model::TaskId task) {
-  holders_.insert(task);
+// Without agent.db, a sandbox that holds a network is the only sign that the drivers may have it.
+void ClusterNetwork::hold(SandboxId sandbox) {
+  holders_.insert(sandbox);
   present_ = true;
   wake();
 }
 
-void ClusterNetwork::release(model::TaskId task) {
-  holders_.erase(task);
+void ClusterNetwork::release(SandboxId sandbox) {
+  holders_.erase(sandbox);
   wake();
 }
 
@@ -377,7 +377,7 @@ asio::awaitable<Status> ClusterNetwork::send() {
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
     // A cut would also end the connections to its host-mode ports. It follows when those are gone.
-    if (!is_ingress() || !context_.host_ports.knows(task))
+    if (!is_ingress() || !context_.host_ports.knows(SandboxId{task.bits}))
       SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);
     if (wakes != wakes_) break;  // withdrawing a backend is more urgent

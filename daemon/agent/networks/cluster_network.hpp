@@ -1,6 +1,6 @@
 // One network of the cluster on this node: a coroutine that reconciles the drivers with its topic.
 //
-// An overlay exists here while a task holds it; `ingress` exists while any port is published. Each
+// An overlay exists here while a sandbox holds it; `ingress` exists while any port is published. Each
 // round creates what is missing and sends what has changed, peers before backends. A round that
 // fails is repeated with a growing delay.
 //
@@ -43,7 +43,7 @@ class ClusterNetwork {
   ClusterNetwork(const ClusterNetwork&) = delete;
   ClusterNetwork& operator=(const ClusterNetwork&) = delete;
 
-  // Returns once the topic is closed, no task holds the network, and its local state is removed.
+  // Returns once the topic is closed, no sandbox holds the network, and its local state is removed.
   boost::asio::awaitable<void> run();
 
   // Adopts a row left by a previous skepd.
@@ -58,16 +58,16 @@ class ClusterNetwork {
   void close();
   // Takes these tasks out of service, and puts all others back.
   void withdraw(const probes::Losses& losses);
-  void hold(model::TaskId task);
-  void release(model::TaskId task);
-  // For `ingress`: the context's host ports have changed for this task.
-  void host_ports_changed(model::TaskId task);
+  void hold(SandboxId sandbox);
+  void release(SandboxId sandbox);
+  // For `ingress`: the context's host ports have changed for this sandbox.
+  void host_ports_changed(SandboxId sandbox);
   // Starts a round, because something that all networks share has changed.
   void wake();
   // The next round assumes nothing about the drivers.
   void resend();
 
-  // Waits until all changes so far have reached the drivers. Requires: the caller's task holds the
+  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox holds the
   // network. Errors: unavailable, with the reason; precondition if it is encrypted and this node can't encrypt.
   boost::asio::awaitable<Status> ready();
 
@@ -127,7 +127,7 @@ class ClusterNetwork {
   std::set<model::ServiceId> former_owners_;  // their old tasks have ports of their own
   probes::Losses losses_;
   probes::Withdrawals withdrawals_;
-  std::set<model::TaskId> holders_;
+  std::set<SandboxId> holders_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::VirtualIp> virtual_ips_;
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;

@@ -27,6 +27,8 @@ constexpr std::chrono::seconds kKeyPeriod{10};
 // happens once in a period and not at each change.
 constexpr size_t kSmallDirectoryMax = 1000;
 constexpr std::chrono::seconds kLargeDirectoryPeriod{30};
+// A balancer's first calls load programs or modules, and may miss their deadline on a busy node.
+constexpr int kSwapRoundsMax = 4;
 
 void warn_of_restore(const Status& done) {
   if (done || done.error().kind == ErrorKind::unimplemented) return;
@@ -196,13 +198,33 @@ asio::awaitable<void> ClusterNetworks::watch_local_address() {
 void ClusterNetworks::resend() {
   resend_nodes();
   for (auto& [id, network] : networks_) network.resend();
-  callbacks_.driver_started();
+  callbacks_.reattach();
+}
+
+asio::awaitable<Status> ClusterNetworks::send_all_again() {
+  std::vector<model::NetworkId> ids;
+  for (auto& [id, network] : networks_) {
+    network.resend();
+    ids.push_back(id);
+  }
+  const SandboxId no_sandbox;  // keeps the network's object alive during the wait
+  for (const model::NetworkId id : ids) {
+    if (!networks_.contains(id) || !networks_.at(id).wanted()) continue;
+    ClusterNetwork& network = networks_.at(id);
+    network.hold(no_sandbox);
+    Status sent = co_await network.ready();
+    for (int round = 1; !sent && round < kSwapRoundsMax; ++round) sent = co_await network.ready();
+    network.release(no_sandbox);
+    SKEP_CO_TRY(sent);
+  }
+  co_return Status();
 }
 
 void ClusterNetworks::take(const NetworkChanges& news) {
   if (!std::exchange(informed_, true)) {
     reserved_.end_restore();
-    if (ingress_) networks_.at(ingress_).wake();
+    wake_ingress();
+    callbacks_.reattach();
   }
   for (const endpoints::Change& change : news.changes) {
     if (change.topic != endpoints::kDirectory) continue;
@@ -262,53 +284,6 @@ asio::awaitable<Status> ClusterNetworks::await_ingress_ports() {
   co_return Status();
 }
 
-asio::awaitable<Result<HostPorts::List>> ClusterNetworks::open_host_ports(
-    model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
-    std::set<model::Port> listening, std::vector<std::string> allowed_clients) {
-  if (!ingress_) {
-    co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
-  }
-  SKEP_CO_TRY_ASSIGN(HostPorts::List ports, host_ports_.claim(task, address, std::move(wanted),
-                                                              listening, ingress_ports()));
-  host_ports_.allow(task, std::move(allowed_clients));
-  ClusterNetwork& ingress = networks_.at(ingress_);
-  ingress.host_ports_changed(task);
-  ingress.hold(task);  // keeps the object alive during the wait
-  const Status opened = co_await ingress.ready();
-  ingress.release(task);
-  SKEP_CO_TRY(opened);
-  co_return ports;
-}
-
-void ClusterNetworks::expect_host_ports(model::TaskId task) {
-  host_ports_.expect(task);
-  if (ingress_) networks_.at(ingress_).wake();
-}
-
-void ClusterNetworks::restore_host_ports(model::TaskId task, const model::TaskStatus& status,
-                                         const model::TaskSpec& spec) {
-  if (status.host_ports.empty()) return;
-  host_ports_.restore(task, status.local_address, status.host_ports);
-  host_ports_.allow(task, spec.allowed_clients);
-  host_ports_changed(task);
-}
-
-void ClusterNetworks::keep_host_ports(model::TaskId task, ports::WantedPorts ports) {
-  if (host_ports_.keep(task, std::move(ports)) && ingress_) networks_.at(ingress_).wake();
-}
-
-void ClusterNetworks::close_host_ports(model::TaskId task) {
-  if (host_ports_.close(task)) host_ports_changed(task);
-}
-
-void ClusterNetworks::remove_host_ports(model::TaskId task) {
-  if (host_ports_.remove(task)) host_ports_changed(task);
-}
-
-void ClusterNetworks::host_ports_changed(model::TaskId task) {
-  if (ingress_) networks_.at(ingress_).host_ports_changed(task);
-}
-
 std::vector<model::Network> ClusterNetworks::list() const {
   std::vector<model::Network> all;
   for (const auto* entry : plane_.directory().all<endpoints::NetworkEntry>()) {
@@ -332,6 +307,20 @@ std::vector<model::PortConfig> ClusterNetworks::ports_of(const model::Task& task
   if (own && own->own_ports && !own->own_ports->empty()) return *own->own_ports;
   const auto* entry = table.find<endpoints::ServiceEntry>(task.service.bits);
   return entry ? entry->ports : std::vector<model::PortConfig>();
+}
+
+bool ClusterNetworks::is_backend(const model::Task& task) const {
+  return !task.addresses.empty() || !ports_of(task).empty() || (informed() && awaits_ports());
+}
+
+bool ClusterNetworks::lost_its_service(const model::Task& task) const {
+  const auto has_service = [&](const auto& network) {
+    const endpoints::Table& table = network.second.table();
+    return network.second.behind() ||
+           table.find<endpoints::ServiceEntry>(task.service.bits) != nullptr;
+  };
+  return task.desired == model::TaskState::remove && informed() &&
+         std::ranges::none_of(networks_, has_service);
 }
 
 bool ClusterNetworks::awaits_ports() const {

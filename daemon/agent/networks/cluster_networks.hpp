@@ -1,6 +1,6 @@
 // The cluster's networks on this node: hands each its part of the feed, and restores their drivers.
 //
-// A network has an object here while the managers send its topic, a task holds it, or a driver
+// A network has an object here while the managers send its topic, a sandbox holds it, or a driver
 // still has state for it. A node without an overlay driver keeps only the directory. Runs on the
 // loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -21,10 +21,10 @@ namespace skep::agent {
 class ClusterNetworks {
  public:
   struct Callbacks {
-    // The overlay endpoints of this node's tasks.
+    // The overlay endpoints of this node's sandboxes.
     std::function<LocalNetwork::KnownEndpoints()> endpoints;
-    // A driver was started, and may not know the tasks that are attached.
-    std::function<void()> driver_started;
+    // The drivers may not know the attached sandboxes: one was started, or the feed has just begun.
+    std::function<void()> reattach;
   };
 
   // All references must outlive this object, and it must outlive the coroutines of `background`.
@@ -32,7 +32,7 @@ class ClusterNetworks {
                   NetworkDrivers drivers, LocalNetwork& bridge, async::CoroutineGroup& background,
                   Callbacks callbacks);
 
-  // Restores the drivers from agent.db and starts reconciling. Call once, after the stored tasks
+  // Restores the drivers from agent.db and starts reconciling. Call once, after the stored sandboxes
   // hold their networks. Errors: the database's.
   boost::asio::awaitable<Status> start();
   // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
@@ -55,7 +55,7 @@ class ClusterNetworks {
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 
-  // Creates the object if needed. Valid while a task holds it. Requires: plane().configured().
+  // Creates the object if needed. Valid while a sandbox holds it. Requires: plane().configured().
   ClusterNetwork& network(model::NetworkId id);
   const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
@@ -68,6 +68,10 @@ class ClusterNetworks {
   std::string name_of(model::NetworkId id) const;
   // The published ports that lead to this task.
   std::vector<model::PortConfig> ports_of(const model::Task& task) const;
+  // Whether balancers or DNS names point to this task.
+  bool is_backend(const model::Task& task) const;
+  // Whether the task is being removed together with its service.
+  bool lost_its_service(const model::Task& task) const;
   // True if ports were published before this start and the managers haven't sent them yet.
   // Also while a large change of them is being applied.
   bool awaits_ports() const;
@@ -76,23 +80,18 @@ class ClusterNetworks {
   std::set<model::Port> ingress_ports() const;
   // Waits while a large change of those is being applied. Errors: unavailable, after 10 s.
   boost::asio::awaitable<Status> await_ingress_ports();
-  const HostPorts& host_ports() const { return host_ports_; }
-
-  // Opens host-mode ports for the task at `address`, and waits for the balancer. Processes hold
-  // `listening`. Errors: those of HostPorts::claim(); unavailable, with the reason.
-  boost::asio::awaitable<Result<HostPorts::List>> open_host_ports(
-      model::TaskId task, model::Ipv4 address, HostPorts::List wanted,
-      std::set<model::Port> listening, std::vector<std::string> allowed_clients);
-  // As in HostPorts. The balancer follows; this doesn't wait for it.
-  void expect_host_ports(model::TaskId task);
-  void restore_host_ports(model::TaskId task, const model::TaskStatus& status,
-                          const model::TaskSpec& spec);
-  void keep_host_ports(model::TaskId task, ports::WantedPorts ports);
-  void close_host_ports(model::TaskId task);
-  void remove_host_ports(model::TaskId task);
+  // Whoever changes these tells the ingress network.
+  HostPorts& host_ports() { return host_ports_; }
+  // Null until its topic has arrived.
+  ClusterNetwork* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
+  void wake_ingress() {
+    if (ingress_) ingress()->wake();
+  }
 
   // Waits until no network but `kept` is left here. Errors: unavailable after `limit`.
   boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit, model::NetworkId kept);
+
+  bool alone = false;  // the node is known to be in no cluster
 
  private:
   boost::asio::awaitable<void> run(model::NetworkId id);
@@ -104,7 +103,6 @@ class ClusterNetworks {
   void store_directory();
   void resend();
   void wake_guard();
-  void host_ports_changed(model::TaskId task);
 
   async::CoroutineGroup& background_;
   Callbacks callbacks_;

@@ -1,4 +1,4 @@
-// The search for a number begins at a place that the task's id decides, so numbers are seldom reused
+// The search for a number begins at a place that the sandbox's id decides, so numbers are seldom reused
 // at once and no cursor has to be stored.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/host_ports.hpp"
@@ -24,14 +24,14 @@ std::set<model::Port> HostPorts::candidates(const List& wanted) {
   return ports;
 }
 
-Result<HostPorts::List> HostPorts::claim(model::TaskId task, model::Ipv4 address, List wanted,
+Result<HostPorts::List> HostPorts::claim(SandboxId sandbox, model::Ipv4 address, List wanted,
                                          const std::set<model::Port>& listening,
                                          const std::set<model::Port>& published) {
-  if (knows(task) && !tasks_.at(task).ports.empty()) return tasks_.at(task).ports;
+  if (knows(sandbox) && !sandboxes_.at(sandbox).ports.empty()) return sandboxes_.at(sandbox).ports;
   std::set<model::Port> taken = ports();
   for (const model::PortConfig& port : wanted) {
     const std::string name = "host-mode port " + model::port_text(port.on_node());
-    if (const model::TaskId other = holder_of(port.on_node())) {
+    if (const SandboxId other = holder_of(port.on_node())) {
       return fail(ErrorKind::unavailable,
                   "waiting for " + name + ", which task " + other.str() + " still has");
     }
@@ -48,40 +48,40 @@ Result<HostPorts::List> HostPorts::claim(model::TaskId task, model::Ipv4 address
         return fail(ErrorKind::exhausted,
                     "no host-mode port left from 29000 to 29999; give a published port");
       }
-      const uint64_t offset = (task.bits.low % kCount + tried++) % kCount;
+      const uint64_t offset = (sandbox.bits.low % kCount + tried++) % kCount;
       const model::Port next{static_cast<uint16_t>(model::kHostPortChosenMin + offset),
                              port.protocol};
       if (!taken.contains(next) && !listening.contains(next) && !published.contains(next))
         port.published = next.number;
     }
   }
-  restore(task, address, wanted);
+  restore(sandbox, address, wanted);
   return wanted;
 }
 
-void HostPorts::restore(model::TaskId task, model::Ipv4 address, List ports) {
-  tasks_[task] = {address, std::move(ports)};
+void HostPorts::restore(SandboxId sandbox, model::Ipv4 address, List ports) {
+  sandboxes_[sandbox] = {address, std::move(ports)};
 }
 
-bool HostPorts::close(model::TaskId task) {
-  return knows(task) && !std::exchange(tasks_.at(task).closed, true);
+bool HostPorts::close(SandboxId sandbox) {
+  return knows(sandbox) && !std::exchange(sandboxes_.at(sandbox).closed, true);
 }
 
-bool HostPorts::keep(model::TaskId task, ports::WantedPorts ports) {
-  if (ports.empty()) return kept_.erase(task) > 0;
-  return std::exchange(kept_[task], ports) != ports;
+bool HostPorts::keep(SandboxId sandbox, ports::WantedPorts ports) {
+  if (ports.empty()) return kept_.erase(sandbox) > 0;
+  return std::exchange(kept_[sandbox], ports) != ports;
 }
 
 ports::WantedPorts HostPorts::kept() const {
   ports::WantedPorts all;
-  for (const auto& [task, ports] : kept_) all.insert(ports.begin(), ports.end());
+  for (const auto& [sandbox, ports] : kept_) all.insert(ports.begin(), ports.end());
   return all;
 }
 
-model::TaskId HostPorts::holder_of(model::Port port) const {
-  for (const auto& [task, holder] : tasks_) {
+SandboxId HostPorts::holder_of(model::Port port) const {
+  for (const auto& [sandbox, holder] : sandboxes_) {
     for (const model::PortConfig& held : holder.ports) {
-      if (!holder.closed && held.on_node() == port) return task;
+      if (!holder.closed && held.on_node() == port) return sandbox;
     }
   }
   return {};
@@ -89,7 +89,7 @@ model::TaskId HostPorts::holder_of(model::Port port) const {
 
 ports::WantedPorts HostPorts::to_reserve() const {
   ports::WantedPorts all;
-  for (const auto& [task, holder] : tasks_) {
+  for (const auto& [sandbox, holder] : sandboxes_) {
     for (const model::PortConfig& port : holder.ports) {
       if (!holder.closed || !all.contains(port.on_node()))
         all[port.on_node()] = {port.address, model::allowed_ipv6(holder.allowed_clients)};
@@ -100,18 +100,18 @@ ports::WantedPorts HostPorts::to_reserve() const {
 
 std::set<model::Port> HostPorts::ports() const {
   std::set<model::Port> all;
-  for (const auto& [task, holder] : tasks_) {
+  for (const auto& [sandbox, holder] : sandboxes_) {
     for (const model::PortConfig& port : holder.ports) all.insert(port.on_node());
   }
   return all;
 }
 
-// A service is named after its port, so connections survive when the port passes to another task.
+// A service is named after its port, so connections survive when the port passes to another sandbox.
 std::vector<drivers::BalancedService> HostPorts::services(
     model::Ipv4 node, const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::BalancedService> by_port;
   std::map<model::Port, model::Ipv4> addresses;  // an open holder's counts
-  for (const auto& [task, holder] : tasks_) {
+  for (const auto& [sandbox, holder] : sandboxes_) {
     for (const model::PortConfig& port : holder.ports) {
       if (in_use.contains(port.on_node())) continue;
       const drivers::LbPort own{std::string(protocol_name(port.protocol)), port.published,
@@ -124,7 +124,7 @@ std::vector<drivers::BalancedService> HostPorts::services(
       }
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(
-          {task.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
+          {sandbox.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
       if (own != service.ports.front())
         service.backends.back().targets = {{own.protocol, own.published, own.target}};
     }

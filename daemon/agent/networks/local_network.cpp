@@ -20,10 +20,10 @@ LocalNetwork::LocalNetwork(boost::asio::any_io_executor loop, drivers::NetworkDr
       id_(sha256_hex("network " + std::string(kName) + " of " + options.node_name)),
       made_(std::move(loop)) {}
 
-StoredEndpoint LocalNetwork::planned(model::TaskId task) const {
+StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
   StoredEndpoint endpoint;
   endpoint.network = id_;
-  endpoint.endpoint = sha256_hex("endpoint " + std::string(kName) + " of " + task.str());
+  endpoint.endpoint = sha256_hex("endpoint " + std::string(kName) + " of " + sandbox.str());
   return endpoint;
 }
 

@@ -1,8 +1,8 @@
-// The node-local network, "bridge", and its task endpoints.
+// The node-local network, "bridge", and its endpoints.
 //
 // The network is created at first startup (or by the first task, if that fails) and survives
 // restarts. Its id is derived from the node's name, so nothing is persisted before creation.
-// Endpoint ids are derived from the task. An attached container has an address and an outbound
+// Endpoint ids are derived from the sandbox. An attached container has an address and an outbound
 // route, and is listed by endpoints(). All operations are idempotent and may be repeated after a
 // crash. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -19,6 +19,7 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/networks/networks.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -34,8 +35,8 @@ class LocalNetwork {
                const AgentOptions& options);
   ~LocalNetwork() { driver_.forget_source(); }
 
-  // A task's planned endpoint, before any driver call.
-  StoredEndpoint planned(model::TaskId task) const;
+  // A sandbox's planned endpoint, before any driver call.
+  StoredEndpoint planned(SandboxId sandbox) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a namespace
   // adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the driver.

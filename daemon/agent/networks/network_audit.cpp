@@ -64,10 +64,10 @@ void warn_of_repair(const Status& done) {
 }  // namespace
 
 NetworkAudit::NetworkAudit(asio::any_io_executor loop, const AgentOptions& options,
-                           TaskNetworks& networks)
+                           NodeNetworks& networks)
     : options_(options),
-      tasks_(networks),
-      cluster_(networks.cluster()),
+      networks_(networks),
+      cluster_(networks.cluster),
       requested_(loop),
       served_(loop) {}
 
@@ -76,7 +76,8 @@ asio::awaitable<void> NetworkAudit::run() {
     if (requests_ == requests_served_) co_await requested_.changed_within(period());
     const uint64_t requests = requests_;
     if (requests == requests_served_ && idle() && drift().open == 0) continue;
-    if (tasks_.bridge().take_restored()) warn_of_repair(co_await tasks_.repair_bridge());
+    if (networks_.bridge.take_restored())
+      warn_of_repair(co_await networks_.sandboxes.repair_bridge());
     co_await audit();
     if (requests_served_ != requests) {
       tables_ = (co_await traffic()).tables;
@@ -166,7 +167,7 @@ std::chrono::milliseconds NetworkAudit::period() const {
 }
 
 bool NetworkAudit::idle() {
-  return tasks_.empty() && !has_wanted_network();
+  return networks_.sandboxes.all().empty() && !has_wanted_network();
 }
 
 asio::awaitable<void> NetworkAudit::audit() {
@@ -184,13 +185,13 @@ asio::awaitable<void> NetworkAudit::audit() {
 
 asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   Findings found;
-  const auto bridge = co_await tasks_.bridge().check();
+  const auto bridge = co_await networks_.bridge.check();
   add_drift(LocalNetwork::kName, bridge, found);
   std::map<std::string, std::string> own;  // names by id
-  for (const auto& [id, network] : tasks_.user_bridges().all()) own[id] = network.name;
+  for (const auto& [id, network] : networks_.user_bridges.all()) own[id] = network.name;
   for (const auto& one : own) {
-    const auto drift = co_await tasks_.user_bridges().check(one.first);
-    if (tasks_.user_bridges().all().contains(one.first)) add_drift(one.second, drift, found);
+    const auto drift = co_await networks_.user_bridges.check(one.first);
+    if (networks_.user_bridges.all().contains(one.first)) add_drift(one.second, drift, found);
   }
   if (!cluster_.plane().configured()) co_return found;
   std::vector<model::NetworkId> ids;
@@ -245,21 +246,21 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
 asio::awaitable<void> NetworkAudit::repair(std::set<std::string> names) {
   if (names.contains("")) cluster_.plane().resolver().repair();
   if (names.contains(LocalNetwork::kName)) {
-    warn_of_repair(co_await tasks_.repair_bridge());
+    warn_of_repair(co_await networks_.sandboxes.repair_bridge());
     names.insert(drivers::kIngressScope);  // the balancer is attached to the bridge
   }
   std::set<std::string> resent;
-  for (const auto& [id, network] : tasks_.user_bridges().all()) {
+  for (const auto& [id, network] : networks_.user_bridges.all()) {
     if (names.contains(network.name)) resent.insert(id);
   }
-  for (const std::string& id : resent) warn_of_repair(co_await tasks_.user_bridges().repair(id));
+  for (const std::string& id : resent) warn_of_repair(co_await networks_.user_bridges.repair(id));
   for (const auto& [id, network] : cluster_.all()) {
     if (!names.contains(cluster_.name_of(id))) continue;
     cluster_.resend_nodes();
     cluster_.network(id).resend();
     resent.insert(id.str());
   }
-  if (!resent.empty()) warn_of_repair(co_await tasks_.rejoin(std::move(resent)));
+  if (!resent.empty()) warn_of_repair(co_await networks_.sandboxes.rejoin(std::move(resent)));
 }
 
 }  // namespace skep::agent

@@ -10,7 +10,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "daemon/agent/networks/task_networks.hpp"
+#include "daemon/agent/networks/node_networks.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/netcheck/drift_log.hpp"
 
@@ -20,7 +20,7 @@ class NetworkAudit {
  public:
   // The references must outlive this object, and it must outlive its coroutines.
   NetworkAudit(boost::asio::any_io_executor loop, const AgentOptions& options,
-               TaskNetworks& networks);
+               NodeNetworks& networks);
 
   // Audits until it is cancelled. Requires: `networks` has started.
   boost::asio::awaitable<void> run();
@@ -46,7 +46,7 @@ class NetworkAudit {
   std::chrono::milliseconds period() const;
 
   const AgentOptions& options_;
-  TaskNetworks& tasks_;
+  NodeNetworks& networks_;
   ClusterNetworks& cluster_;
   netcheck::DriftLog log_;
   uint64_t requests_ = 0;

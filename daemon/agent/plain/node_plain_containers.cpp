@@ -64,9 +64,9 @@ NodePlainContainers::NodePlainContainers(PlainContext context, Images& images,
 }
 
 void NodePlainContainers::begin() {
-  context_.node.networks.watch_plain([this](const std::string& id) {
+  context_.node.sandboxes.on_endpoints_changed = [this](const std::string& id) {
     if (owners_.contains(id)) owners_.at(id)->note_endpoints();
-  });
+  };
   std::vector<std::string> ids;
   for (const auto& [id, container] : owners_) {
     container->adopt();

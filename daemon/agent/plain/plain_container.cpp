@@ -20,14 +20,20 @@ constexpr std::chrono::milliseconds kRestartDelayFirst{100};
 constexpr std::chrono::milliseconds kRestartDelayMax{60'000};
 constexpr std::chrono::seconds kSteadyRun{10};
 
-model::TaskId sandbox_of(std::string_view id) {
-  return model::TaskId{bits_of_hex(id)};
+SandboxId sandbox_id(const PlainRecord& record) {
+  return {bits_of_hex(record.id)};
+}
+
+Sandbox sandbox_of(const PlainRecord& record) {
+  return {.id = sandbox_id(record),
+          .spec = std::make_shared<const model::TaskSpec>(record.spec.task),
+          .plain = Sandbox::Names{record.id, record.name}};
 }
 
 ContainerConfig plain_config(const PlainRecord& record) {
   return {record.id,
           record.name,
-          sandbox_of(record.id),
+          sandbox_id(record),
           record.spec.task,
           /*keeps_files=*/true,
           record.anonymous_volumes,
@@ -43,12 +49,12 @@ std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
 }
 
 // A container keeps its ports from its start until it stays stopped.
-void keep_or_free_ports(TaskNetworks& networks, const StoredPlain& stored) {
+void keep_or_free_ports(Sandboxes& sandboxes, const StoredPlain& stored) {
   const PlainStage stage = stored.record.stage;
   if (stage == PlainStage::running || stage == PlainStage::restarting) {
-    networks.keep_ports(as_network_user(stored).assigned);
+    sandboxes.ports().keep(sandbox_of(stored.record));
   } else if (stage != PlainStage::starting) {
-    networks.free_ports(sandbox_of(stored.record.id));
+    sandboxes.ports().free(sandbox_id(stored.record));
   }
 }
 
@@ -71,17 +77,12 @@ int64_t exit_code_for(const Error& failed_start) {
 
 }  // namespace
 
-StoredTask as_network_user(const StoredPlain& stored) {
-  StoredTask user{.container = stored.container};
-  user.assigned.task.id = sandbox_of(stored.record.id);
-  user.assigned.spec = std::make_shared<const model::TaskSpec>(stored.record.spec.task);
-  user.assigned.plain = PlainName{stored.record.id, stored.record.name};
-  user.status.local_address = TaskNetworks::local_address(stored.container.endpoints);
-  user.status.host_ports = open_ports(stored.record);
+StoredSandbox stored_sandbox_of(const StoredPlain& stored) {
   const PlainStage stage = stored.record.stage;
   const bool may_run = stage == PlainStage::starting || stage == PlainStage::running;
-  user.status.state = may_run ? model::TaskState::running : model::TaskState::complete;
-  return user;
+  const Endpoints& endpoints = stored.container.endpoints;
+  return {sandbox_of(stored.record), endpoints, may_run, bridge_address(endpoints),
+          open_ports(stored.record)};
 }
 
 PlainContainer::PlainContainer(PlainContext& context, StoredPlain stored)
@@ -113,7 +114,7 @@ void PlainContainer::adopt() {
   }
   // A run, a stop or a restart was interrupted, and its client won't come back.
   if (own.stage == PlainStage::idle && own.spec.auto_remove) own.stage = PlainStage::removing;
-  keep_or_free_ports(node_.networks, stored_);
+  keep_or_free_ports(node_.sandboxes, stored_);
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
   if (has_process()) node_.background.start(node_.attachments.end_abandoned_input(own.id));
@@ -190,9 +191,9 @@ asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
 asio::awaitable<Status> PlainContainer::restart(Stop how) {
   SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
   SKEP_CO_TRY(co_await halt(std::move(how)));
-  node_.networks.keep_ports(as_network_user(stored_).assigned);  // it is idle only for a moment
+  node_.sandboxes.ports().keep(sandbox_of(stored_.record));  // it is idle only for a moment
   const Status settled = co_await settle();
-  if (!settled) keep_or_free_ports(node_.networks, stored_);
+  if (!settled) keep_or_free_ports(node_.sandboxes, stored_);
   SKEP_CO_TRY(settled);
   SKEP_CO_TRY(co_await start_for_user());
   container_.publish("restart");
@@ -279,8 +280,8 @@ asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
   const size_t endpoints = stored_.container.endpoints.size();
   const std::string address = own_address(record().spec.task, stored_.container.endpoints);
   if (has_process()) {
-    const Result<TaskNetworks::Endpoints> changed =
-        co_await node_.networks.change_plain(sandbox_of(record().id), wanted);
+    const Result<Endpoints> changed =
+        co_await node_.sandboxes.change_networks(sandbox_id(record()), wanted);
     if (!changed) note_endpoints();  // a network that it had to join again gave it a new address
     SKEP_CO_TRY_ASSIGN(stored_.container.endpoints, changed);
   }
@@ -300,7 +301,7 @@ void PlainContainer::note_endpoints() {
   if (!has_process()) return;
   const model::TaskSpec& spec = record().spec.task;
   const std::string address = own_address(spec, stored_.container.endpoints);
-  stored_.container.endpoints = node_.networks.endpoints_of(sandbox_of(record().id));
+  stored_.container.endpoints = node_.sandboxes.all().at(sandbox_id(record())).endpoints;
   enter_or_warn(record().stage);
   if (own_address(spec, stored_.container.endpoints) == address) return;
   warn_on_error(write_network_files(), record().name);
@@ -309,18 +310,18 @@ void PlainContainer::note_endpoints() {
 // In place, because they are mounted. Its name servers change only together with its own address.
 Status PlainContainer::write_network_files() {
   const ContainerConfig config = plain_config(record());
-  const TaskNetworks::Endpoints& endpoints = stored_.container.endpoints;
+  const Endpoints& endpoints = stored_.container.endpoints;
   const ContainerFiles files{container_files_folder(node_.options, config.id)};
   const std::string hostname = container_hostname(config);
   const ResolvConf resolv =
-      task_resolv_conf(config.spec, read_node_resolver(node_.networks.has_resolver()));
+      task_resolv_conf(config.spec, read_node_resolver(node_.sandboxes.has_resolver()));
   SKEP_TRY(write_container_files(files, config.spec, hostname, resolv.text));
   return rewrite_hosts(files, config.spec.container, hostname, own_address(config.spec, endpoints),
                        endpoints.front().gateway);
 }
 
 Status PlainContainer::rename(std::string name) {
-  SKEP_TRY(node_.networks.rename_plain(sandbox_of(record().id), name));
+  SKEP_TRY(node_.sandboxes.rename(sandbox_id(record()), name));
   const std::string before = std::exchange(stored_.record.name, std::move(name));
   const Status saved = enter(record().stage);
   if (saved) {
@@ -328,7 +329,7 @@ Status PlainContainer::rename(std::string name) {
   } else {
     stored_.record.name = before;
     enter_or_warn(record().stage);
-    SKEP_TRY(node_.networks.rename_plain(sandbox_of(record().id), before));
+    SKEP_TRY(node_.sandboxes.rename(sandbox_id(record()), before));
   }
   return saved;
 }
@@ -378,12 +379,12 @@ asio::awaitable<Status> PlainContainer::launch() {
 
 asio::awaitable<Status> PlainContainer::begin_process() {
   if (record().spec.network_of.empty())
-    stored_.container.endpoints = node_.networks.reserve(as_network_user(stored_).assigned);
+    stored_.container.endpoints = node_.sandboxes.reserve(sandbox_of(stored_.record));
   SKEP_CO_TRY(co_await container_.prepare());
   if (!record().spec.task.host_ports.empty()) {
-    SKEP_CO_TRY_ASSIGN(const HostPorts::List ports,
-                       co_await node_.networks.open_host_ports(sandbox_of(record().id),
-                                                               record().spec.port_ranges));
+    SKEP_CO_TRY_ASSIGN(
+        const HostPorts::List ports,
+        co_await node_.sandboxes.ports().open(sandbox_id(record()), record().spec.port_ranges));
     stored_.record.port_numbers.clear();
     for (const model::PortConfig& port : ports)
       stored_.record.port_numbers.push_back(port.published);
@@ -398,7 +399,7 @@ asio::awaitable<Status> PlainContainer::begin_process() {
 
 asio::awaitable<Status> PlainContainer::release() {
   if (released_) co_return Status();
-  node_.networks.cluster().close_host_ports(sandbox_of(record().id));
+  node_.sandboxes.ports().close(sandbox_id(record()));
   stored_.record.port_numbers.clear();
   Status done = co_await container_.undo(Undo::release);
   if (!done && done.error().kind == ErrorKind::precondition) {
@@ -444,7 +445,7 @@ void PlainContainer::plan_next() {
 
 Status PlainContainer::enter(PlainStage stage) {
   stored_.record.stage = stage;
-  keep_or_free_ports(node_.networks, stored_);
+  keep_or_free_ports(node_.sandboxes, stored_);
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
   SKEP_TRY(save_container());
   if (!record().spec.auto_remove) context_.flush_db();
@@ -467,9 +468,8 @@ void PlainContainer::complete_row(Container& row) const {
   row.error = own.error;
   row.limits = own.spec.task.limits;
   row.host_ports = has_process() ? open_ports(own) : HostPorts::List();
-  row.networks = node_.networks.shown_plain(
-      {own.id, own.name}, own.spec.task,
-      has_process() ? stored_.container.endpoints : TaskNetworks::Endpoints());
+  row.networks = node_.networks.shown(sandbox_of(own),
+                                      has_process() ? stored_.container.endpoints : Endpoints());
   if (!own.spec.network_of.empty()) row.networks.clear();
   const std::optional<model::HealthCheck> effective = row.spec.health_check;
   row.spec = own.spec.task.container;

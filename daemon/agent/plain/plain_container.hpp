@@ -34,8 +34,8 @@ struct PlainContext {
   async::NameLocks locks;          // by container id
 };
 
-// The container as TaskNetworks sees it: a task without a service, whose id is the sandbox's.
-StoredTask as_network_user(const StoredPlain& stored);
+// What the container had of the networks when it was stored.
+StoredSandbox stored_sandbox_of(const StoredPlain& stored);
 
 class PlainContainer final : private ContainerOwner {
  public:
@@ -69,7 +69,7 @@ class PlainContainer final : private ContainerOwner {
   // Connects it or disconnects it. `edit` changes its list of networks, and is told whether it runs.
   using NetworksEdit = std::function<Status(std::vector<model::NetworkAttachment>&, bool runs)>;
   asio::awaitable<Status> change_networks(NetworksEdit edit);
-  // Stores and shows the endpoints that TaskNetworks has for it now.
+  // Stores and shows the endpoints that its sandbox has now.
   void note_endpoints();
   // Requires: the name is valid and free.
   Status rename(std::string name);

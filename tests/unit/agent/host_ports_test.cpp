@@ -176,8 +176,8 @@ TEST_CASE_METHOD(NodeWithPort, "after a reboot ports are reserved before a manag
 
 TEST_CASE("a host-mode port passes to the next task only when the last one's process has exited") {
   HostPorts ports;
-  const model::TaskId old{{1, 1}};
-  const model::TaskId next{{2, 2}};
+  const SandboxId old{{1, 1}};
+  const SandboxId next{{2, 2}};
   REQUIRE(ports.claim(old, ip("172.30.0.2"), {in_host_mode(53)}, {}, {}));
   const auto claim = [&](const std::set<model::Port>& listening) {
     return ports.claim(next, ip("172.30.0.3"), {in_host_mode(53)}, listening, {});

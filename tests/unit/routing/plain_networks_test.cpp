@@ -159,18 +159,18 @@ TEST_CASE("a plain container's interfaces keep their names while its other netwo
 TEST_CASE("a port at one address doesn't open on all while its predecessor drains") {
   agent::HostPorts ports;
   model::PortConfig port{.target = 80, .published = 8080};
-  const model::TaskId old{{0, 1}};
+  const agent::SandboxId old{{0, 1}};
   ports.restore(old, {2}, {port});
   ports.close(old);
   port.address = {0x7f000001};
-  ports.restore(model::TaskId{{0, 2}}, {3}, {port});
+  ports.restore(agent::SandboxId{{0, 2}}, {3}, {port});
   CHECK(ports.services({1}, {}).at(0).ports.at(0).address == "127.0.0.1");
 }
 
 TEST_CASE("a host-mode port has the allowed clients of the task that holds it now") {
   agent::HostPorts ports;
   const model::PortConfig port{.target = 80, .published = 8080};
-  const model::TaskId old{{0, 1}}, next{{0, 2}};
+  const agent::SandboxId old{{0, 1}}, next{{0, 2}};
   ports.restore(old, {2}, {port});
   ports.close(old);
   ports.restore(next, {3}, {port});

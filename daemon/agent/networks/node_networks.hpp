@@ -1,0 +1,46 @@
+// Implements Networks, and owns the parts of a node's networking: its bridges, its share of the
+// cluster's networks, and the sandboxes that join them. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/networks/networks.hpp"
+#include "daemon/agent/networks/sandboxes.hpp"
+
+namespace skep::agent {
+
+class NodeNetworks final : public Networks {
+ public:
+  // All references must outlive this object, and it must outlive the coroutines of `background`.
+  NodeNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
+               NetworkDrivers drivers, async::CoroutineGroup& background);
+
+  // Restores the drivers. The arguments are those of Sandboxes::load(). Errors: the database's.
+  asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
+  // Applies changes from the managers.
+  void take(const NetworkChanges& news);
+  // The node is in no cluster, until the next take().
+  void take_nothing();
+
+  std::vector<Local> local_networks() const override;
+  asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) override;
+  asio::awaitable<Status> remove_bridge(std::string id) override;
+  std::vector<model::Network> cluster_networks() const override { return cluster.list(); }
+  bool supports_overlays() const override { return cluster.plane().usable().has_value(); }
+
+  // As `docker inspect` shows a task's networks.
+  std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
+  // The same for a plain container. It has no `endpoints` unless it runs.
+  std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;
+
+  LocalNetwork bridge;
+  UserBridges user_bridges;
+  ClusterNetworks cluster;
+  Sandboxes sandboxes;
+
+ private:
+  const AgentOptions& options_;
+  async::CoroutineGroup& background_;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,570 @@
+// A sandbox's setup, in the order network, endpoint, interface, balancer, names. Teardown is the reverse.
+// SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/networks/sandboxes.hpp"
+
+#include <algorithm>
+
+#include "daemon/agent/errors.hpp"
+#include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/base/folders.hpp"
+#include "daemon/base/log.hpp"
+#include "sdk/os/backoff.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr size_t kShortContainerId = 12;
+// The leader sends an overlay's description along with the address.
+constexpr std::chrono::seconds kDescriptionWaitMax{10};
+
+StoredEndpoint planned_on(const std::string& network, SandboxId id) {
+  return {network, sha256_hex("endpoint " + network + " of " + id.str())};
+}
+
+// Tasks on different overlays must not reach each other through the bridge, unless they
+// ask for that network.
+drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
+  if (sandbox.plain) {
+    const bool apart = !model::is_on_bridge(*sandbox.spec);
+    return {.netns = model::joins(*sandbox.spec, model::kNoNetwork) ? "" : sandbox.client.netns,
+            .interface = sandbox.interfaces.front().name,
+            .isolated = apart,
+            .confined = sandbox.client.confined,
+            .sealed = apart};
+  }
+  return {.netns = sandbox.client.netns,
+          .interface = sandbox.interfaces.front().name,
+          .isolated =
+              sandbox.endpoints.size() > 1 && !model::joins(*sandbox.spec, model::kBridgeNetwork),
+          .confined = sandbox.client.confined};
+}
+
+model::OverlayGuest guest_of(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
+  const model::Ipv4 held = endpoint.cidr().address;
+  return {sandbox.plain->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
+          held ? held : sandbox.attachment_to(endpoint.network).address};
+}
+
+}  // namespace
+
+model::NetworkAttachment Sandbox::attachment_to(const std::string& network) const {
+  const auto found = std::ranges::find(spec->networks, network, &model::NetworkAttachment::target);
+  return found != spec->networks.end() ? *found : model::NetworkAttachment();
+}
+
+std::vector<std::string> Sandbox::names_on(const std::string& network) const {
+  std::vector<std::string> more = attachment_to(network).aliases;
+  more.push_back(plain->id.substr(0, kShortContainerId));
+  more.push_back(spec->container.hostname);
+  std::vector<std::string> names = {plain->name};
+  for (const std::string& name : more) {
+    if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
+  }
+  return names;
+}
+
+std::string own_address(const model::TaskSpec& spec, const Endpoints& endpoints) {
+  if (endpoints.empty() || model::joins(spec, model::kNoNetwork)) return "";
+  const std::string& address = endpoints[endpoints.size() > 1 ? 1 : 0].address;
+  return address.substr(0, address.find('/'));
+}
+
+void Sandboxes::load(const std::vector<StoredSandbox>& stored, bool all_known) {
+  all_known_ = all_known;
+  for (const StoredSandbox& sandbox : stored) {
+    if (sandbox.endpoints.empty()) continue;
+    add(sandbox, sandbox.endpoints);
+    sandboxes_.at(sandbox.id).attached = sandbox.attached;
+    ports_.restore(sandbox);
+  }
+}
+
+// Runs before any task starts, so that a new task can't get an address that is in use.
+asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost) {
+  std::vector<std::string> kept;
+  for (const StoredSandbox& sandbox : lost) {
+    const SandboxId id = sandbox.id;
+    if (sandbox.on_host()) continue;  // nothing to adopt
+    const std::string interface = model::task_interfaces(sandbox.spec->networks).front().name;
+    Result<InterfaceAddress> has = co_await namespaces_.address(id.str(), interface);
+    if (!has && has.error().kind == ErrorKind::not_found) continue;
+    const StoredEndpoint planned = reserve(sandbox).front();
+    kept.push_back(planned.endpoint);
+    sandboxes_.at(id).attached = sandbox.attached;
+    ports_.restore(sandbox);
+    Result<StoredEndpoint> adopted = has.map([&](const auto&) { return planned; });
+    if (has) adopted = co_await bridge_.adopt(planned, std::move(has->cidr), std::move(has->mac));
+    if (adopted) {
+      sandboxes_.at(id).endpoints.front() = std::move(*adopted);
+    } else {
+      base::log_info("agent", "the address of task " + id.str() +
+                                  " could not be adopted: " + adopted.error().message);
+    }
+  }
+  // Plain containers don't wait for this.
+  const LocalNetwork::KnownEndpoints known = endpoints_at(Driver::bridge);
+  for (const StoredEndpoint& endpoint : known.endpoints) {
+    if (std::ranges::count(kept, endpoint.endpoint) == 0) kept.push_back(endpoint.endpoint);
+  }
+  all_known_ = true;
+  co_await bridge_.end_restore(std::move(kept));
+  co_await cluster_.end_restore();
+}
+
+Endpoints Sandboxes::reserve(const Sandbox& sandbox) {
+  const SandboxId id = sandbox.id;
+  if (knows(id)) return sandboxes_.at(id).endpoints;
+  Endpoints endpoints = {bridge_.planned(id)};
+  if (sandbox.on_host()) endpoints.front().network = model::kHostNetwork;
+  for (const model::NetworkAddress& one : sandbox.addresses) {
+    endpoints.push_back(planned_on(one.network.str(), id));
+    endpoints.back().address = one.address.str();
+    endpoints.back().mac = mac_of(one.address.address);
+  }
+  if (sandbox.plain) {
+    for (const std::string& network : model::user_networks_of(*sandbox.spec))
+      endpoints.push_back(planned_on(network, id));
+  }
+  add(sandbox, endpoints);
+  if (sandbox.plain && !sandbox.spec->host_ports.empty()) ports_.serve_alone();
+  return endpoints;
+}
+
+void Sandboxes::add(const Sandbox& wanted, Endpoints endpoints) {
+  SandboxState& sandbox = sandboxes_[wanted.id] = {wanted, std::move(endpoints)};
+  describe(sandbox);
+  if (sandbox.plain) announce(sandbox);
+}
+
+void Sandboxes::describe(SandboxState& sandbox) {
+  const model::TaskSpec& spec = *sandbox.spec;
+  dns::Client& client = sandbox.client;
+  client = {.task = sandbox.id.str(), .netns = namespace_path(sandbox.id), .stack = sandbox.stack};
+  if (spec.container.dns) client.upstreams = spec.container.dns->nameservers;
+  client.confined = model::is_confined(spec);
+  for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
+    const StoredEndpoint& endpoint = sandbox.endpoints[number];
+    client.zones.push_back(endpoint.network);
+    if (endpoint.overlay() && has_resolver())
+      cluster_.network(*endpoint.overlay()).hold(sandbox.id);
+  }
+  if (!sandbox.plain) {
+    sandbox.interfaces = model::task_interfaces(spec.networks);
+    // An address that the spec doesn't explain still gets an interface.
+    while (sandbox.interfaces.size() < sandbox.endpoints.size())
+      sandbox.interfaces.push_back({"eth" + std::to_string(sandbox.interfaces.size())});
+    return;
+  }
+  // Without a network it may still have 127.0.0.11, whose queries would be a way out.
+  if (model::joins(spec, model::kNoNetwork)) client.confined = true;
+  sandbox.interfaces.assign(1, model::plain_interface(spec, model::kBridgeNetwork));
+  for (const std::string& network : client.zones) {
+    for (const std::string& link : model::links_of(sandbox.attachment_to(network)))
+      client.links.emplace(link.substr(link.find(':') + 1), link.substr(0, link.find(':')));
+    sandbox.interfaces.push_back(model::plain_interface(spec, network));
+  }
+}
+
+asio::awaitable<Status> Sandboxes::open(SandboxId id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  using Kind = NetworkNamespaces::Kind;
+  const SandboxState& reserved = sandboxes_.at(id);
+  if (reserved.on_host()) co_return co_await namespaces_.create(id.str(), Kind::node);
+  // A new namespace inherits forwarding from the machine. The spec's own value is set here too: if
+  // the runtime changed it later, that would overwrite each interface's setting.
+  std::map<std::string, std::string> settings;
+  const auto& asked = reserved.spec->container.sysctls;
+  const auto forwards = asked.find("net.ipv4.ip_forward");
+  settings["ipv4/ip_forward"] = forwards == asked.end() ? "0" : forwards->second;
+  SKEP_CO_TRY(co_await namespaces_.create(id.str(), Kind::own));
+  co_return co_await namespaces_.set_sysctls(id.str(), std::move(settings));
+}
+
+asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  SandboxState& sandbox = sandboxes_.at(id);
+  if (sandbox.on_host()) co_return sandbox.endpoints;
+  if (!sandbox.spec->host_ports.empty()) ports_.expect(id);
+  if (!cluster_.was_guarded()) {
+    const Status guarded = co_await cluster_.plane().guard_tunnels();
+    if (!guarded)
+      co_return fail(ErrorKind::unavailable, "guarding the tunnels: " + guarded.error().message);
+  }
+  const drivers::JoinRequest join = bridge_join(sandbox);
+  sandbox.endpoints.front().mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);
+  SKEP_CO_TRY_ASSIGN(sandbox.endpoints.front(),
+                     co_await bridge_.attach(sandbox.endpoints.front(), join, ""));
+  SKEP_CO_TRY(co_await attach_networks(sandbox));
+  sandbox.attached = true;
+  co_return sandbox.endpoints;
+}
+
+// The next skepd can't decide this again, because the node's name servers may have changed.
+std::filesystem::path Sandboxes::resolver_mark(SandboxId id) const {
+  return options_.run_dir + "/uses-resolver/" + id.str();
+}
+
+Status Sandboxes::use_resolver(SandboxId id) {
+  return sandboxes_.at(id).endpoints.size() > 1 ? Status() : mark_resolver(id);
+}
+
+Status Sandboxes::mark_resolver(SandboxId id) const {
+  const std::filesystem::path mark = resolver_mark(id);
+  SKEP_TRY(base::make_folder(mark.parent_path(), base::FolderMode::closed));
+  SKEP_TRY(os::write_file(mark, ""));
+  return {};
+}
+
+bool Sandboxes::uses_resolver(const SandboxState& sandbox) const {
+  std::error_code missing;
+  return has_resolver() && (sandbox.endpoints.size() > 1 ||
+                            std::filesystem::exists(resolver_mark(sandbox.id), missing));
+}
+
+asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
+  DataPlane& plane = cluster_.plane();
+  const auto is_overlay = [](const StoredEndpoint& one) { return one.overlay().has_value(); };
+  if (std::ranges::any_of(sandbox.endpoints, is_overlay)) SKEP_CO_TRY(co_await plane.prepare());
+  for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
+    StoredEndpoint& endpoint = sandbox.endpoints[number];
+    if (!is_overlay(endpoint)) {
+      SKEP_CO_TRY(co_await join_user_bridge(sandbox, number));
+      continue;
+    }
+    if (sandbox.plain) SKEP_CO_TRY(co_await claim_address(sandbox, number));
+    SKEP_CO_TRY(co_await cluster_.network(endpoint.overlay().value()).ready());
+    SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
+    const drivers::JoinRequest join{.network = endpoint.network,
+                                    .endpoint = endpoint.endpoint,
+                                    .netns = sandbox.client.netns,
+                                    .interface = sandbox.interfaces[number].name,
+                                    .default_route = false,
+                                    .router = sandbox.spec->container.router};
+    SKEP_CO_TRY_ASSIGN(const std::string interface, co_await plane.overlay().join(join));
+    SKEP_CO_TRY(
+        co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls));
+    const drivers::BalancerEndpoint balanced{endpoint.network, endpoint.endpoint, join.netns,
+                                             interface,        endpoint.address,  endpoint.mac,
+                                             sandbox.id.str()};
+    SKEP_CO_TRY(co_await plane.balancer()->endpoint_attach(balanced));
+  }
+  if (!uses_resolver(sandbox)) co_return Status();
+  co_return co_await plane.resolver().attach(sandbox.client);
+}
+
+asio::awaitable<Status> Sandboxes::release(SandboxId id) {
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  if (!knows(id)) co_return Status();
+  SandboxState& sandbox = sandboxes_.at(id);
+  sandbox.attached = false;
+  ports_.remove(id);
+  if (uses_resolver(sandbox)) cluster_.plane().resolver().detach(sandbox.id.str());
+  while (sandbox.endpoints.size() > 1)
+    SKEP_CO_TRY(co_await drop_endpoint(id, sandbox.endpoints.size() - 1));
+  if (!sandbox.on_host())
+    SKEP_CO_TRY(co_await bridge_.detach(sandbox.endpoints.front(), sandbox.client.netns));
+  SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
+  std::error_code missing;
+  std::filesystem::remove(resolver_mark(id), missing);
+  const bool had_plain_ports = sandbox.plain && !sandbox.spec->host_ports.empty();
+  sandboxes_.erase(id);
+  if (had_plain_ports) ports_.serve_alone();
+  co_return Status();
+}
+
+// The address goes back last, so that no two interfaces ever have it.
+asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
+  SandboxState& sandbox = sandboxes_.at(id);
+  const StoredEndpoint endpoint = sandbox.endpoints[number];
+  const std::optional<model::NetworkId> overlay = endpoint.overlay();
+  if (!overlay) {
+    SKEP_CO_TRY(co_await bridge_.detach(endpoint, sandbox.client.netns));
+    if (has_resolver() && user_bridges_.all().contains(endpoint.network)) {
+      dns::ZoneChange change{endpoint.network, network_name(endpoint.network)};
+      change.remove.push_back(sandbox.id.str());
+      cluster_.plane().resolver().change(std::move(change));
+    }
+  } else if (cluster_.plane().configured()) {
+    if (drivers::BalancerDriver* balancer = cluster_.plane().balancer()) {
+      SKEP_CO_TRY(co_await balancer->endpoint_detach(endpoint.network, endpoint.endpoint));
+    }
+    SKEP_CO_TRY(
+        co_await remove_endpoint(cluster_.plane().overlay(), endpoint, sandbox.client.netns));
+    cluster_.network(*overlay).release(id);
+    if (sandbox.plain) overlay_addresses_.drop(sandbox.plain->id, *overlay);
+  }
+  sandbox.endpoints.erase(sandbox.endpoints.begin() + static_cast<std::ptrdiff_t>(number));
+  if (sandbox.plain) describe(sandbox);
+  co_return Status();
+}
+
+asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
+  if (knows(id) && sandboxes_.at(id).on_host()) co_return false;  // the node's stack goes on
+  const Result<bool> sending = co_await namespaces_.is_sending(id.str());
+  if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
+  co_return sending;
+}
+
+std::string Sandboxes::network_name(const std::string& network) const {
+  const auto bridge = user_bridges_.all().find(network);
+  if (bridge != user_bridges_.all().end()) return bridge->second.name;
+  const std::optional<model::NetworkId> overlay = model::NetworkId::parse(network);
+  return overlay ? cluster_.name_of(*overlay) : network;
+}
+
+// --- restoring and repairing
+
+void Sandboxes::reattach() {
+  attach_again_ = true;
+  changed_.notify();
+}
+
+asio::awaitable<void> Sandboxes::keep_attached() {
+  Backoff backoff(options_.retry_first, options_.retry_max);
+  while (true) {
+    while (!attach_again_ || !all_known_ || !cluster_.informed()) co_await changed_.changed();
+    attach_again_ = false;
+    Status attached = co_await attach_all_again();
+    if (attached) {
+      cluster_.plane().resolver().drop_unknown();
+      attached = co_await swap_balancer();
+    }
+    if (attached) {
+      backoff.reset();
+      continue;
+    }
+    base::log_warning("agent", attached.error().message);
+    attach_again_ = true;
+    co_await changed_.changed_within(backoff.next());
+  }
+}
+
+// The order of a swap: the new balancer gets every network, then every sandbox, and only then is the
+// previous one released. So each new connection finds at least one complete balancer.
+// Every step is idempotent. A failed or interrupted swap is simply restarted.
+asio::awaitable<Status> Sandboxes::swap_balancer() {
+  if (!cluster_.plane().usable()) co_return Status();
+  const async::NameLocks::Held lock = co_await locks_.hold("balancer");
+  SKEP_CO_TRY(co_await cluster_.plane().prepare());
+  Balancers& balancers = *cluster_.plane().balancer();
+  if (!balancers.has_previous()) co_return Status();
+  if (!all_known_ || !cluster_.informed()) {
+    co_return fail(ErrorKind::unavailable, "no manager has answered since skepd started");
+  }
+  const drivers::BalancerDriver* chosen = balancers.chosen();
+  SKEP_CO_TRY(co_await cluster_.send_all_again());
+  const Status attached = co_await attach_all_again();
+  if (!attached) co_return fail(ErrorKind::unavailable, attached.error().message);
+  const Status released = co_await balancers.release_previous(chosen);
+  if (!released) co_return fail(ErrorKind::conflict, released.error().message);
+  co_return Status();
+}
+
+asio::awaitable<Status> Sandboxes::attach_all_again() {
+  return each_attached([this](SandboxState& sandbox) {
+    return sandbox.plain ? attach_plain_again(sandbox) : attach_networks(sandbox);
+  });
+}
+
+asio::awaitable<Status> Sandboxes::repair_bridge() {
+  SKEP_CO_TRY(co_await bridge_.repair());
+  Step join = [this](SandboxState& sandbox) {
+    return bridge_.rejoin(sandbox.endpoints.front(), bridge_join(sandbox));
+  };
+  co_return co_await each_attached(std::move(join));
+}
+
+asio::awaitable<Status> Sandboxes::rejoin(std::set<std::string> overlays) {
+  return each_attached([this, overlays](SandboxState& sandbox) -> asio::awaitable<Status> {
+    for (const std::string& zone : sandbox.client.zones) {
+      if (overlays.contains(zone)) co_return co_await attach_networks(sandbox);
+    }
+    co_return Status();
+  });
+}
+
+// Holds each sandbox's lock, so a sandbox that is being released isn't reattached. Continues after a
+// failure and returns the last error.
+asio::awaitable<Status> Sandboxes::each_attached(Step step) {
+  std::vector<SandboxId> ids;
+  for (const auto& [id, sandbox] : sandboxes_) ids.push_back(id);
+  Status outcome;
+  for (const SandboxId id : ids) {
+    const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+    if (!knows(id) || !sandboxes_.at(id).attached || sandboxes_.at(id).on_host()) continue;
+    const Status attached = co_await step(sandboxes_.at(id));
+    if (!attached) outcome = fail(attached.error().within("task " + id.str()));
+  }
+  co_return outcome;
+}
+
+asio::awaitable<void> Sandboxes::sweep() {
+  for (const std::string& name : namespaces_.list()) {
+    const async::NameLocks::Held lock = co_await locks_.hold(name);
+    if (const auto id = SandboxId::parse(name); id && knows(*id)) continue;
+    warn_on_error(co_await namespaces_.remove(name));
+  }
+  std::function<std::set<std::string>()> wanted = [this] {
+    std::set<std::string> ids;
+    for (const auto& [id, sandbox] : sandboxes_) ids.insert(sandbox.endpoints.front().endpoint);
+    return ids;
+  };
+  co_await bridge_.sweep(std::move(wanted));
+  if (sandboxes_.empty()) co_await cluster_.plane().end_guard();  // after an interrupted leave
+}
+
+LocalNetwork::KnownEndpoints Sandboxes::endpoints_at(Driver driver) const {
+  Endpoints all;
+  for (const auto& [id, sandbox] : sandboxes_) {
+    for (const StoredEndpoint& endpoint : sandbox.endpoints) {
+      const Driver owner = endpoint.overlay() ? Driver::overlay : Driver::bridge;
+      if (!sandbox.on_host() && owner == driver) all.push_back(endpoint);
+    }
+  }
+  return {std::move(all), all_known_};
+}
+
+// --- plain containers
+
+Status Sandboxes::rename(SandboxId id, const std::string& name) {
+  if (!knows(id)) return {};
+  SandboxState& sandbox = sandboxes_.at(id);
+  Sandbox renamed = sandbox;
+  renamed.plain.value().name = name;
+  for (const std::string& network : sandbox.client.zones) {
+    if (model::NetworkId::parse(network))
+      SKEP_TRY(model::validate_guest_names(renamed.names_on(network)));
+  }
+  sandbox.plain = renamed.plain;
+  announce(sandbox);
+  return {};
+}
+
+void Sandboxes::announce(const SandboxState& sandbox) {
+  for (size_t number = 1; number < sandbox.endpoints.size(); ++number) {
+    const StoredEndpoint& endpoint = sandbox.endpoints[number];
+    if (endpoint.address.empty() || !has_resolver()) continue;
+    if (endpoint.overlay()) {
+      overlay_addresses_.keep(guest_of(sandbox, endpoint));
+    } else if (user_bridges_.all().contains(endpoint.network)) {
+      name_on_bridge(sandbox, endpoint);
+    }
+  }
+}
+
+void Sandboxes::name_on_bridge(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
+  dns::ZoneChange change{endpoint.network, network_name(endpoint.network)};
+  change.upsert.push_back(
+      {sandbox.id.str(), endpoint.cidr().address, sandbox.names_on(endpoint.network)});
+  cluster_.plane().resolver().change(std::move(change));
+}
+
+asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_t number) {
+  if (!has_resolver()) co_return cluster_.plane().usable();
+  StoredEndpoint& endpoint = sandbox.endpoints[number];
+  const auto network = user_bridges_.all().find(endpoint.network);
+  if (network == user_bridges_.all().end())
+    co_return fail(ErrorKind::not_found, "network " + endpoint.network + " not found");
+  if (endpoint.address.empty()) {
+    std::vector<model::Ipv4> taken;
+    for (const auto& [id, other] : sandboxes_) {
+      for (const StoredEndpoint& one : other.endpoints) {
+        if (one.network == endpoint.network) taken.push_back(one.cidr().address);
+      }
+    }
+    const model::Ipv4 fixed = sandbox.attachment_to(endpoint.network).address;
+    SKEP_CO_TRY_ASSIGN(endpoint.address, choose_bridge_address(network->second, fixed, taken));
+    endpoint.mac = model::chosen_mac(*sandbox.spec, endpoint.network);
+  }
+  const drivers::JoinRequest join{.network = endpoint.network,
+                                  .endpoint = endpoint.endpoint,
+                                  .netns = sandbox.client.netns,
+                                  .interface = sandbox.interfaces[number].name,
+                                  .default_route = false,
+                                  .router = sandbox.spec->container.router,
+                                  .peers_only = sandbox.client.confined};
+  SKEP_CO_TRY_ASSIGN(endpoint, co_await user_bridges_.attach(endpoint, join));
+  name_on_bridge(sandbox, endpoint);
+  co_return co_await namespaces_.set_sysctls(sandbox.id.str(), sandbox.interfaces[number].sysctls);
+}
+
+asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t number) {
+  StoredEndpoint& endpoint = sandbox.endpoints[number];
+  const model::OverlayGuest guest = guest_of(sandbox, endpoint);
+  Result<model::Cidr> address = fail(ErrorKind::not_found, "this node has left its cluster");
+  if (!cluster_.alone) address = co_await overlay_addresses_.claim(guest);
+  if (!address) co_return fail(address.error().within("network " + network_name(endpoint.network)));
+  endpoint.address = address->str();
+  endpoint.mac = model::mac_of(address->address);
+  ClusterNetwork& network = cluster_.network(guest.network);
+  const auto deadline = base::mono_time() + kDescriptionWaitMax;
+  while (!network.described() && base::mono_time() < deadline)
+    co_await network.round_ended_within(deadline - base::mono_time());
+  co_return Status();
+}
+
+// While this node counted as down, its addresses may have gone to others, and networks away.
+asio::awaitable<Status> Sandboxes::attach_plain_again(SandboxState& sandbox) {
+  const SandboxId id = sandbox.id;
+  const Endpoints before = sandbox.endpoints;
+  for (size_t number = before.size() - 1; number > 0; --number) {
+    const std::string& network = before[number].network;
+    if (!model::NetworkId::parse(network)) continue;
+    const Status kept = co_await claim_address(sandbox, number);
+    if (kept) continue;
+    const ErrorKind kind = kept.error().kind;
+    if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) co_return kept;
+    base::log_warning("agent", "container " + sandbox.plain->name + " loses its address on " +
+                                   kept.error().message);
+    SKEP_CO_TRY(co_await drop_endpoint(id, number));
+    if (kind == ErrorKind::not_found || sandbox.attachment_to(network).address) continue;
+    sandbox.endpoints.push_back(planned_on(network, id));
+    describe(sandbox);
+  }
+  const Status attached = co_await attach_networks(sandbox);
+  if (sandbox.endpoints != before && on_endpoints_changed) on_endpoints_changed(sandbox.plain->id);
+  co_return attached;
+}
+
+asio::awaitable<Result<Endpoints>> Sandboxes::change_networks(SandboxId id, model::TaskSpec spec) {
+  const async::NameLocks::Held lock = co_await locks_.hold(id.str());
+  const SandboxState& sandbox = sandboxes_.at(id);
+  const std::shared_ptr<const model::TaskSpec> before = sandbox.spec;
+  const auto wanted = std::make_shared<const model::TaskSpec>(std::move(spec));
+  const Status changed = co_await reshape(id, wanted);
+  if (changed) co_return sandbox.endpoints;
+  warn_on_error(co_await reshape(id, before), sandbox.plain->name);
+  co_return fail(changed.error());
+}
+
+asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
+                                           std::shared_ptr<const model::TaskSpec> wanted) {
+  SandboxState& sandbox = sandboxes_.at(id);
+  const drivers::JoinRequest before = bridge_join(sandbox);
+  if (uses_resolver(sandbox))
+    SKEP_CO_TRY(mark_resolver(id));  // programs remember their name server
+  for (size_t number = sandbox.endpoints.size() - 1; number > 0; --number) {
+    if (!model::joins(*wanted, sandbox.endpoints[number].network))
+      SKEP_CO_TRY(co_await drop_endpoint(id, number));
+  }
+  for (const std::string& network : model::user_networks_of(*wanted)) {
+    if (std::ranges::count(sandbox.endpoints, network, &StoredEndpoint::network) == 0)
+      sandbox.endpoints.push_back(planned_on(network, id));
+  }
+  sandbox.spec = wanted;
+  describe(sandbox);
+  const drivers::JoinRequest join = bridge_join(sandbox);
+  if (join != before) {
+    // It keeps its address, to which its ports and its connections lead.
+    StoredEndpoint& own = sandbox.endpoints.front();
+    SKEP_CO_TRY(co_await bridge_.detach(own, sandbox.client.netns));
+    own.mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);
+    SKEP_CO_TRY_ASSIGN(own, co_await bridge_.attach(own, join, own.address));
+  }
+  co_return co_await attach_networks(sandbox);
+}
+
+}  // namespace skep::agent

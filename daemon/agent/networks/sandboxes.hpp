@@ -1,0 +1,136 @@
+// Creates, changes and removes this node's sandboxes (sandbox.hpp).
+//
+// The ids of the endpoints are derived from the sandbox's, so the list can be stored before anything
+// exists, and release() works after a crash at any step. Every step is idempotent.
+//
+// Attached sandboxes are reattached after skepd or a driver restarts. This leaves correct kernel state
+// unchanged, and registers them with the drivers and the resolver. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include <filesystem>
+#include <map>
+
+#include "daemon/agent/networks/network_namespace.hpp"
+#include "daemon/agent/networks/overlay_guests.hpp"
+#include "daemon/agent/networks/sandbox_ports.hpp"
+#include "daemon/agent/networks/user_bridges.hpp"
+
+namespace skep::agent {
+
+class Sandboxes {
+ public:
+  // The references must outlive this object.
+  Sandboxes(asio::any_io_executor loop, const AgentOptions& options, LocalNetwork& bridge,
+            UserBridges& user_bridges, ClusterNetworks& cluster)
+      : options_(options),
+        bridge_(bridge),
+        user_bridges_(user_bridges),
+        cluster_(cluster),
+        overlay_addresses_(loop, options, [this] { reattach(); }),
+        locks_(loop),
+        changed_(loop) {}
+
+  // Takes over the sandboxes of agent.db. Unless `all_known`, the database may have lost some, and
+  // nothing is removed before adopt_existing().
+  void load(const std::vector<StoredSandbox>& stored, bool all_known);
+  // Adopts those of the `lost` sandboxes that exist, and has all unknown resources removed.
+  asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
+  // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires: has_resolver().
+  asio::awaitable<void> keep_attached();
+  void reattach();
+  // Removes the namespaces and bridge endpoints that belong to no sandbox.
+  asio::awaitable<void> sweep();
+  // See Agent::swap_balancer().
+  asio::awaitable<Status> swap_balancer();
+  // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver error.
+  asio::awaitable<Status> repair_bridge();
+  // Repairs drift by reattaching the sandboxes of these overlays and user-defined bridges (ids).
+  // Errors: the last driver error.
+  asio::awaitable<Status> rejoin(std::set<std::string> overlays);
+
+  // Reserves the sandbox's endpoints, unless it already has some, and returns them. The caller stores
+  // them before open() and must eventually call release().
+  Endpoints reserve(const Sandbox& sandbox);
+  // Makes attach() serve 127.0.0.11 even if the sandbox has no overlay. Requires: reserve(), and
+  // has_resolver() for such a sandbox. Errors: internal.
+  Status use_resolver(SandboxId id);
+  // Creates the sandbox's namespace, at namespace_path(). It forwards only if the spec says so.
+  asio::awaitable<Status> open(SandboxId id);
+  // Adds all interfaces. Returns the endpoints with addresses and handles. Requires: reserve() and
+  // open(). Errors: the drivers'; unavailable while a network isn't ready.
+  asio::awaitable<Result<Endpoints>> attach(SandboxId id);
+  // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
+  asio::awaitable<Status> release(SandboxId id);
+
+  // Gives an attached plain container the networks of `spec`. Returns its endpoints. Errors: as
+  // attach(); it then has the networks that it had.
+  asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
+  // Changes a plain container's name in DNS, if it has a reservation. Errors: invalid.
+  Status rename(SandboxId id, const std::string& name);
+  // Gets the id of a plain container whose endpoints have changed without a request. May be empty.
+  std::function<void(const std::string&)> on_endpoints_changed;
+
+  // The reserved sandboxes.
+  const std::map<SandboxId, SandboxState>& all() const { return sandboxes_; }
+  bool knows(SandboxId id) const { return sandboxes_.contains(id); }
+  std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
+  // Whether this node can answer at 127.0.0.11.
+  bool has_resolver() const { return cluster_.plane().configured(); }
+  // Those of `ports` that have a listener in the sandbox. Errors: those of NetworkNamespaces.
+  asio::awaitable<Result<std::set<model::Port>>> listening(SandboxId id,
+                                                           std::set<model::Port> ports) {
+    return namespaces_.listening(id.str(), std::move(ports));
+  }
+  // Whether a TCP socket of the sandbox has data left for a peer that answers. The kernel goes on
+  // sending it after the process has exited. Errors: internal.
+  asio::awaitable<Result<bool>> is_sending(SandboxId id);
+  // The name of a user-defined bridge or an overlay, or else `network` itself.
+  std::string network_name(const std::string& network) const;
+  // The endpoints that a driver must restore.
+  enum class Driver : uint8_t { bridge, overlay };
+  LocalNetwork::KnownEndpoints endpoints_at(Driver driver) const;
+
+  SandboxPorts& ports() { return ports_; }
+  OverlayGuests& overlay_addresses() { return overlay_addresses_; }
+
+ private:
+  void add(const Sandbox& wanted, Endpoints endpoints);
+  // Derives the resolver's client and the interfaces from the spec and the endpoints.
+  void describe(SandboxState& sandbox);
+  std::filesystem::path resolver_mark(SandboxId id) const;
+  Status mark_resolver(SandboxId id) const;
+  bool uses_resolver(const SandboxState& sandbox) const;
+  // Joins all networks but the node's bridge, and the resolver.
+  asio::awaitable<Status> attach_networks(SandboxState& sandbox);
+  // Removes the endpoint at this place of the list, which isn't the first.
+  asio::awaitable<Status> drop_endpoint(SandboxId id, size_t number);
+  asio::awaitable<Status> attach_all_again();
+  using Step = std::function<asio::awaitable<Status>(SandboxState&)>;
+  asio::awaitable<Status> each_attached(Step step);
+
+  // The rest is for plain containers.
+
+  // Tells the resolver and the leader the names and addresses that it has.
+  void announce(const SandboxState& sandbox);
+  void name_on_bridge(const SandboxState& sandbox, const StoredEndpoint& endpoint);
+  asio::awaitable<Status> join_user_bridge(SandboxState& sandbox, size_t number);
+  asio::awaitable<Status> claim_address(SandboxState& sandbox, size_t number);
+  asio::awaitable<Status> attach_plain_again(SandboxState& sandbox);
+  asio::awaitable<Status> reshape(SandboxId id, std::shared_ptr<const model::TaskSpec> wanted);
+
+  const AgentOptions& options_;
+  LocalNetwork& bridge_;
+  UserBridges& user_bridges_;
+  ClusterNetworks& cluster_;
+  NetworkNamespaces namespaces_{options_.run_dir + "/netns"};
+  OverlayGuests overlay_addresses_;
+  std::map<SandboxId, SandboxState> sandboxes_;
+  async::NameLocks locks_;  // by sandbox: one change at a time
+  SandboxPorts ports_{cluster_, sandboxes_, locks_};
+  bool all_known_ = false;  // sandboxes_ has every sandbox with local resources
+  bool attach_again_ = true;
+  async::Signal changed_;
+};
+
+}  // namespace skep::agent
