@@ -26,8 +26,8 @@ skep_library(skep_agent
     networks/reserved_ports.cpp networks/sandbox_ports.cpp networks/sandboxes.cpp networks/served_ports.cpp
     networks/translate.cpp networks/tunnel_probes.cpp networks/user_bridges.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
-    volumes/archive_process.cpp volumes/node_volumes.cpp volumes/node_volumes_cluster.cpp
-    volumes/node_volumes_copies.cpp volumes/node_volumes_restore.cpp volumes/path_probes.cpp
+    volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp
+    volumes/volume_drivers.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers
     skep_volume_queues Boost::headers Threads::Threads
   PRIVATE_LINK skep_allocator skep_base skep_codec OpenSSL::Crypto nlohmann_json::nlohmann_json skep_sqlite skep_storage skep_transport

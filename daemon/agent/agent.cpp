@@ -306,11 +306,11 @@ drivers::RestorePlan Agent::Core::known_containers() const {
 // Adds the actual state to the stored one: an existing container holds its volumes even if the
 // database was lost. In that case only the runtime knows about it, so we wait for the runtime.
 asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
-  const bool lost = adoption_pending_ && volumes_->inventory_incomplete();
+  const bool lost = adoption_pending_ && volumes_->driver_set().inventory_incomplete();
   Result<std::vector<drivers::ContainerState>> all = co_await runtime_.list();
   while (!all && lost) {
-    volumes_->set_wait_reason("can't find out which containers use which volumes: " +
-                              all.error().message);
+    volumes_->driver_set().set_wait_reason("can't find out which containers use which volumes: " +
+                                           all.error().message);
     co_await runtime_recovered_.changed_within(options_.retry_max);
     all = co_await runtime_.list();
   }
@@ -321,7 +321,7 @@ asio::awaitable<void> Agent::Core::restore_volumes(VolumeHolders holders) {
       }
     }
   }
-  volumes_->begin_restore(std::move(holders));
+  volumes_->driver_set().begin_restore(std::move(holders));
 }
 
 void Agent::Core::begin(StoredTask stored, bool adopted) {
@@ -388,7 +388,7 @@ asio::awaitable<void> Agent::Core::run(model::TaskId id) {
 void Agent::Core::assign(const AssignmentSet& wanted) {
   if (group_.cancelled()) return;
   collector_->in_cluster = true;
-  volumes_->assigned().assign(wanted);
+  volumes_->cluster().assigned().assign(wanted);
   if (!adoption_pending_) return reconcile(wanted);
   const bool first = !first_wanted_;
   first_wanted_ = wanted;
@@ -427,8 +427,8 @@ void Agent::Core::assign_nothing() {
 asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
   const auto deadline = base::mono_time() + limit;
   // Without a recent word from the managers, its cluster volumes may be another node's by now.
-  const auto how = volumes_->assigned().is_current() ? model::VolumeAction::unstage
-                                                     : model::VolumeAction::discard;
+  const auto how = volumes_->cluster().assigned().is_current() ? model::VolumeAction::unstage
+                                                               : model::VolumeAction::discard;
   assign_nothing();
   while (adoption_pending_ || !tasks_.empty()) {
     const auto left = deadline - base::mono_time();
@@ -439,7 +439,7 @@ asio::awaitable<Status> Agent::Core::remove_all(std::chrono::seconds limit) {
     }
     co_await tasks_changed_.changed_within(left);
   }
-  co_await volumes_->unstage_strays(how);
+  co_await volumes_->cluster().unstage_strays(how);
   co_return co_await networks_->cluster.all_removed(deadline - base::mono_time(),
                                                     networks_->sandboxes.ports().lone_network());
 }
@@ -608,7 +608,7 @@ asio::awaitable<void> Agent::Core::sweep_volumes_forever() {
     };
     bool complete = true;
     if (strays_) complete = co_await volumes_->sweep(std::move(existing));
-    if (leaving_.empty()) co_await volumes_->unstage_strays(model::VolumeAction::discard);
+    if (leaving_.empty()) co_await volumes_->cluster().unstage_strays(model::VolumeAction::discard);
     co_await swept_.changed_within(complete ? options_.sweep_period : options_.retry_max);
   }
 }
@@ -677,7 +677,7 @@ std::string Agent::tunnel_trouble() const {
 
 void Agent::set_managed(bool managed) {
   core_->probes().set_managed(managed);
-  if (!managed) core_->volumes().assigned().suspend();
+  if (!managed) core_->volumes().cluster().assigned().suspend();
 }
 
 void Agent::take(const NetworkChanges& news) {
@@ -708,7 +708,7 @@ asio::awaitable<void> Agent::stop() {
 model::NodeDescription Agent::description(std::vector<model::EnginePlugin> plugins) const {
   model::NodeDescription node = describe_node(core_->options().hostname);
   node.plugins = std::move(plugins);
-  node.cluster_drivers = core_->volumes().cluster_drivers();
+  node.cluster_drivers = core_->volumes().driver_set().cluster_drivers();
   node.low_on_disk = core_->disk_full();
   if (node.low_on_disk) node.trouble = "the disk that holds the images is full";
   node.takes_no_tasks = core_->out_of_space();
@@ -732,11 +732,11 @@ NodeResources Agent::resources() {
 }
 
 void Agent::refresh_volume_drivers() {
-  core_->volumes().refresh_drivers();
+  core_->volumes().driver_set().refresh_all();
 }
 
 void Agent::add_volume_driver(NamedVolumeDriver driver) {
-  core_->volumes().add_driver(std::move(driver));
+  core_->volumes().driver_set().add(std::move(driver));
 }
 
 }  // namespace skep::agent

@@ -329,7 +329,7 @@ asio::awaitable<Status> TaskController::await_cluster_volumes() {
   while (!unwanted()) {
     Status granted;
     for (const model::TaskVolume& volume : stored_.assigned.task.volumes) {
-      if (granted) granted = node_.volumes.assigned().check_grant(volume.name, id());
+      if (granted) granted = node_.volumes.cluster().assigned().check_grant(volume.name, id());
     }
     awaits_volumes_ = !granted;
     if (granted) co_return granted;
@@ -340,11 +340,12 @@ asio::awaitable<Status> TaskController::await_cluster_volumes() {
 }
 
 bool TaskController::has_lost_a_volume() const {
-  return std::ranges::any_of(
-      stored_.assigned.task.volumes, [this](const model::TaskVolume& volume) {
-        const model::VolumeAttachment* own = node_.volumes.assigned().own_attachment(volume.name);
-        return own && own->is_revoked();
-      });
+  return std::ranges::any_of(stored_.assigned.task.volumes,
+                             [this](const model::TaskVolume& volume) {
+                               const model::VolumeAttachment* own =
+                                   node_.volumes.cluster().assigned().own_attachment(volume.name);
+                               return own && own->is_revoked();
+                             });
 }
 
 bool TaskController::must_leave_volumes_to_predecessor() const {

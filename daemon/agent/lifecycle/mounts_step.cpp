@@ -120,9 +120,9 @@ class MountsStep final : public ContainerStep {
 
   // Only a warning, because removing a volume is the usual way to reset a database.
   void warn_if_removed(const model::Mount& mount) {
-    const NodeVolumes& volumes = container_.node.volumes;
+    NodeVolumes& volumes = container_.node.volumes;
     if (mount.type != model::MountType::volume || !is_expected(mount.source) ||
-        volumes.find(mount.source) || volumes.inventory_incomplete())
+        volumes.find(mount.source) || volumes.driver_set().inventory_incomplete())
       return;
     const std::string text =
         "volume " + mount.source + " is new: the former one was removed from this node";

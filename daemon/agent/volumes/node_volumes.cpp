@@ -1,4 +1,4 @@
-// Creates, removes and publishes volumes, each under its own lock. Restoring is in a separate file.
+// Creates, removes and publishes volumes, each under its own lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/node_volumes.hpp"
 
@@ -9,21 +9,12 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/base/clock.hpp"
+#include "daemon/agent/volumes/archive_process.hpp"
+#include "daemon/agent/volumes/moved_label.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
-
-// How long a caller waits for a driver that is restoring its volumes after startup.
-constexpr std::chrono::seconds kReadyWait{10};
-
-std::string of_driver(const NamedVolumeDriver& driver) {
-  return "driver " + driver.name;
-}
 
 std::string joined(const std::set<std::string>& ids) {
   std::string text;
@@ -78,48 +69,36 @@ NodeVolumes::NodeVolumes(asio::any_io_executor loop, std::vector<NamedVolumeDriv
                          AgentDb& db, async::BlockingWork& disk, NodeEvents& events,
                          const AgentOptions& options, async::CoroutineGroup& background)
     : loop_(loop),
-      db_(db),
-      disk_(disk),
       events_(events),
       options_(options),
-      background_(background),
-      locks_(loop) {
-  for (NamedVolumeDriver& driver : drivers) {
-    drivers_.push_back(std::make_unique<Driver>(std::move(driver), loop));
-  }
-}
-
-NodeVolumes::~NodeVolumes() {
-  for (const auto& driver : drivers_) driver->named.driver->forget_source();
+      table_(loop, db, disk),
+      drivers_(loop, table_, db, options, background,
+               [this, &background] { background.start(settle()); }),
+      cluster_(loop, table_, drivers_, options, background) {
+  for (NamedVolumeDriver& driver : drivers) drivers_.add(std::move(driver));
 }
 
 Status NodeVolumes::load() {
-  SKEP_TRY_ASSIGN(std::vector<StoredVolume> volumes, db_.volumes());
-  for (StoredVolume& volume : volumes) {
-    std::string name = volume.name;
-    rows_.emplace(std::move(name), std::move(volume));
-  }
-  SKEP_TRY_ASSIGN(const std::set<std::string> told, db_.volume_drivers());
-  for (const auto& driver : drivers_) driver->told = told.contains(driver->named.name);
-  return {};
+  SKEP_TRY(table_.load());
+  return drivers_.load();
 }
 
 // --- lookups
 
 std::vector<Volume> NodeVolumes::list() const {
   std::vector<Volume> all;
-  for (const auto& [name, row] : rows_) {
+  for (const auto& [name, row] : table_.all()) {
     if (row.stage != VolumeStage::intended && !row.cluster) all.push_back(shown(row));
   }
   return all;
 }
 
 Result<Volume> NodeVolumes::find(std::string_view name) const {
-  const auto at = rows_.find(name);
-  if (at == rows_.end() || at->second.stage == VolumeStage::intended) {
+  const StoredVolume* stored = table_.find(name);
+  if (!stored || stored->stage == VolumeStage::intended) {
     return fail(no_such_volume(name));
   }
-  return shown(at->second);
+  return shown(*stored);
 }
 
 std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
@@ -131,7 +110,7 @@ std::set<std::string> NodeVolumes::users(const StoredVolume& row) {
 Volume NodeVolumes::shown(const StoredVolume& row) const {
   Volume volume{row.name, row.driver, row.options, row.labels, row.created_at,
                 row.path, "local",    users(row),  row.cluster};
-  for (const auto& driver : drivers_) {
+  for (const auto& driver : drivers_.all()) {
     if (driver->named.name == row.driver) volume.scope = driver->scope;
   }
   return volume;
@@ -139,55 +118,8 @@ Volume NodeVolumes::shown(const StoredVolume& row) const {
 
 std::vector<std::string> NodeVolumes::drivers() const {
   std::vector<std::string> names;
-  for (const auto& driver : drivers_) names.push_back(driver->named.name);
+  for (const auto& driver : drivers_.all()) names.push_back(driver->named.name);
   return names;
-}
-
-Result<NodeVolumes::Driver*> NodeVolumes::driver(std::string_view name) {
-  const std::string wanted = model::volume_driver_name(name);
-  for (const auto& driver : drivers_) {
-    if (driver->named.name == wanted || driver->named.other_name == wanted) return driver.get();
-  }
-  const std::vector<std::string> names = drivers();
-  const std::string present = names.empty() ? "none" : joined({names.begin(), names.end()});
-  return fail(ErrorKind::not_found, "error looking up volume plugin " + wanted + ": plugin \"" +
-                                        wanted + "\" not found; this node has: " + present);
-}
-
-asio::awaitable<Status> NodeVolumes::ready(Driver& driver, std::string name) {
-  const auto limit = base::mono_time() + kReadyWait;
-  const std::string not_ready = of_driver(driver.named) + " is not ready: ";
-  while (!driver.ready) {
-    const auto left = limit - base::mono_time();
-    if (!driver.trouble.empty() || left <= left.zero()) {
-      co_return fail(
-          ErrorKind::unavailable,
-          not_ready + (driver.trouble.empty() ? "it is still starting" : driver.trouble));
-    }
-    co_await driver.changed.changed_within(left);
-  }
-  const auto absent = driver.withheld.find(name);
-  if (absent == driver.withheld.end()) co_return Status();
-  co_return fail(ErrorKind::unavailable, not_ready + absent->second);
-}
-
-asio::awaitable<Status> NodeVolumes::await_inventories() {
-  const auto limit = base::mono_time() + kReadyWait;
-  for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
-    Driver* const driver = drivers_[i].get();
-    while (!driver->told) {
-      const auto left = limit - base::mono_time();
-      if (!driver->trouble.empty() || left <= left.zero()) {
-        const std::string why = driver->trouble.empty() ? "it is still starting" : driver->trouble;
-        co_return fail(
-            ErrorKind::unavailable,
-            "it may be a volume of " + of_driver(driver->named) +
-                ", which has not listed its volumes yet (name a driver to continue): " + why);
-      }
-      co_await driver->changed.changed_within(left);
-    }
-  }
-  co_return Status();
 }
 
 // --- creating and removing
@@ -199,26 +131,25 @@ asio::awaitable<Result<Volume>> NodeVolumes::create(VolumeSpec wish) {
     wish.driver = model::volume_driver_name(wish.driver);  // no driver can have it yet
   }
   const std::string name = wish.name;
-  const async::NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await table_.lock(name);
   const Result<StoredVolume> made = co_await ensure(std::move(wish), std::string());
   if (!made) co_return fail(made.error().within("create " + name));
   const Volume volume = shown(*made);
-  co_await to_disk();
+  co_await table_.to_disk();
   co_return volume;
 }
 
 asio::awaitable<Result<NodeVolumes::Driver*>> NodeVolumes::choose(std::string name,
                                                                   std::string wanted) {
   while (true) {
-    if (wanted.empty() && !rows_.contains(name)) SKEP_CO_TRY(co_await await_inventories());
-    auto at = rows_.find(name);
-    const bool use_stored_driver = wanted.empty() && at != rows_.end();
-    SKEP_CO_TRY_ASSIGN(Driver * chosen, driver(use_stored_driver ? at->second.driver : wanted));
-    SKEP_CO_TRY(co_await ready(*chosen, name));
-    at = rows_.find(name);
+    if (wanted.empty() && !table_.find(name)) SKEP_CO_TRY(co_await drivers_.await_inventories());
+    const StoredVolume* stored = table_.find(name);
+    const bool use_stored_driver = wanted.empty() && stored;
+    SKEP_CO_TRY_ASSIGN(Driver * chosen, drivers_.find(use_stored_driver ? stored->driver : wanted));
+    SKEP_CO_TRY(co_await drivers_.ready(*chosen, name));
+    stored = table_.find(name);
     // Another driver may have claimed the volume meanwhile.
-    const bool settled =
-        !wanted.empty() || at == rows_.end() || at->second.driver == chosen->named.name;
+    const bool settled = !wanted.empty() || !stored || stored->driver == chosen->named.name;
     if (settled) co_return chosen;
   }
 }
@@ -227,30 +158,30 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   SKEP_CO_TRY(model::validate_volume_name(wish.name));
   const std::string name = wish.name;
   SKEP_CO_TRY_ASSIGN(Driver * chosen, co_await choose(name, wish.driver));
-  auto at = rows_.find(name);
-  if (at != rows_.end() && at->second.cluster)
+  const StoredVolume* stored = table_.find(name);
+  if (stored && stored->cluster)
     co_return fail(ErrorKind::conflict, "it is a cluster volume, which only services can mount");
   if (chosen->cluster && chosen->cluster->single_node) {
     co_return fail(
         ErrorKind::conflict,
-        "the volumes of " + of_driver(chosen->named) +
+        "the volumes of " + chosen->title() +
             " are cluster volumes: create one on a manager, or name it and its driver in "
             "a service's mount");
   }
-  if (at != rows_.end() && at->second.stage == VolumeStage::leaving) {
+  if (stored && stored->stage == VolumeStage::leaving) {
     SKEP_CO_TRY(co_await settle_one(name));
-    at = rows_.find(name);
+    stored = table_.find(name);
   }
-  if (at != rows_.end()) {
-    const StoredVolume& row = at->second;
+  if (stored) {
+    const StoredVolume& row = *stored;
     if (row.driver != chosen->named.name) {
       co_return fail(ErrorKind::conflict, "driver '" + row.driver + "' already has volume '" +
                                               row.name + "': volume name must be unique");
     }
     if (row.stage == VolumeStage::made) co_return row;
     const Status made = co_await make(name, *chosen, Attempt::repeated);
-    if (made) co_return rows_.at(name);
-    if (rows_.contains(name)) co_return fail(made.error());
+    if (made) co_return table_.at(name);
+    if (table_.find(name)) co_return fail(made.error());
     // The earlier request can't be fulfilled. Treat this one as new.
   }
   StoredVolume row;
@@ -260,82 +191,82 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
   row.labels = std::move(wish.labels);
   row.created_at = options_.clock();
   row.owner = std::move(owner);
-  SKEP_CO_TRY(keep(std::move(row)));
+  SKEP_CO_TRY(table_.keep(std::move(row)));
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
-  co_return rows_.at(name);
+  co_return table_.at(name);
 }
 
 asio::awaitable<Status> NodeVolumes::make(std::string name, Driver& driver, Attempt attempt) {
   drivers::VolumeRequest request;
   request.volume = name;
-  request.options = rows_.at(name).options;
+  request.options = table_.at(name).options;
   const Result<std::string> handle = co_await driver.named.driver->create(std::move(request));
   if (!handle) {
     const ErrorKind kind = handle.error().kind;
     // An earlier attempt may have left something behind, unless this one fails permanently.
     const bool nothing_left =
         attempt == Attempt::first ? !outcome_unknown(kind) : !is_temporary(kind);
-    if (nothing_left) SKEP_CO_TRY(forget(name));
-    co_return fail(handle.error().within(of_driver(driver.named)));
+    if (nothing_left) SKEP_CO_TRY(table_.forget(name));
+    co_return fail(handle.error().within(driver.title()));
   }
   const Result<drivers::KnownVolume> known = co_await driver.named.driver->get(name);
-  StoredVolume row = rows_.at(name);
+  StoredVolume row = table_.at(name);
   row.handle = *handle;
   row.stage = VolumeStage::made;
   if (known) row.path = known->path;
-  SKEP_CO_TRY(keep(row));
+  SKEP_CO_TRY(table_.keep(row));
   publish_event(row, "create", {});
   co_return Status();
 }
 
 asio::awaitable<Status> NodeVolumes::remove(std::string name, bool force) {
-  const async::NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await table_.lock(name);
   const auto in_use = [this, &name]() -> Status {
-    const auto at = rows_.find(name);
-    if (at == rows_.end() || users(at->second).empty()) return {};
+    const StoredVolume* stored = table_.find(name);
+    if (!stored || users(*stored).empty()) return {};
     return fail(ErrorKind::conflict,
-                "remove " + name + ": volume is in use - [" + joined(users(at->second)) + "]");
+                "remove " + name + ": volume is in use - [" + joined(users(*stored)) + "]");
   };
-  const auto at = rows_.find(name);
-  if (at == rows_.end() && force) co_return Status();
-  if (at == rows_.end()) co_return fail(no_such_volume(name));
-  if (at->second.cluster)
+  const StoredVolume* stored = table_.find(name);
+  if (!stored && force) co_return Status();
+  if (!stored) co_return fail(no_such_volume(name));
+  if (stored->cluster)
     co_return fail(ErrorKind::conflict, "remove " + name + ": it is a cluster volume, and in use");
   SKEP_CO_TRY(in_use());
-  const Result<Driver*> owner = driver(at->second.driver);
+  const Result<Driver*> owner = drivers_.find(stored->driver);
   if (!owner && force) {
-    const StoredVolume row = at->second;
-    SKEP_CO_TRY(forget(name));
+    const StoredVolume row = *stored;
+    SKEP_CO_TRY(table_.forget(name));
     publish_event(row, "destroy", {});
     co_return Status();
   }
   if (!owner) co_return fail(owner.error().within("remove " + name));
-  const Status back = co_await ready(**owner, name);
+  const Status back = co_await drivers_.ready(**owner, name);
   if (!back) co_return fail(back.error().within("remove " + name));
   SKEP_CO_TRY(in_use());
   const Status gone = co_await destroy(name, **owner, force);
   if (!gone) co_return fail(gone.error().within("remove " + name));
-  co_await to_disk();
+  co_await table_.to_disk();
   co_return Status();
 }
 
 asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, bool force) {
-  if (!rows_.contains(name)) co_return Status();  // creation failed during the restore
-  StoredVolume row = rows_.at(name);
+  if (!table_.find(name)) co_return Status();  // creation failed during the restore
+  StoredVolume row = table_.at(name);
   const VolumeStage before = row.stage;
   row.stage = VolumeStage::leaving;
-  SKEP_CO_TRY(keep(row));
+  SKEP_CO_TRY(table_.keep(row));
   Status gone = co_await driver.named.driver->remove(name, row.handle, force);
   if (!gone && outcome_unknown(gone.error().kind)) {
     const Result<drivers::KnownVolume> known = co_await driver.named.driver->get(name);
     if (!known && known.error().kind == ErrorKind::not_found) gone = Status();
   }
   if (gone || gone.error().kind == ErrorKind::not_found) {
-    SKEP_CO_TRY(forget(name));
+    SKEP_CO_TRY(table_.forget(name));
     publish_event(row, "destroy", {});
     co_return Status();
   }
-  const Error error = gone.error().within(of_driver(driver.named));
+  const Error error = gone.error().within(driver.title());
   // Some data may already be deleted, so the volume can't be used again. settle() finishes the
   // removal.
   const bool begun = outcome_unknown(error.kind) ||
@@ -344,15 +275,15 @@ asio::awaitable<Status> NodeVolumes::destroy(std::string name, Driver& driver, b
     co_return fail(error.kind, error.message + "; its removal is repeated until it is gone");
   }
   row.stage = before == VolumeStage::leaving ? VolumeStage::made : before;
-  correct(std::move(row));
+  table_.correct(std::move(row));
   co_return fail(error);
 }
 
 asio::awaitable<Result<int64_t>> NodeVolumes::usage(std::string name) {
-  const auto at = rows_.find(name);
-  if (at == rows_.end()) co_return fail(no_such_volume(name));
-  SKEP_CO_TRY_ASSIGN(Driver * owner, driver(at->second.driver));
-  SKEP_CO_TRY(co_await ready(*owner, name));
+  const StoredVolume* stored = table_.find(name);
+  if (!stored) co_return fail(no_such_volume(name));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(stored->driver));
+  SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
   co_return co_await owner->named.driver->usage(name);
 }
 
@@ -367,28 +298,28 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
                                                               model::Mount mount) {
   SKEP_CO_TRY(co_await admit(container, mount));
   const std::string name = name_of(container, mount);
-  const async::NameLocks::Held lock = co_await locks_.hold(name);
+  const async::NameLocks::Held lock = co_await table_.lock(name);
   StoredVolume row;
   if (mount.type == model::MountType::cluster) {
-    SKEP_CO_TRY_ASSIGN(row, co_await ensure_staged(name, container));
+    SKEP_CO_TRY_ASSIGN(row, co_await cluster_.ensure_staged(name, container));
   } else {
     const Result<StoredVolume> made =
         co_await ensure(wish_of(name, mount), mount.source.empty() ? container : std::string());
     if (!made) co_return fail(made.error().within("create " + name));
     row = *made;
   }
-  SKEP_CO_TRY_ASSIGN(Driver * owner, driver(row.driver));
+  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(row.driver));
   if (row.holders.insert(container).second) {
-    SKEP_CO_TRY(keep(row));
+    SKEP_CO_TRY(table_.keep(row));
     arriving_.emplace(name, container);
   }
   drivers::VolumeHolding holding = holding_of(row, container);
   holding.read_only = mount.read_only;
   const Result<std::string> path = co_await owner->named.driver->publish(std::move(holding));
-  const std::string where = "volume " + name + ": " + of_driver(owner->named);
+  const std::string where = "volume " + name + ": " + owner->title();
   if (!path && path.error().kind == ErrorKind::not_found) {
     // First rule out that the driver restarted meanwhile and couldn't restore the volume.
-    SKEP_CO_TRY(co_await ready(*owner, name));
+    SKEP_CO_TRY(co_await drivers_.ready(*owner, name));
     co_return fail(ErrorKind::not_found, where +
                                              " has lost its data; remove the volume to begin "
                                              "again: " +
@@ -408,7 +339,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   if (row.path != *path) {
     row.path = *path;
-    SKEP_CO_TRY(keep(row));
+    SKEP_CO_TRY(table_.keep(row));
   }
   model::Labels more;
   more["container"] = container;
@@ -423,8 +354,8 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
 bool NodeVolumes::may_be_exclusive(const model::Mount& mount) const {
   if (mount.type == model::MountType::cluster) return true;
   if (mount.type != model::MountType::volume || mount.source.empty()) return false;
-  if (const auto at = rows_.find(mount.source); at != rows_.end()) {
-    return !is_plain_folder(at->second.driver, at->second.options);
+  if (const StoredVolume* stored = table_.find(mount.source)) {
+    return !is_plain_folder(stored->driver, stored->options);
   }
   return mount.volume && mount.volume->driver &&
          !is_plain_folder(mount.volume->driver->name, mount.volume->driver->options);
@@ -435,15 +366,13 @@ asio::awaitable<Status> NodeVolumes::unmount(std::string container) {
 }
 
 asio::awaitable<Status> NodeVolumes::release(std::string container) {
-  // Otherwise the restore would make it a holder again, and nobody would release that hold.
-  if (!restore_begun_) released_early_.insert(container);
-  for (auto& [name, holders] : found_) holders.erase(container);
+  drivers_.note_released(container);
   return release_holds(std::move(container), Hold::release);
 }
 
 asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold hold) {
   std::vector<std::string> names;
-  for (const auto& [name, row] : rows_) {
+  for (const auto& [name, row] : table_.all()) {
     const bool holds = row.holders.contains(container);
     const bool affected =
         hold == Hold::release
@@ -454,7 +383,7 @@ asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold h
   // Try every volume, so that an unavailable driver blocks only its own.
   Status released;
   for (const std::string& name : names) {
-    const async::NameLocks::Held lock = co_await locks_.hold(name);
+    const async::NameLocks::Held lock = co_await table_.lock(name);
     Status left = co_await release_hold(name, container, hold);
     if (!left && released) released = std::move(left);
   }
@@ -463,53 +392,53 @@ asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold h
 
 asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string container,
                                                   Hold hold) {
-  if (!rows_.contains(name)) co_return Status();
-  if (StoredVolume row = rows_.at(name);
+  if (!table_.find(name)) co_return Status();
+  if (StoredVolume row = table_.at(name);
       hold == Hold::release && row.stopped.erase(container) != 0) {
-    SKEP_CO_TRY(keep(std::move(row)));
-    if (!rows_.at(name).holders.contains(container)) co_return Status();
+    SKEP_CO_TRY(table_.keep(std::move(row)));
+    if (!table_.at(name).holders.contains(container)) co_return Status();
   }
-  const Result<Driver*> owner = driver(rows_.at(name).driver);
+  const Result<Driver*> owner = drivers_.find(table_.at(name).driver);
   if (!owner) {
     // The driver was removed from the configuration, so there is nothing to notify.
     base::log_warning("agent",
                       "volume " + name + " of " + container + ": " + owner.error().message);
-    StoredVolume row = rows_.at(name);
+    StoredVolume row = table_.at(name);
     row.holders.erase(container);
     arriving_.erase(std::pair(name, container));
-    if (row.owner == container) co_return forget(name);
-    co_return keep(std::move(row));
+    if (row.owner == container) co_return table_.forget(name);
+    co_return table_.keep(std::move(row));
   }
-  SKEP_CO_TRY(co_await ready(**owner, name));
-  const auto at = rows_.find(name);
-  if (at == rows_.end()) co_return Status();
-  StoredVolume row = at->second;
+  SKEP_CO_TRY(co_await drivers_.ready(**owner, name));
+  const StoredVolume* stored = table_.find(name);
+  if (!stored) co_return Status();
+  StoredVolume row = *stored;
   if (row.holders.contains(container)) {
     const Status left = co_await (*owner)->named.driver->unpublish(holding_of(row, container));
     if (!left && left.error().kind != ErrorKind::not_found) {
-      co_return fail(left.error().within("volume " + name + ": " + of_driver((*owner)->named)));
+      co_return fail(left.error().within("volume " + name + ": " + (*owner)->title()));
     }
     row.holders.erase(container);
     if (hold == Hold::keep_reference && !row.cluster) row.stopped.insert(container);
-    SKEP_CO_TRY(keep(row));
+    SKEP_CO_TRY(table_.keep(row));
     model::Labels more;
     more["container"] = container;
     const bool never_came = arriving_.erase(std::pair(name, container)) > 0;
     if (!never_came) publish_event(row, "unmount", std::move(more));
   }
   if (row.owner != container || !row.holders.empty()) co_return Status();
-  SKEP_CO_TRY(co_await ready(**owner, name));  // the driver may have restarted meanwhile
+  SKEP_CO_TRY(co_await drivers_.ready(**owner, name));  // the driver may have restarted meanwhile
   co_return co_await destroy(name, **owner, /*force=*/false);
 }
 
 std::string NodeVolumes::ignored_options(const std::vector<model::Mount>& mounts) const {
   std::string text;
   for (const model::Mount& mount : mounts) {
-    const auto at = rows_.find(mount.source);
-    if (at == rows_.end() || !mount.volume || !mount.volume->driver) continue;
+    const StoredVolume* stored = table_.find(mount.source);
+    if (!stored || !mount.volume || !mount.volume->driver) continue;
     std::set<std::string> names;  // without their values, which may be passwords
     for (const auto& option : mount.volume->driver->options) {
-      if (std::ranges::count(at->second.options, option) == 0) names.insert(option.first);
+      if (std::ranges::count(stored->options, option) == 0) names.insert(option.first);
     }
     if (names.empty()) continue;
     text += (text.empty() ? "volume " : "; volume ") + mount.source +
@@ -526,9 +455,9 @@ std::vector<ContainerMount> NodeVolumes::shown_mounts(
     if (mount.is_volume()) {
       shown.name = name_of(container, mount);
       shown.source.clear();
-      if (const auto at = rows_.find(shown.name); at != rows_.end()) {
-        shown.source = at->second.path;
-        shown.driver = at->second.driver;
+      if (const StoredVolume* stored = table_.find(shown.name)) {
+        shown.source = stored->path;
+        shown.driver = stored->driver;
       }
     }
     all.push_back(std::move(shown));
@@ -536,42 +465,107 @@ std::vector<ContainerMount> NodeVolumes::shown_mounts(
   return all;
 }
 
-// --- the rows
-
-Status NodeVolumes::keep(StoredVolume row) {
-  SKEP_TRY(db_.put(row));
-  unwritten_.erase(row.name);
-  const std::string name = row.name;
-  if (queues_.find(name)) queues_.wake();
-  rows_.insert_or_assign(name, std::move(row));
-  return {};
-}
-
-void NodeVolumes::correct(StoredVolume row) {
-  const std::string name = row.name;
-  rows_.insert_or_assign(name, row);
-  const Status kept = keep(std::move(row));
-  if (kept) return;
-  base::log_error("agent", "volume " + name + ": " + kept.error().message);
-  unwritten_.insert(name);
-}
-
-Status NodeVolumes::forget(const std::string& name) {
-  SKEP_TRY(db_.remove_volume(name));
-  const std::string gone = name;  // may alias the row
-  unwritten_.erase(gone);
-  rows_.erase(gone);
-  return {};
-}
-
 void NodeVolumes::publish_event(const StoredVolume& row, std::string action, model::Labels more) {
-  NodeEvent event;
-  event.type = "volume";
-  event.action = std::move(action);
-  event.id = row.name;
-  event.attributes = std::move(more);
-  event.attributes["driver"] = row.driver;
-  events_.publish(std::move(event));
+  more["driver"] = row.driver;
+  events_.publish({"volume", std::move(action), row.name, std::move(more)});
+}
+
+// --- backups, restores and moves
+
+asio::awaitable<Status> NodeVolumes::relabel(std::string name, model::Labels labels) {
+  const async::NameLocks::Held lock = co_await table_.lock(name);
+  SKEP_CO_TRY(find(name));
+  StoredVolume row = table_.at(name);
+  if (row.labels == labels) co_return Status();
+  row.labels = std::move(labels);
+  SKEP_CO_TRY(table_.keep(std::move(row)));
+  co_await table_.to_disk();
+  co_return Status();
+}
+
+asio::awaitable<Status> NodeVolumes::admit(std::string holder, model::Mount mount) {
+  const std::string name = name_of(holder, mount);
+  if (const auto at = reserved_.find(name); at != reserved_.end() && at->second != holder)
+    co_return fail(ErrorKind::busy, "volume " + name + " is being backed up, restored or moved");
+  Result<Volume> volume = find(name);
+  const bool is_copy = mount.target.empty();
+  if (is_copy || !volume) co_return Status();
+  const bool was_spare = volume->labels.erase(kSpareVolumeLabel) > 0;
+  if (volume->labels.erase(kMovedHereLabel) == 0 && !was_spare) co_return Status();
+  if (was_spare)
+    base::log_info("agent",
+                   "volume " + name + " is no longer a spare copy: " + holder + " mounts it");
+  co_return co_await relabel(name, volume->labels);
+}
+
+// The managers grant the volume to no other user during a restore, so none is in progress.
+asio::awaitable<Status> NodeVolumes::recover_files(std::string path, std::string holder) {
+  if (options_.archive_program.empty()) co_return Status();
+  ArchiveProcess process(loop_);
+  SKEP_CO_TRY(process.start({options_.archive_program, "recover", path, holder}));
+  const Result<archiver::Head> done =
+      co_await process.wait_for(archiver::Kind::done, ArchiveProcess::kStepMax);
+  co_await process.end();
+  co_return done ? Status() : fail(done.error().within("checking for an interrupted restore"));
+}
+
+// --- unfinished operations and leftovers
+
+asio::awaitable<void> NodeVolumes::settle() {
+  table_.retry_writes();
+  std::vector<std::string> names;
+  for (const auto& [name, row] : table_.all()) {
+    if (row.stage != VolumeStage::made) names.push_back(name);
+  }
+  for (const std::string& name : names) {
+    // The lock's holder is already working on it, which may take minutes.
+    if (table_.is_locked(name)) continue;
+    const async::NameLocks::Held lock = co_await table_.lock(name);
+    warn_on_error(co_await settle_one(name), "volume " + name);
+  }
+}
+
+asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
+  const StoredVolume* stored = table_.find(name);
+  if (!stored || stored->stage == VolumeStage::made) co_return Status();
+  const VolumeStage stage = stored->stage;
+  SKEP_CO_TRY_ASSIGN(Driver * owner, drivers_.find(stored->driver));
+  if (!owner->ready) co_return Status();  // retried after its restore
+  if (stage == VolumeStage::intended) co_return co_await make(name, *owner, Attempt::repeated);
+  co_return co_await destroy(name, *owner, /*force=*/false);
+}
+
+asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
+  const auto gone_from = [](const StoredVolume& row, const std::set<std::string>& kept) {
+    std::set<std::string> gone = users(row);
+    if (!row.owner.empty()) gone.insert(row.owner);
+    std::erase_if(gone, [&kept](const std::string& id) { return kept.contains(id); });
+    return gone;
+  };
+  const std::set<std::string> kept = existing();
+  std::vector<std::string> names;
+  for (const auto& [name, row] : table_.all()) {
+    if (!gone_from(row, kept).empty()) names.push_back(name);
+  }
+  bool complete = true;
+  for (const std::string& name : names) {
+    // As in settle(). The row still lists the stale holder, so the next sweep checks it again.
+    if (table_.is_locked(name)) {
+      complete = false;
+      continue;
+    }
+    const async::NameLocks::Held lock = co_await table_.lock(name);
+    const StoredVolume* stored = table_.find(name);
+    if (!stored) continue;
+    // Check again: a task may have returned during the other releases. It can't become a holder
+    // while we have the volume's lock.
+    for (const std::string& container : gone_from(*stored, existing())) {
+      base::log_info("agent",
+                     "container " + container + " is gone; releasing its hold on volume " + name);
+      warn_on_error(co_await release_hold(name, container, Hold::release));
+    }
+  }
+  co_return complete;
 }
 
 }  // namespace skep::agent

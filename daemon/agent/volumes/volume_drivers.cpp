@@ -1,8 +1,9 @@
-// Restores each driver's volumes after startup and completes unfinished operations.
+// Restores each driver's volumes after startup, and after each restart of the driver.
 //
 // No volume lock is taken while a driver is being restored, because the lock's holder may be
 // waiting for that driver. This is safe: all other users of its rows wait for ready().
 // SPDX-License-Identifier: Apache-2.0
+#include "daemon/agent/volumes/volume_drivers.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -10,33 +11,86 @@
 
 #include "core/model/mounts.hpp"
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/volumes/node_volumes.hpp"
-#include "daemon/base/async/signal.hpp"
-#include "daemon/base/log.hpp"
+#include "daemon/base/clock.hpp"
 #include "sdk/os/backoff.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
+// How long a caller waits for a driver that is restoring its volumes after startup.
+constexpr std::chrono::seconds kReadyWait{10};
 constexpr int64_t kPageVolumes = 256;
 constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endless listing
 
+// Waits until `flag`, a member of `driver`, is set. Errors: unavailable, at once if the driver has failed.
+asio::awaitable<Status> await_flag(VolumeDrivers::Driver& driver, const bool& flag,
+                                   base::MonoTime limit) {
+  while (!flag) {
+    if (!driver.trouble.empty()) co_return fail(ErrorKind::unavailable, driver.trouble);
+    if (base::mono_time() >= limit) co_return fail(ErrorKind::unavailable, "it is still starting");
+    co_await driver.changed.changed_within(limit - base::mono_time());
+  }
+  co_return Status();
+}
+
 }  // namespace
 
-void NodeVolumes::begin_restore(VolumeHolders found) {
+Status VolumeDrivers::load() {
+  SKEP_TRY_ASSIGN(const std::set<std::string> told, db_.volume_drivers());
+  for (const auto& driver : drivers_) driver->told = told.contains(driver->named.name);
+  return {};
+}
+
+Result<VolumeDrivers::Driver*> VolumeDrivers::find(std::string_view name) {
+  const std::string wanted = model::volume_driver_name(name);
+  std::set<std::string> names;
+  for (const auto& driver : drivers_) {
+    if (driver->named.name == wanted || driver->named.other_name == wanted) return driver.get();
+    names.insert(driver->named.name);
+  }
+  std::string present = names.empty() ? "none" : "";
+  for (const std::string& other : names) present += (present.empty() ? "" : ", ") + other;
+  return fail(ErrorKind::not_found, "error looking up volume plugin " + wanted + ": plugin \"" +
+                                        wanted + "\" not found; this node has: " + present);
+}
+
+asio::awaitable<Status> VolumeDrivers::ready(Driver& driver, std::string name) {
+  Status usable = co_await await_flag(driver, driver.ready, base::mono_time() + kReadyWait);
+  if (usable && driver.withheld.contains(name))
+    usable = fail(ErrorKind::unavailable, driver.withheld.at(name));
+  if (!usable) co_return fail(usable.error().within(driver.title() + " is not ready"));
+  co_return usable;
+}
+
+asio::awaitable<Status> VolumeDrivers::await_inventories() {
+  const auto limit = base::mono_time() + kReadyWait;
+  for (size_t i = 0; i < drivers_.size(); ++i) {  // drivers may be added during a wait
+    Driver& driver = *drivers_[i];
+    const Status listed = co_await await_flag(driver, driver.told, limit);
+    if (listed) continue;
+    co_return fail(listed.error().within(
+        "it may be a volume of " + driver.title() +
+        ", which has not listed its volumes yet (name a driver to continue)"));
+  }
+  co_return Status();
+}
+
+void VolumeDrivers::note_released(const std::string& container) {
+  if (!restore_begun_) released_early_.insert(container);
+  for (auto& [name, holders] : found_) holders.erase(container);
+}
+
+void VolumeDrivers::begin_restore(VolumeHolders found) {
   restore_begun_ = true;
   found_ = std::move(found);
   for (auto& [name, holders] : found_) {
     for (const std::string& container : released_early_) holders.erase(container);
-    const auto at = rows_.find(name);
-    if (at == rows_.end() || at->second.cluster) continue;  // stopped containers don't hold those
-    StoredVolume row = at->second;
+    const StoredVolume* stored = table_.find(name);
+    if (!stored || stored->cluster) continue;  // stopped containers don't hold those
+    StoredVolume row = *stored;
     std::ranges::set_difference(holders, row.stopped,
                                 std::inserter(row.holders, row.holders.end()));
-    if (row != at->second) correct(std::move(row));
+    if (row != *stored) table_.correct(std::move(row));
   }
   for (const auto& driver : drivers_) {
     driver->trouble.clear();
@@ -44,17 +98,17 @@ void NodeVolumes::begin_restore(VolumeHolders found) {
   }
 }
 
-void NodeVolumes::add_driver(NamedVolumeDriver driver) {
+void VolumeDrivers::add(NamedVolumeDriver driver) {
   drivers_.push_back(std::make_unique<Driver>(std::move(driver), loop_));
   if (restore_begun_) background_.start(restore(*drivers_.back()));
 }
 
-bool NodeVolumes::inventory_incomplete() const {
+bool VolumeDrivers::inventory_incomplete() const {
   return std::any_of(drivers_.begin(), drivers_.end(),
                      [](const auto& driver) { return !driver->told; });
 }
 
-void NodeVolumes::set_wait_reason(const std::string& why) {
+void VolumeDrivers::set_wait_reason(const std::string& why) {
   for (const auto& driver : drivers_) {
     driver->trouble = why;
     driver->changed.notify();
@@ -63,17 +117,14 @@ void NodeVolumes::set_wait_reason(const std::string& why) {
 
 // Runs for the agent's lifetime. Retries any volumes that the driver failed to restore, at startup
 // or after a restart.
-asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
+asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
   Backoff backoff(options_.retry_first, options_.retry_max);
   while (true) {
-    const bool first = !driver.ready;
     Status done;
-    if (first) {
-      done = co_await restore_first(driver);
-    } else {
+    if (driver.ready) {
       done = co_await restore_again(driver);
-    }
-    if (first) {
+    } else {
+      done = co_await restore_first(driver);
       const std::string trouble = done ? "" : done.error().message;
       if (!done && trouble != driver.trouble) {
         base::log_warning("agent", "volume driver " + driver.named.name + ": " + trouble);
@@ -81,7 +132,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
       driver.trouble = trouble;
       driver.ready = done.has_value();
       driver.changed.notify();
-      if (done) background_.start(settle());  // which may take minutes
+      if (done) on_ready_();
     }
     if (done && driver.withheld.empty() && !driver.outdated) {
       backoff.reset();
@@ -92,7 +143,7 @@ asio::awaitable<void> NodeVolumes::restore(Driver& driver) {
   }
 }
 
-asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
+asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
   SKEP_CO_TRY_ASSIGN(driver.scope, co_await driver.named.driver->scope());
   SKEP_CO_TRY(co_await read_cluster_support(driver));
   SKEP_CO_TRY(co_await adopt(driver));
@@ -102,10 +153,10 @@ asio::awaitable<Status> NodeVolumes::restore_first(Driver& driver) {
 
 // Runs while the driver is serving. Doesn't list its volumes again: one that is being removed could
 // still appear and would be adopted as unknown.
-asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
+asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   std::erase_if(driver.withheld, [this](const auto& one) {
-    const auto at = rows_.find(one.first);
-    return at == rows_.end() || at->second.stage != VolumeStage::made;
+    const StoredVolume* stored = table_.find(one.first);
+    return !stored || stored->stage != VolumeStage::made;
   });
   if (driver.withheld.empty() && !driver.outdated) co_return Status();
   const VolumeHolders before = holders_at(driver);
@@ -116,16 +167,16 @@ asio::awaitable<Status> NodeVolumes::restore_again(Driver& driver) {
   co_return Status();
 }
 
-VolumeHolders NodeVolumes::holders_at(const Driver& driver) const {
+VolumeHolders VolumeDrivers::holders_at(const Driver& driver) const {
   VolumeHolders holders;
-  for (const auto& [name, row] : rows_) {
+  for (const auto& [name, row] : table_.all()) {
     if (row.driver == driver.named.name) holders[name] = row.holders;
   }
   return holders;
 }
 
 // Adds a row for each of the driver's volumes that has none.
-asio::awaitable<Status> NodeVolumes::adopt(Driver& driver) {
+asio::awaitable<Status> VolumeDrivers::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
     drivers::VolumePage page;
@@ -146,15 +197,14 @@ asio::awaitable<Status> NodeVolumes::adopt(Driver& driver) {
   co_return fail(ErrorKind::internal, "the list of its volumes does not end");
 }
 
-Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
-  const auto at = rows_.find(known.volume);
-  if (at != rows_.end() && at->second.driver == driver.named.name) return {};
-  if (at != rows_.end() || !model::validate_volume_name(known.volume)) {
+Status VolumeDrivers::adopt_one(Driver& driver, drivers::KnownVolume known) {
+  const StoredVolume* stored = table_.find(known.volume);
+  if (stored && stored->driver == driver.named.name) return {};
+  if (stored || !model::validate_volume_name(known.volume)) {
     base::log_warning(
-        "agent",
-        "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
-            (at == rows_.end() ? "its name is not a valid volume name"
-                               : "driver " + at->second.driver + " has a volume with this name"));
+        "agent", "volume " + known.volume + " of driver " + driver.named.name + " is hidden: " +
+                     (!stored ? "its name is not a valid volume name"
+                              : "driver " + stored->driver + " has a volume with this name"));
     driver.untracked.insert(known.volume);
     return {};
   }
@@ -171,14 +221,14 @@ Status NodeVolumes::adopt_one(Driver& driver, drivers::KnownVolume known) {
   if (const auto holders = found_.find(row.name); holders != found_.end()) {
     row.holders = holders->second;
   }
-  return keep(std::move(row));
+  return table_.keep(std::move(row));
 }
 
-drivers::RestorePlan NodeVolumes::plan(Driver& driver) const {
+drivers::RestorePlan VolumeDrivers::plan(Driver& driver) const {
   drivers::RestorePlan plan;
   std::vector<std::string> ids(driver.untracked.begin(), driver.untracked.end());
   std::set<std::string> staged;
-  for (const auto& [name, row] : rows_) {
+  for (const auto& [name, row] : table_.all()) {
     if (row.driver != driver.named.name) continue;
     ids.push_back(name);
     if (row.cluster) staged.insert(name);
@@ -207,64 +257,38 @@ drivers::RestorePlan NodeVolumes::plan(Driver& driver) const {
   return plan;
 }
 
-asio::awaitable<void> NodeVolumes::settle() {
-  const std::set<std::string> unwritten = unwritten_;
-  for (const std::string& name : unwritten) {
-    if (const auto at = rows_.find(name); at != rows_.end()) correct(at->second);
+std::vector<model::ClusterDriver> VolumeDrivers::cluster_drivers() const {
+  std::vector<model::ClusterDriver> all;
+  for (const auto& driver : drivers_) {
+    if (driver->cluster) all.push_back(*driver->cluster);
   }
-  std::vector<std::string> names;
-  for (const auto& [name, row] : rows_) {
-    if (row.stage != VolumeStage::made) names.push_back(name);
+  return all;
+}
+
+asio::awaitable<Status> VolumeDrivers::read_cluster_support(Driver& driver) {
+  SKEP_CO_TRY_ASSIGN(std::optional<model::ClusterDriver> support,
+                     co_await driver.named.driver->cluster_support());
+  if (support) {
+    support->name = driver.named.other_name;
+    support->id = driver.named.name;
   }
-  for (const std::string& name : names) {
-    // The lock's holder is already working on it, which may take minutes.
-    if (locks_.is_held(name)) continue;
-    const async::NameLocks::Held lock = co_await locks_.hold(name);
-    warn_on_error(co_await settle_one(name), "volume " + name);
+  if (std::exchange(driver.cluster, support) != support && options_.description_changed)
+    options_.description_changed();
+  co_return Status();
+}
+
+void VolumeDrivers::refresh_all() {
+  for (const auto& driver : drivers_) {
+    if (driver->ready && !std::exchange(driver->refreshing, true))
+      background_.start(refresh(*driver));
   }
 }
 
-asio::awaitable<Status> NodeVolumes::settle_one(std::string name) {
-  const auto at = rows_.find(name);
-  if (at == rows_.end() || at->second.stage == VolumeStage::made) co_return Status();
-  const VolumeStage stage = at->second.stage;
-  SKEP_CO_TRY_ASSIGN(Driver * owner, driver(at->second.driver));
-  if (!owner->ready) co_return Status();  // retried after its restore
-  if (stage == VolumeStage::intended) co_return co_await make(name, *owner, Attempt::repeated);
-  co_return co_await destroy(name, *owner, /*force=*/false);
-}
-
-asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> existing) {
-  const auto gone_from = [](const StoredVolume& row, const std::set<std::string>& kept) {
-    std::set<std::string> gone = users(row);
-    if (!row.owner.empty()) gone.insert(row.owner);
-    std::erase_if(gone, [&kept](const std::string& id) { return kept.contains(id); });
-    return gone;
-  };
-  const std::set<std::string> kept = existing();
-  std::vector<std::string> names;
-  for (const auto& [name, row] : rows_) {
-    if (!gone_from(row, kept).empty()) names.push_back(name);
-  }
-  bool complete = true;
-  for (const std::string& name : names) {
-    // As in settle(). The row still lists the stale holder, so the next sweep checks it again.
-    if (locks_.is_held(name)) {
-      complete = false;
-      continue;
-    }
-    const async::NameLocks::Held lock = co_await locks_.hold(name);
-    const auto at = rows_.find(name);
-    if (at == rows_.end()) continue;
-    // Check again: a task may have returned during the other releases. It can't become a holder
-    // while we have the volume's lock.
-    for (const std::string& container : gone_from(at->second, existing())) {
-      base::log_info("agent",
-                     "container " + container + " is gone; releasing its hold on volume " + name);
-      warn_on_error(co_await release_hold(name, container, Hold::release));
-    }
-  }
-  co_return complete;
+// The last answer stands meanwhile. The probes report a driver that is down.
+asio::awaitable<void> VolumeDrivers::refresh(Driver& driver) {
+  const Status read = co_await read_cluster_support(driver);
+  if (!read) base::log_debug("agent", "driver " + driver.named.name + ": " + read.error().message);
+  driver.refreshing = false;
 }
 
 }  // namespace skep::agent

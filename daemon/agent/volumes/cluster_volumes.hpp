@@ -1,0 +1,58 @@
+// Stages and unstages the cluster volumes that the managers have assigned to this node.
+//
+// A cluster volume has a row only while it is staged here, and is published only to the users that
+// the managers have granted it to. Its steps come from volume_queues.hpp. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/volumes/volume_drivers.hpp"
+#include "daemon/agent/volumes/volume_queues.hpp"
+
+namespace skep::agent {
+
+class ClusterVolumes {
+ public:
+  // The references must outlive this object.
+  ClusterVolumes(asio::any_io_executor loop, VolumeTable& table, VolumeDrivers& drivers,
+                 const AgentOptions& options, async::CoroutineGroup& background)
+      : table_(table),
+        drivers_(drivers),
+        options_(options),
+        queues_(std::move(loop), background, queue_hooks()) {
+    table_.on_kept = [this](const std::string& name) {
+      if (queues_.find(name)) queues_.wake();
+    };
+  }
+
+  // The cluster volumes that the managers have assigned to this node.
+  VolumeQueues& assigned() { return queues_; }
+  // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
+  asio::awaitable<void> unstage_strays(model::VolumeAction how);
+  // Stages the volume again for `holder`, because a reboot may have ended its mount, and returns its
+  // row. Requires: the volume's lock. Errors: busy without a grant; the driver's.
+  asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
+
+ private:
+  using Driver = VolumeDrivers::Driver;
+
+  VolumeQueues::Hooks queue_hooks();
+  asio::awaitable<model::VolumeReport> run_step(VolumeQueues::VolumeRow volume,
+                                                model::VolumeStep step);
+  // Errors: busy, unless the managers let `holder` mount this cluster volume now.
+  Status check_holder(const std::string& name, const std::string& holder) const;
+  // Requires: the volume's lock.
+  asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
+                                                       model::VolumeStep step);
+  // For a driver whose stage may take the disk from another node. Errors: busy, if that may have
+  // happened; the driver's.
+  asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
+                                                                 const model::ClusterVolume& volume,
+                                                                 model::VolumeStep step);
+
+  VolumeTable& table_;
+  VolumeDrivers& drivers_;
+  const AgentOptions& options_;
+  VolumeQueues queues_;
+};
+
+}  // namespace skep::agent

@@ -1,0 +1,117 @@
+// This node's volume drivers: restores the volumes of each, and says when it may be used.
+//
+// A driver is used only after its volumes have been restored (restore, restore_done), and a volume
+// whose restore is still pending is not used. No volume is restored until the existing containers are
+// known. A slow or unavailable driver delays only its own volumes.
+//
+// A driver may have volumes with no row, because the database was lost or another node created them.
+// They are adopted as they are. Data is never removed or hidden because the agent forgot about it.
+// Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/volumes/volume_table.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/drivers/volume_driver.hpp"
+
+namespace skep::agent {
+
+// A volume driver of this node. It outlives the agent.
+struct NamedVolumeDriver {
+  std::string name;        // "local", or the plugin's id
+  std::string other_name;  // its name in the configuration
+  drivers::VolumeDriver* driver = nullptr;
+};
+
+// Maps a volume's name to the ids of the containers that hold it.
+using VolumeHolders = std::map<std::string, std::set<std::string>>;
+
+class VolumeDrivers {
+ public:
+  struct Driver {
+    explicit Driver(NamedVolumeDriver which, const asio::any_io_executor& loop)
+        : named(std::move(which)), more_withheld(loop), changed(loop) {}
+    std::string title() const { return "driver " + named.name; }  // for messages
+
+    NamedVolumeDriver named;
+    std::string scope = "local";
+    std::optional<model::ClusterDriver> cluster;
+    bool refreshing = false;
+    bool told = false;                // has listed its volumes once for this agent.db
+    bool ready = false;               // its volumes are restored
+    std::string trouble;              // why it isn't ready
+    std::set<std::string> untracked;  // its volumes that have no row; they must not be removed
+    // The volumes whose restore failed with a transient error, and the errors.
+    std::map<std::string, std::string> withheld;
+    async::Signal more_withheld;
+    bool outdated = false;  // holders changed during its restore
+    async::Signal changed;
+  };
+
+  // The references must outlive this object. `on_ready` is called after a driver's first restore.
+  VolumeDrivers(asio::any_io_executor loop, VolumeTable& table, AgentDb& db,
+                const AgentOptions& options, async::CoroutineGroup& background,
+                std::function<void()> on_ready)
+      : loop_(std::move(loop)),
+        table_(table),
+        db_(db),
+        options_(options),
+        background_(background),
+        on_ready_(std::move(on_ready)) {}
+  ~VolumeDrivers() {
+    for (const auto& driver : drivers_) driver->named.driver->forget_source();
+  }
+
+  // Reads which of the drivers so far have listed their volumes before. Errors: the database's.
+  Status load();
+  // Restores every driver's volumes in the background, retrying until that succeeds, and again
+  // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
+  // One that was released since load() doesn't count. Call once, after load().
+  void begin_restore(VolumeHolders found);
+  // Adds a driver and restores it like the others.
+  void add(NamedVolumeDriver driver);
+  // Whether some driver hasn't listed its volumes since agent.db was created. If so, their holders
+  // can only be learned from the containers.
+  bool inventory_incomplete() const;
+  // Records why begin_restore() is delayed. Callers that need a volume get this reason.
+  void set_wait_reason(const std::string& why);
+  // Keeps the restore from making a removed container a holder again: nobody would release that.
+  void note_released(const std::string& container);
+
+  const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }
+  // Errors: not_found, with Docker's message.
+  Result<Driver*> find(std::string_view name);
+  // Waits a limited time for a driver to finish restoring. Errors: unavailable, also if this volume
+  // couldn't be restored yet.
+  asio::awaitable<Status> ready(Driver& driver, std::string name);
+  // Waits a limited time until every driver has listed its volumes once. Errors: unavailable.
+  asio::awaitable<Status> await_inventories();
+  // The drivers that can have cluster volumes, as they last said.
+  std::vector<model::ClusterDriver> cluster_drivers() const;
+  // Asks them again in the background. A reload or a plugin's start may have changed the answer.
+  void refresh_all();
+
+ private:
+  asio::awaitable<void> restore(Driver& driver);
+  asio::awaitable<Status> restore_first(Driver& driver);
+  asio::awaitable<Status> restore_again(Driver& driver);
+  asio::awaitable<Status> adopt(Driver& driver);
+  Status adopt_one(Driver& driver, drivers::KnownVolume known);
+  drivers::RestorePlan plan(Driver& driver) const;
+  VolumeHolders holders_at(const Driver& driver) const;
+  asio::awaitable<Status> read_cluster_support(Driver& driver);
+  asio::awaitable<void> refresh(Driver& driver);
+
+  asio::any_io_executor loop_;
+  VolumeTable& table_;
+  AgentDb& db_;
+  const AgentOptions& options_;
+  async::CoroutineGroup& background_;
+  std::function<void()> on_ready_;
+  std::vector<std::unique_ptr<Driver>> drivers_;
+  VolumeHolders found_;                   // of volumes not yet adopted
+  std::set<std::string> released_early_;  // containers, before begin_restore()
+  bool restore_begun_ = false;
+};
+
+}  // namespace skep::agent

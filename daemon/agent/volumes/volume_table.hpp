@@ -1,0 +1,84 @@
+// The rows of this node's volumes, in memory and in agent.db, and the lock of each.
+//
+// A change that can't be persisted isn't applied in memory either, because an operation reported as
+// failed must not take effect later. Errors: the database's. Runs on the loop.
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/options.hpp"
+#include "daemon/base/async/name_locks.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+
+class VolumeTable {
+ public:
+  using Rows = std::map<std::string, StoredVolume, std::less<>>;
+
+  // The references must outlive this object.
+  VolumeTable(asio::any_io_executor loop, AgentDb& db, async::BlockingWork& disk)
+      : db_(db), disk_(disk), locks_(std::move(loop)) {}
+
+  // Call once, before anything else.
+  Status load() {
+    SKEP_TRY_ASSIGN(const std::vector<StoredVolume> volumes, db_.volumes());
+    for (const StoredVolume& volume : volumes) rows_.emplace(volume.name, volume);
+    return {};
+  }
+
+  const Rows& all() const { return rows_; }
+  // Requires: the row exists.
+  const StoredVolume& at(const std::string& name) const { return rows_.at(name); }
+  // Null if there is no such row.
+  const StoredVolume* find(std::string_view name) const {
+    const auto found = rows_.find(name);
+    return found == rows_.end() ? nullptr : &found->second;
+  }
+
+  // A volume's lock protects its row across calls to the driver.
+  asio::awaitable<async::NameLocks::Held> lock(const std::string& name) {
+    return locks_.hold(name);
+  }
+  bool is_locked(const std::string& name) const { return locks_.is_held(name); }
+
+  // Persists the row and updates it in memory. If the write fails, nothing changes.
+  Status keep(StoredVolume row) {
+    SKEP_TRY(db_.put(row));
+    const std::string name = row.name;
+    unwritten_.erase(name);
+    rows_.insert_or_assign(name, std::move(row));
+    if (on_kept) on_kept(name);
+    return {};
+  }
+  // Updates the row unconditionally. If the write fails, retry_writes() repeats it.
+  void correct(StoredVolume row) {
+    rows_.insert_or_assign(row.name, row);
+    const Status kept = keep(row);
+    if (kept) return;
+    base::log_error("agent", "volume " + row.name + ": " + kept.error().message);
+    unwritten_.insert(row.name);
+  }
+  void retry_writes() {
+    for (const std::string& name : std::exchange(unwritten_, {})) correct(at(name));
+  }
+  Status forget(std::string name) {
+    SKEP_TRY(db_.remove_volume(name));
+    unwritten_.erase(name);
+    rows_.erase(name);
+    return {};
+  }
+  // Makes earlier writes durable against power loss.
+  asio::awaitable<void> to_disk() { return db_.checkpoint(disk_); }
+
+  std::function<void(const std::string& name)> on_kept;  // called after each write of a row
+
+ private:
+  AgentDb& db_;
+  async::BlockingWork& disk_;
+  async::NameLocks locks_;
+  Rows rows_;
+  std::set<std::string> unwritten_;  // rows that are stale in agent.db
+};
+
+}  // namespace skep::agent
