@@ -47,7 +47,7 @@ LAYERS = [
     (r"daemon/(?!dns/|api/skep/net_trace\.cpp)", r"daemon/dns/(?!(resolver|records)\.hpp)",
      "skepd uses the resolver through resolver.hpp"),
     (r"daemon/ports/", r"core/(?!model/)|daemon/(?!ports/|base/)", "reservations get their data only from the agent"),
-    (r"daemon/agent/(?!(agent|task_controller)\.)", r"daemon/agent/(agent|task_controller|node_resources)\.",
+    (r"daemon/agent/(?!(agent|task_set|task_controller)\.)", r"daemon/agent/(agent|task_set|task_controller|node_resources)\.",
      "the agent and its task controllers use the rest of the module, not the reverse"),
     (r"daemon/agent/lifecycle/", r"daemon/agent/(assignments|task_\w+)\.", "a container doesn't know who owns it"),
     (r"daemon/agent/images/", r"daemon/agent/(?!images/)\w+/", "images use no other folder of the agent"),

@@ -10,7 +10,7 @@ skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_asyn
 
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp row_copies.cpp task_container.cpp
-    task_controller.cpp task_files.cpp
+    task_controller.cpp task_files.cpp task_set.cpp
     containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
     containers/container_table.cpp containers/exec_streams.cpp containers/folder_watch.cpp containers/log_reader.cpp
     containers/log_request.cpp containers/node_containers.cpp containers/node_execs.cpp containers/prober.cpp

@@ -12,7 +12,7 @@
 // from one loop iteration are delivered in a single call right after it, with only the latest
 // report for each task.
 //
-// Lifecycle: construct, start(), assign()..., stop(). Destroy the agent before the drivers and the
+// Lifecycle: open(), start(), assign()..., stop(). Destroy the agent before the drivers and the
 // loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -41,67 +41,64 @@ class Agent {
  public:
   using Report = std::function<void(std::vector<TaskReport>)>;
 
-  // The drivers must outlive the agent. `report` is called on the loop, never from within a call to
-  // the agent.
-  Agent(boost::asio::any_io_executor loop, drivers::RuntimeDriver& runtime, NetworkDrivers networks,
-        std::vector<NamedVolumeDriver> volume_drivers, AgentOptions options, Report report);
-  ~Agent();
-  Agent(const Agent&) = delete;
-  Agent& operator=(const Agent&) = delete;
+  // Creates the folders and opens the database. The drivers must outlive the agent. `report` is
+  // called on the loop, never from within a call to the agent. Errors: the disk's; the database's.
+  static Result<std::unique_ptr<Agent>> open(asio::any_io_executor loop,
+                                             drivers::RuntimeDriver& runtime,
+                                             NetworkDrivers networks,
+                                             std::vector<NamedVolumeDriver> volume_drivers,
+                                             AgentOptions options, Report report);
+  virtual ~Agent() = default;
 
-  // Opens the database, restores the drivers' state and resumes every stored task. Call once,
+  // Restores the drivers' state and resumes every stored task. Call once,
   // before anything else. An unavailable runtime is not an error. Errors: the database is unusable.
-  boost::asio::awaitable<Status> start();
+  virtual asio::awaitable<Status> start() = 0;
 
   // Sets the full desired state. Requires: start() has succeeded.
-  void assign(const AssignmentSet& wanted);
+  virtual void assign(const AssignmentSet& wanted) = 0;
   // Applies network changes. Requires: start() has succeeded.
-  void take(const NetworkChanges& news);
+  virtual void take(const NetworkChanges& news) = 0;
   // Takes this node's row, as the leader has it. Requires: start() has succeeded.
-  void take_row(const model::Node& row);
+  virtual void take_row(const model::Node& row) = 0;
   // Audits the networks now and starts repairing them. Also probes `peers`, or a sample of all
   // nodes if `peers` is empty. Takes at most ten seconds. Requires: start() has succeeded.
-  boost::asio::awaitable<netcheck::NodeReport> check_networks(
-      netcheck::NodeChoice peers = netcheck::NodeChoice());
+  virtual asio::awaitable<netcheck::NodeReport> check_networks(
+      netcheck::NodeChoice peers = netcheck::NodeChoice()) = 0;
   // Probes that sample alone, so that tunnel_trouble() is up to date.
-  boost::asio::awaitable<void> probe_nodes();
+  virtual asio::awaitable<void> probe_nodes() = 0;
   // What the audits have found so far, and what the balancer carries now.
-  netcheck::DriftCounts drift() const;
-  boost::asio::awaitable<netcheck::Traffic> traffic();
+  virtual netcheck::DriftCounts drift() const = 0;
+  virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Such as "node1 can't reach node2 on UDP 4789"; empty if the tunnels work.
-  std::string tunnel_trouble() const;
+  virtual std::string tunnel_trouble() const = 0;
   // Whether this node has a session with a leader. Without one, it stops traffic to the dead itself.
-  void set_managed(bool managed);
+  virtual void set_managed(bool managed) = 0;
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the
   // previous one. Errors: conflict if only the release failed; any other error means the new
   // balancer is incomplete. The agent keeps retrying in both cases.
-  boost::asio::awaitable<Status> swap_balancer();
+  virtual asio::awaitable<Status> swap_balancer() = 0;
 
   // The last observed status of every local task, for sending to a new manager.
-  std::vector<TaskReport> reports() const;
+  virtual std::vector<TaskReport> reports() const = 0;
 
   // Starts removing all tasks and cluster networks. For a node that is not in a cluster.
-  void assign_nothing();
+  virtual void assign_nothing() = 0;
   // Stops and removes everything, for leaving the cluster. Returns when nothing is left. If the
   // runtime hasn't finished within `limit`, returns unavailable and keeps trying.
-  boost::asio::awaitable<Status> remove_all(std::chrono::seconds limit);
+  virtual asio::awaitable<Status> remove_all(std::chrono::seconds limit) = 0;
 
   // Stops all coroutines and all reporting. Containers keep running.
-  boost::asio::awaitable<void> stop();
+  virtual asio::awaitable<void> stop() = 0;
 
   // `plugins` are the drivers in use, as reported to the managers.
-  model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const;
+  virtual model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const = 0;
 
   // Valid from start() until the agent is destroyed.
-  NodeResources resources();
+  virtual NodeResources resources() = 0;
   // Asks the volume drivers again what they support.
-  void refresh_volume_drivers();
+  virtual void refresh_volume_drivers() = 0;
   // Adds a driver that appeared after start(). It must outlive the agent.
-  void add_volume_driver(NamedVolumeDriver driver);
-
- private:
-  class Core;
-  std::unique_ptr<Core> core_;
+  virtual void add_volume_driver(NamedVolumeDriver driver) = 0;
 };
 
 }  // namespace skep::agent

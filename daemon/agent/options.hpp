@@ -80,6 +80,9 @@ struct AgentOptions {
   // Between two looks at whether a container's lines reach its log server. A change is a write on
   // every manager.
   std::chrono::milliseconds log_problem_period{3000};
+
+  // Has the FIFOs of all transfers of images and files.
+  std::string fifo_folder() const { return run_dir + "/images"; }
 };
 
 }  // namespace skep::agent

@@ -154,10 +154,10 @@ ContainerController::Phase phase_of(const model::TaskStatus& status) {
 
 }  // namespace
 
-TaskController::TaskController(TaskContext& context, StoredTask stored, bool adopted,
+TaskController::TaskController(NodeContext& node, Report report, StoredTask stored, bool adopted,
                                TaskContainer container)
-    : context_(context),
-      node_(context.node),
+    : node_(node),
+      report_(std::move(report)),
       stored_(std::move(stored)),
       usable_(std::move(container.usable)),
       container_(node_, *this, stored_.container, std::move(container.config)) {
@@ -198,7 +198,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   if (same) return;
   if (unwanted()) node_.sandboxes.ports().free(sandbox());
   delay_.reset();
-  if (const Status kept = context_.db.put(stored_); !kept) {
+  if (const Status kept = node_.db->put(stored_); !kept) {
     base::log_error("agent", kept.error().message);
   }
   container_.changed().notify();
@@ -240,7 +240,7 @@ Status TaskController::save_container() {
   // Once its network is released, the managers may reuse its addresses.
   if (stored_.container.endpoints.empty() && std::exchange(stored_.status.holds_addresses, false))
     publish_status();
-  return context_.db.put(stored_);
+  return node_.db->put(stored_);
 }
 
 asio::awaitable<void> TaskController::run() {
@@ -560,7 +560,7 @@ asio::awaitable<void> TaskController::erase() {
 asio::awaitable<Status> TaskController::erase_once() {
   if (stored_.status.state <= TaskState::running) SKEP_CO_TRY(co_await drain_and_stop());
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
-  SKEP_CO_TRY(context_.db.remove(id()));
+  SKEP_CO_TRY(node_.db->remove(id()));
   erased_ = true;
   co_return Status();
 }
@@ -587,7 +587,7 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
 
 void TaskController::trouble(const Error& error) {
   if (stored_.status.unhealthy) return warn(error);  // the status keeps the reason for its end
-  std::string text = context_.runtime_problem();
+  std::string text = node_.runtime_status.trouble;
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
   trouble_ = text;
   if (text == stored_.status.error) return;
@@ -601,10 +601,10 @@ void TaskController::warn(const Error& error) const {
 
 void TaskController::publish_status() {
   stored_.status.timestamp = node_.options.clock();
-  if (const Status kept = context_.db.put_status(id(), stored_.status); !kept) {
+  if (const Status kept = node_.db->put_status(id(), stored_.status); !kept) {
     base::log_error("agent", "task " + id().str() + ": " + kept.error().message);
   }
-  context_.report(TaskReport{id(), stored_.status});
+  report_(TaskReport{id(), stored_.status});
 }
 
 asio::awaitable<void> TaskController::pause() {

@@ -38,20 +38,14 @@
 
 namespace skep::agent {
 
-// State shared by all tasks on a node. Owned by the Agent, which outlives its tasks.
-struct TaskContext {
-  NodeContext node;
-  AgentDb& db;
-  std::function<std::string()> runtime_problem;  // "" if healthy
-  std::function<void(TaskReport)> report;
-};
-
 class TaskController final : private ContainerOwner {
  public:
+  using Report = std::function<void(TaskReport)>;
+
   // `adopted`: the task was stored by a previous run of the agent.
-  TaskController(TaskContext& context, const StoredTask& stored, bool adopted)
-      : TaskController(context, stored, adopted,
-                       task_container(stored.assigned, context.node.options)) {}
+  TaskController(NodeContext& node, Report report, const StoredTask& stored, bool adopted)
+      : TaskController(node, std::move(report), stored, adopted,
+                       task_container(stored.assigned, node.options)) {}
 
   // Returns once the task is fully removed from this node. Run once; *this must outlive it.
   asio::awaitable<void> run();
@@ -65,7 +59,8 @@ class TaskController final : private ContainerOwner {
   const StoredTask& stored() const { return stored_; }
 
  private:
-  TaskController(TaskContext& context, StoredTask stored, bool adopted, TaskContainer container);
+  TaskController(NodeContext& node, Report report, StoredTask stored, bool adopted,
+                 TaskContainer container);
 
   Intent intent() const override;
   ImageNeed image_need() const override;
@@ -116,8 +111,8 @@ class TaskController final : private ContainerOwner {
   // inspect it, and what it left is part of the task's history. Stored with the status.
   bool was_prepared() const { return stored_.status.container.has_value(); }
 
-  TaskContext& context_;
   NodeContext& node_;
+  Report report_;
   StoredTask stored_;
   Status usable_;  // of its spec
   ContainerController container_;

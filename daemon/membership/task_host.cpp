@@ -199,8 +199,8 @@ asio::awaitable<Status> TaskHost::start_agent() {
     if (member.id == model::kLocalVolumePlugin) local_name = member.name;
   }
   options.local_volumes = local_volumes_folder(config_, local_name);
-  agent_ = std::make_unique<agent::Agent>(loop_, *runtime, networks, std::move(volumes), options,
-                                          events_.report);
+  SKEP_CO_TRY_ASSIGN(agent_, agent::Agent::open(loop_, *runtime, networks, std::move(volumes),
+                                                options, events_.report));
   co_return co_await agent_->start();
 }
 

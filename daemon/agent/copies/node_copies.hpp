@@ -30,7 +30,7 @@ struct CopyRecord {
 
 class NodeCopies final : public VolumeCopies {
  public:
-  NodeCopies(const NodeContext& node, PlainContainers& plain) : node_(node), plain_(plain) {}
+  NodeCopies(NodeContext& node, PlainContainers& plain) : node_(node), plain_(plain) {}
 
   // Reserves the volumes of interrupted copies. Call once, before any container is started.
   Status load();
@@ -72,7 +72,7 @@ class NodeCopies final : public VolumeCopies {
   // Destroys the record, and lets the volume's next copy begin.
   void forget(std::string volume);
 
-  const NodeContext node_;
+  NodeContext& node_;
   PlainContainers& plain_;
   const std::string folder_ = node_.options.data_dir + "/copies/";
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk

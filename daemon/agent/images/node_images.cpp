@@ -61,8 +61,11 @@ asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& i
 }
 
 NodeImages::NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events,
-                       async::CoroutineGroup& background, std::string fifo_folder)
-    : runtime_(runtime), content_(runtime.plugin(), std::move(fifo_folder)), events_(events) {
+                       async::CoroutineGroup& background, const AgentOptions& options)
+    : runtime_(runtime),
+      content_(runtime.plugin(), options.fifo_folder()),
+      events_(events),
+      from_managers_(options.pull_from_managers) {
   subscription_ = events_.subscribe([this, &background](const NodeEvent& event) {
     if (event.type == "image") background.start(recount());
   });

@@ -11,6 +11,7 @@
 
 #include "daemon/agent/images/images.hpp"
 #include "daemon/agent/node_events.hpp"
+#include "daemon/agent/options.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/drivers/runtime_driver.hpp"
@@ -21,13 +22,10 @@ class NodeImages final : public Images {
  public:
   // The arguments must outlive this object, and it must outlive the coroutines of `background`.
   NodeImages(drivers::RuntimeDriver& runtime, NodeEvents& events, async::CoroutineGroup& background,
-             std::string fifo_folder);
+             const AgentOptions& options);
   ~NodeImages() override;
   NodeImages(const NodeImages&) = delete;
   NodeImages& operator=(const NodeImages&) = delete;
-
-  // Sets what pull() tries before it asks a registry.
-  void try_first(PullFromManagers first) { from_managers_ = std::move(first); }
 
   asio::awaitable<Result<std::vector<Image>>> list() override;
   size_t count() const override { return count_; }
@@ -53,7 +51,7 @@ class NodeImages final : public Images {
   drivers::RuntimeDriver& runtime_;
   drivers::ContentDriver content_;
   NodeEvents& events_;
-  PullFromManagers from_managers_;
+  PullFromManagers from_managers_;  // tried before a registry; may be empty
   uint64_t subscription_ = 0;
   size_t count_ = 0;
   std::map<std::string, base::MonoTime> used_at_;  // by id

@@ -32,7 +32,7 @@ asio::awaitable<Status> ensure_image(StepContext& container) {
   if (!container.stored.image_config.empty()) need.is_restart = true;
   SKEP_CO_TRY_ASSIGN(
       TaskImage image,
-      co_await while_wanted(container, container.node.images.ensure(std::move(need))));
+      co_await while_wanted(container, container.node.task_images.ensure(std::move(need))));
   SKEP_CO_TRY(validate_image_config(parse_image_config(image.config_json),
                                     container.config.spec.container));
   container.stored.image_config = image.config_json;

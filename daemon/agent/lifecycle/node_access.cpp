@@ -14,12 +14,12 @@ constexpr size_t kCopiesMax = 32;  // each is a process
 }  // namespace
 
 asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
-  if (holders_.size() >= kCopiesMax) {
+  if (node_.file_copies.size() >= kCopiesMax) {
     co_return fail(ErrorKind::exhausted,
                    std::to_string(kCopiesMax) + " copies are in progress, which is the limit");
   }
   SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
-  holders_.insert(holder);
+  node_.file_copies.insert(holder);
   // In the background, so that a client that leaves doesn't cancel it. A cancelled copy may end
   // after this object.
   const auto at_the_end =
@@ -28,7 +28,7 @@ asio::awaitable<Status> NodeAccess::copy(std::string id, FileCopy wanted) {
   const Status done = co_await copy_as(holder, std::move(id), std::move(wanted));
   guard.reset();
   // The client may remove the volumes as soon as it has the answer.
-  while (holders_.contains(holder)) co_await given_back_.changed();
+  while (node_.file_copies.contains(holder)) co_await given_back_.changed();
   co_return done;
 }
 
@@ -74,7 +74,7 @@ asio::awaitable<Result<std::vector<drivers::ContainerMount>>> NodeAccess::borrow
 
 asio::awaitable<void> NodeAccess::give_back(std::string holder) {
   warn_on_error(co_await node_.volumes.release(holder), "after a copy");
-  holders_.erase(holder);
+  node_.file_copies.erase(holder);
   given_back_.notify();
 }
 

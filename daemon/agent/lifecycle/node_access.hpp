@@ -17,9 +17,8 @@ namespace skep::agent {
 
 class NodeAccess final : public ContainerAccess {
  public:
-  // `fifo_folder` exists.
-  NodeAccess(const NodeContext& node, std::string fifo_folder)
-      : node_(node), files_(node.runtime.plugin(), std::move(fifo_folder)) {}
+  explicit NodeAccess(NodeContext& node)
+      : node_(node), files_(node.runtime.plugin(), node.options.fifo_folder()) {}
 
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
                                                                WithInput input) override {
@@ -33,19 +32,15 @@ class NodeAccess final : public ContainerAccess {
     return node_.runtime.size(std::move(id));
   }
 
-  // The ids of the copies in progress. Volumes of any other copy are left to the sweep.
-  const std::set<std::string>& holders() const { return holders_; }
-
  private:
   asio::awaitable<Status> copy_as(std::string holder, std::string id, FileCopy wanted);
   asio::awaitable<Result<std::vector<drivers::ContainerMount>>> borrow_mounts(std::string holder,
                                                                               std::string id);
   asio::awaitable<void> give_back(std::string holder);
 
-  const NodeContext node_;
+  NodeContext& node_;
   drivers::FilesDriver files_;
   async::Signal given_back_{node_.loop};
-  std::set<std::string> holders_;
 };
 
 }  // namespace skep::agent

@@ -49,7 +49,7 @@ class SecretsStep final : public ContainerStep {
   // much time for other work.
   asio::awaitable<Result<std::vector<SecretFile>>> expand_files() {
     constexpr std::chrono::milliseconds kCostly{1};
-    base::MonoTime& next = *container_.node.next_expansion;
+    base::MonoTime& next = container_.node.next_expansion;
     while (base::mono_time() < next) co_await async::sleep_for(next - base::mono_time());
     const base::MonoTime start = base::mono_time();
     Result<std::vector<SecretFile>> files = container_.owner.secret_files();

@@ -9,10 +9,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include <boost/asio/any_io_executor.hpp>
 #include <boost/asio/awaitable.hpp>
 #include <boost/asio/experimental/awaitable_operators.hpp>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,48 +18,11 @@
 #include <vector>
 
 #include "core/model/result.hpp"
-#include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers/attachments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
-#include "daemon/agent/containers/container_table.hpp"
 #include "daemon/agent/containers/secret_files.hpp"
-#include "daemon/agent/images/task_images.hpp"
-#include "daemon/agent/networks/node_networks.hpp"
-#include "daemon/agent/options.hpp"
-#include "daemon/agent/volumes/node_volumes.hpp"
-#include "daemon/agent/volumes/path_probes.hpp"
-#include "daemon/base/async/blocking_work.hpp"
-#include "daemon/base/async/coroutine_group.hpp"
-#include "daemon/base/async/signal.hpp"
-#include "daemon/base/clock.hpp"
-#include "daemon/drivers/runtime_driver.hpp"
+#include "daemon/agent/node_context.hpp"
 
 namespace skep::agent {
-
-class ContainerController;
-
-// The containers that have an owner, by id. Any other container on the node is swept away.
-using OwnedContainers = std::map<std::string, ContainerController*>;
-
-// What all containers of a node share. Owned by the Agent, which outlives them.
-struct NodeContext {
-  asio::any_io_executor loop;
-  const AgentOptions& options;
-  drivers::RuntimeDriver& runtime;
-  TaskImages& images;
-  NodeNetworks& networks;
-  NodeVolumes& volumes;
-  async::BlockingWork& disk;  // for the node's own folders; user paths are checked by `paths`
-  PathProbes& paths;
-  ContainerTable& table;
-  OwnedContainers& owned;
-  async::CoroutineGroup& background;
-  async::Signal& runtime_recovered;  // notified when the runtime recovers
-  Attachments& attachments;
-  Sandboxes& sandboxes = networks.sandboxes;
-  // No task's templated files are expanded before this time. Copies of the context share it.
-  std::shared_ptr<base::MonoTime> next_expansion = std::make_shared<base::MonoTime>();
-};
 
 // Decides when a container is prepared, started and removed, and stores its state. That is a
 // task, or a plain container.

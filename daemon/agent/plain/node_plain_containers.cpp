@@ -54,17 +54,26 @@ Status publish_exposed_ports(const ImageConfig& image, PlainSpec* spec) {
 
 }  // namespace
 
-NodePlainContainers::NodePlainContainers(PlainContext context, Images& images,
-                                         std::vector<StoredPlain> stored)
-    : context_(std::move(context)), images_(images) {
-  for (StoredPlain& one : stored) {
-    const std::string id = one.record.id;
-    owners_[id] = std::make_unique<PlainContainer>(context_, std::move(one));
+PlainContainer& NodePlainContainers::add(StoredPlain stored) {
+  const auto flush = [this] {
+    flush_due_ = true;
+    flush_asked_.notify();
+  };
+  std::unique_ptr<PlainContainer>& added = owners_[stored.record.id];
+  added = std::make_unique<PlainContainer>(node_, flush, std::move(stored));
+  return *added;
+}
+
+// No manager remembers a plain container, so its row must soon be safe from a power loss.
+asio::awaitable<void> NodePlainContainers::flush_when_asked() {
+  while (true) {
+    while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
+    co_await node_.db->checkpoint(node_.disk);
   }
 }
 
 void NodePlainContainers::begin() {
-  context_.node.sandboxes.on_endpoints_changed = [this](const std::string& id) {
+  node_.sandboxes.on_endpoints_changed = [this](const std::string& id) {
     if (owners_.contains(id)) owners_.at(id)->note_endpoints();
   };
   std::vector<std::string> ids;
@@ -72,7 +81,8 @@ void NodePlainContainers::begin() {
     container->adopt();
     ids.push_back(id);
   }
-  for (const std::string& id : ids) context_.node.background.start(run(id));
+  for (const std::string& id : ids) node_.background.start(run(id));
+  node_.background.start(flush_when_asked());
 }
 
 asio::awaitable<void> NodePlainContainers::run(std::string id) {
@@ -81,9 +91,9 @@ asio::awaitable<void> NodePlainContainers::run(std::string id) {
 }
 
 asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest request) {
-  const AgentOptions& options = context_.node.options;
+  const AgentOptions& options = node_.options;
   const std::string reference = request.spec.task.container.image;
-  const Result<Image> image = co_await images_.find(reference);
+  const Result<Image> image = co_await node_.images.find(reference);
   // A runtime may keep no images. Its create then finds the image by its own means.
   if (!image && image.error().kind != ErrorKind::unimplemented) co_return fail(image.error());
   StoredPlain stored;
@@ -109,15 +119,14 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   SKEP_CO_TRY(model::validate_mounts(task.container.mounts));
 
   CreatedPlain created{record.id, ""};
-  owners_[created.id] = std::make_unique<PlainContainer>(context_, std::move(stored));
-  PlainContainer& container = *owners_.at(created.id);
+  PlainContainer& container = add(std::move(stored));
   const Status made = co_await container.create();
   created.warning = container.warnings();
   if (loses_ports) {
     if (!created.warning.empty()) created.warning += "; ";
     created.warning += "on the host network, published ports have no effect";
   }
-  context_.node.background.start(run(created.id));
+  node_.background.start(run(created.id));
   if (!made) co_return fail(made.error());
   co_return created;
 }
@@ -145,7 +154,7 @@ Result<std::string> NodePlainContainers::free_name(std::string name) const {
                     "), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, and at most 255 of them");
   }
   std::string holder;
-  for (const std::shared_ptr<const Container>& row : context_.node.table.list()) {
+  for (const std::shared_ptr<const Container>& row : node_.table.list()) {
     if (row->name == name) holder = row->id;
   }
   for (const auto& [id, container] : owners_) {

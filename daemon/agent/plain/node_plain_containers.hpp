@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "daemon/agent/images/images.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/agent/plain/plain_containers.hpp"
 
@@ -18,9 +17,10 @@ namespace skep::agent {
 
 class NodePlainContainers final : public PlainContainers {
  public:
-  // Takes over the stored containers, and does nothing with them before begin(). What `context` and
-  // `images` refer to must outlive this object.
-  NodePlainContainers(PlainContext context, Images& images, std::vector<StoredPlain> stored);
+  // `node` must outlive this object.
+  explicit NodePlainContainers(NodeContext& node) : node_(node) {}
+  // Gives a container its owner, which does nothing yet. Add the stored ones before begin().
+  PlainContainer& add(StoredPlain stored);
   // Call once, after the drivers' state is restored.
   void begin();
 
@@ -32,9 +32,11 @@ class NodePlainContainers final : public PlainContainers {
   // Returns it without the slash that Docker allows in front.
   Result<std::string> free_name(std::string name) const;
   asio::awaitable<void> run(std::string id);
+  asio::awaitable<void> flush_when_asked();
 
-  PlainContext context_;
-  Images& images_;
+  NodeContext& node_;
+  bool flush_due_ = false;
+  async::Signal flush_asked_{node_.loop};
   std::map<std::string, std::unique_ptr<PlainContainer>> owners_;  // by id
 };
 

@@ -85,14 +85,15 @@ StoredSandbox stored_sandbox_of(const StoredPlain& stored) {
           open_ports(stored.record)};
 }
 
-PlainContainer::PlainContainer(PlainContext& context, StoredPlain stored)
-    : context_(context),
-      node_(context.node),
+PlainContainer::PlainContainer(NodeContext& node, std::function<void()> flush_db,
+                               StoredPlain stored)
+    : node_(node),
+      flush_db_(std::move(flush_db)),
       stored_(std::move(stored)),
       container_(node_, *this, stored_.container, plain_config(stored_.record)) {}
 
 asio::awaitable<Status> PlainContainer::create() {
-  const Turn turn = co_await context_.locks.hold(record().id);
+  const Turn turn = co_await locks_.hold(record().id);
   Status made = co_await container_.prepare_dormant();
   // Another node may need a volume that was mounted only to be filled.
   if (made) made = co_await container_.undo(Undo::hand_over);
@@ -124,7 +125,7 @@ asio::awaitable<void> PlainContainer::run() {
   while (true) {
     Status done;
     {
-      const Turn turn = co_await context_.locks.hold(record().id);
+      const Turn turn = co_await locks_.hold(record().id);
       done = co_await settle();
       if (gone_ && waiting_ == 0) co_return;
       if (done && record().stage == PlainStage::restarting && base::mono_time() >= restart_at_) {
@@ -156,12 +157,12 @@ asio::awaitable<void> PlainContainer::run() {
 
 asio::awaitable<Result<PlainContainer::Turn>> PlainContainer::take_turn(bool kills) {
   ++waiting_;
-  if (kills && has_process() && context_.locks.is_held(record().id)) {
+  if (kills && has_process() && locks_.is_held(record().id)) {
     // If this fails, so does the stop that follows it, or that has nothing to do.
     const Status sent = co_await node_.runtime.signal(record().id, "SIGKILL");
     if (!sent) base::log_debug("agent", record().name + ": " + sent.error().message);
   }
-  Turn turn = co_await context_.locks.hold(record().id);
+  Turn turn = co_await locks_.hold(record().id);
   --waiting_;
   container_.changed().notify();  // run() looks again after this turn
   SKEP_CO_TRY(co_await settle());
@@ -242,7 +243,7 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
   if (record().stage == PlainStage::restarting && !wants_restart(wanted.record))
     wanted.record.stage = PlainStage::idle;
   // The record comes first, because the runtime can't take a new limit off a running container.
-  SKEP_CO_TRY(context_.db.put(wanted));
+  SKEP_CO_TRY(node_.db->put(wanted));
   if (has_process() && spec.task != record().spec.task) {
     drivers::ContainerRequest limits;
     limits.id = record().id;
@@ -343,7 +344,7 @@ asio::awaitable<Status> PlainContainer::settle() {
   if (record().stage != PlainStage::removing) co_return co_await release();
   container_.reconfigure(plain_config(record()));
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
-  SKEP_CO_TRY(context_.db.remove_plain(record().id));
+  SKEP_CO_TRY(node_.db->remove_plain(record().id));
   gone_ = true;
   co_return Status();
 }
@@ -448,7 +449,7 @@ Status PlainContainer::enter(PlainStage stage) {
   keep_or_free_ports(node_.sandboxes, stored_);
   node_.table.change(record().id, [this](Container& row) { complete_row(row); });
   SKEP_TRY(save_container());
-  if (!record().spec.auto_remove) context_.flush_db();
+  if (!record().spec.auto_remove) flush_db_();
   return {};
 }
 
@@ -506,7 +507,7 @@ Result<std::vector<SecretFile>> PlainContainer::secret_files() const {
 }
 
 Status PlainContainer::save_container() {
-  return context_.db.put(stored_);
+  return node_.db->put(stored_);
 }
 
 }  // namespace skep::agent

@@ -26,14 +26,6 @@
 
 namespace skep::agent {
 
-// What the plain containers of a node share. It outlives them.
-struct PlainContext {
-  NodeContext node;
-  AgentDb& db;
-  std::function<void()> flush_db;  // has its rows written to the disk soon; doesn't wait
-  async::NameLocks locks;          // by container id
-};
-
 // What the container had of the networks when it was stored.
 StoredSandbox stored_sandbox_of(const StoredPlain& stored);
 
@@ -48,7 +40,8 @@ class PlainContainer final : private ContainerOwner {
     bool volumes = false;  // with its anonymous volumes
   };
 
-  PlainContainer(PlainContext& context, StoredPlain stored);
+  // `flush_db` has the rows written to the disk soon, and doesn't wait.
+  PlainContainer(NodeContext& node, std::function<void()> flush_db, StoredPlain stored);
 
   // Call one of these two first, and then run(). After a failed create(), run() removes what is left.
   asio::awaitable<Status> create();
@@ -114,8 +107,9 @@ class PlainContainer final : private ContainerOwner {
   void enter_or_warn(PlainStage stage);
   bool has_process() const;
 
-  PlainContext& context_;
   NodeContext& node_;
+  std::function<void()> flush_db_;
+  async::NameLocks locks_{node_.loop};  // one name: the container's id
   StoredPlain stored_;
   ContainerController container_;
   bool released_ = true;    // since its last start

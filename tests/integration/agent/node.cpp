@@ -139,11 +139,13 @@ void Node::start_agent(const std::string& balancer) {
   options.clock = [] {
     return model::WallTime{std::chrono::system_clock::now().time_since_epoch().count()};
   };
-  agent = std::make_unique<Agent>(loop.get_executor(), *drivers->runtime().value(), networks,
-                                  std::vector<NamedVolumeDriver>(), options,
-                                  [this](std::vector<TaskReport> news) {
-                                    for (TaskReport& report : news) reports.push_back(report);
-                                  });
+  const Agent::Report collect = [this](std::vector<TaskReport> news) {
+    for (TaskReport& report : news) reports.push_back(report);
+  };
+  auto opened = Agent::open(loop.get_executor(), *drivers->runtime().value(), networks,
+                            std::vector<NamedVolumeDriver>(), options, collect);
+  REQUIRE(opened.has_value());
+  agent = std::move(*opened);
   REQUIRE(run(agent->start()).has_value());
 }
 

@@ -362,10 +362,13 @@ void World::start_agent() {
   nfs.start_again();
   std::vector<NamedVolumeDriver> volumes = {{"local", "volume-local", &local}};
   if (nfs_configured) volumes.push_back({"vendor-nfs", "nfs", &nfs});
-  agent = std::make_unique<Agent>(loop.get_executor(), runtime, network_drivers, std::move(volumes),
-                                  options, [this](std::vector<TaskReport> news) {
-                                    for (TaskReport& report : news) reports.push_back(report);
-                                  });
+  const Agent::Report collect = [this](std::vector<TaskReport> news) {
+    for (TaskReport& report : news) reports.push_back(report);
+  };
+  auto opened = Agent::open(loop.get_executor(), runtime, network_drivers, std::move(volumes),
+                            options, collect);
+  REQUIRE(opened.has_value());
+  agent = std::move(*opened);
   const Status started = run(agent->start());
   REQUIRE(started.has_value());
   agent->resources().events.subscribe([this](const NodeEvent& event) { events.push_back(event); });

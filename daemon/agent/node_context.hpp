@@ -1,0 +1,65 @@
+// The parts of a node that its containers share. They are all built at once, from an open database.
+//
+// One rule covers their lifetimes. Every coroutine runs in `background`, and Agent::stop() waits for
+// them before any part is destroyed. A callback that may come later passes through background.guard().
+// SPDX-License-Identifier: Apache-2.0
+#pragma once
+
+#include "daemon/agent/agent_db.hpp"
+#include "daemon/agent/containers/attachments.hpp"
+#include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/containers/node_containers.hpp"
+#include "daemon/agent/images/node_images.hpp"
+#include "daemon/agent/images/task_images.hpp"
+#include "daemon/agent/networks/node_networks.hpp"
+#include "daemon/agent/options.hpp"
+#include "daemon/agent/volumes/node_volumes.hpp"
+#include "daemon/agent/volumes/path_probes.hpp"
+#include "daemon/base/async/blocking_work.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
+#include "daemon/base/async/signal.hpp"
+#include "daemon/base/clock.hpp"
+#include "daemon/drivers/runtime_driver.hpp"
+
+namespace skep::agent {
+
+class ContainerController;
+
+// The containers that have an owner, by id. Any other container on the node is swept away.
+using OwnedContainers = std::map<std::string, ContainerController*>;
+
+struct NodeContext {
+  // The drivers must outlive this object. Requires: the folders in `settings` exist.
+  NodeContext(asio::any_io_executor on, AgentOptions settings, std::unique_ptr<AgentDb> database,
+              drivers::RuntimeDriver& runtime_driver, NetworkDrivers network_drivers,
+              std::vector<NamedVolumeDriver> volume_drivers)
+      : loop(std::move(on)),
+        options(std::move(settings)),
+        db(std::move(database)),
+        runtime(runtime_driver),
+        networks(loop, options, *db, std::move(network_drivers), background),
+        volumes(loop, std::move(volume_drivers), *db, disk, events, options, background) {}
+
+  const asio::any_io_executor loop;
+  const AgentOptions options;
+  const std::unique_ptr<AgentDb> db;
+  drivers::RuntimeDriver& runtime;
+  RuntimeStatus runtime_status;
+  async::Signal runtime_recovered{loop};
+  async::CoroutineGroup background{loop};
+  async::BlockingWork disk;  // for the node's own folders; user paths are checked by `paths`
+  PathProbes paths{loop};
+  NodeEvents events{options.clock};
+  ContainerTable table{loop, events};
+  Attachments attachments{runtime, table, options};
+  NodeNetworks networks;
+  Sandboxes& sandboxes = networks.sandboxes;
+  NodeVolumes volumes;
+  NodeImages images{runtime, events, background, options};
+  TaskImages task_images{loop, images, options};
+  OwnedContainers owned;
+  std::set<std::string> file_copies;  // the ids under which `docker cp` has borrowed volumes now
+  base::MonoTime next_expansion;      // no task's templated files are expanded before this time
+};
+
+}  // namespace skep::agent
