@@ -385,8 +385,7 @@ class NodeAgent final : public Agent {
       if (!runtime_lost_at_) runtime_lost_at_ = base::mono_time();
       return;
     }
-    if (std::exchange(runtime_lost_at_, std::nullopt) && node_.options.description_changed)
-      node_.options.description_changed();
+    if (std::exchange(runtime_lost_at_, std::nullopt)) node_.options.description_changed();
     sweeper_.note_runtime_recovery();
     node_.runtime_recovered.notify();
   }
@@ -411,8 +410,7 @@ class NodeAgent final : public Agent {
           std::bind_front(check_room_for_a_container, node_.options.data_dir);
       const Status room = co_await node_.disk.run(std::move(check));
       const bool lacks_room = !room && room.error().kind == ErrorKind::exhausted;
-      if (std::exchange(out_of_space_, lacks_room) != lacks_room &&
-          node_.options.description_changed)
+      if (std::exchange(out_of_space_, lacks_room) != lacks_room)
         node_.options.description_changed();
       co_await async::sleep_for(node_.options.disk_period);
     }

@@ -43,8 +43,8 @@ struct AgentOptions {
   // The ranges for the subnets of user-defined bridges.
   std::vector<model::Cidr> bridge_pools = model::default_bridge_pools();
   std::function<model::WallTime()> clock;
-  // Called on the loop when Agent::description() changes. May be empty.
-  std::function<void()> description_changed;
+  // Called on the loop when Agent::description() changes.
+  std::function<void()> description_changed = [] {};
   // See local_address_for(). Empty: the node has its tunnel address on an interface.
   std::function<model::Ipv4(model::Ipv4)> local_address;
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty

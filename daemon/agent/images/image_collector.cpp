@@ -29,7 +29,7 @@ asio::awaitable<void> ImageCollector::run() {
       full_ = !full_;
       base::log_warning("agent", full_ ? "the disk is full: other nodes get new tasks first"
                                        : "the disk has room again");
-      if (options_.description_changed) options_.description_changed();
+      options_.description_changed();
     }
     co_await never.changed_within(options_.disk_period);
   }

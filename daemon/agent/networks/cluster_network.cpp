@@ -322,8 +322,7 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
     mark_host_ports();
   }
   const bool had_host_ports = std::exchange(has_host_ports_, !context_.host_ports.empty());
-  if ((yields_changed || had_host_ports || has_host_ports_) && context_.options.description_changed)
-    context_.options.description_changed();
+  if (yields_changed || had_host_ports || has_host_ports_) context_.options.description_changed();
 }
 
 asio::awaitable<Status> ClusterNetwork::create() {

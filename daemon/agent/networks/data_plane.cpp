@@ -72,7 +72,7 @@ boost::asio::awaitable<void> DataPlane::ask_for_key() {
   const Result<drivers::NodeKey> answer = co_await overlay().key(name);
   if (!answer && is_temporary(answer.error().kind)) co_return;
   const drivers::NodeKey now = answer ? *answer : drivers::NodeKey{"", answer.error().message};
-  if (std::exchange(key_, now) != now && key_changed_) key_changed_();
+  if (std::exchange(key_, now) != now) key_changed_();
 }
 
 void DataPlane::describe_key(model::NodeDescription& node) const {

@@ -87,7 +87,7 @@ class DataPlane {
 
   NetworkDrivers drivers_;
   std::function<model::Ipv4(model::Ipv4)> find_local_;
-  std::function<void()> key_changed_;  // may be null
+  std::function<void()> key_changed_;
   Balancers balancers_;
   endpoints::Table directory_;
   bool informed_ = false;  // take() was called

@@ -209,8 +209,7 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   const bool is_new = earlier != text;
   if (is_new && text.empty()) base::log_info("agent", "no longer found: " + earlier);
   if (is_new && !text.empty() && !no_tunnel) base::log_warning("agent", text);
-  if ((is_new || lane.state != before) && context_.options.description_changed)
-    context_.options.description_changed();
+  if (is_new || lane.state != before) context_.options.description_changed();
 
   const probes::Losses losses = lane.wanted ? lane.survey.losses() : probes::Losses();
   for (auto& [id, network] : networks_) {

@@ -272,8 +272,7 @@ asio::awaitable<Status> VolumeDrivers::read_cluster_support(Driver& driver) {
     support->name = driver.named.other_name;
     support->id = driver.named.name;
   }
-  if (std::exchange(driver.cluster, support) != support && options_.description_changed)
-    options_.description_changed();
+  if (std::exchange(driver.cluster, support) != support) options_.description_changed();
   co_return Status();
 }
 
