@@ -22,7 +22,7 @@
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/plain/node_plain_containers.hpp"
-#include "daemon/agent/task_set.hpp"
+#include "daemon/agent/tasks/task_set.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"

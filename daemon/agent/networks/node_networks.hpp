@@ -4,8 +4,8 @@
 #pragma once
 
 #include "daemon/agent/containers/containers.hpp"
+#include "daemon/agent/networks/container/sandboxes.hpp"
 #include "daemon/agent/networks/networks.hpp"
-#include "daemon/agent/networks/sandboxes.hpp"
 
 namespace skep::agent {
 

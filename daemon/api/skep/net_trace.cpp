@@ -12,7 +12,7 @@
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
-#include "daemon/agent/networks/translate.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/api/handler/lookup.hpp"
 #include "daemon/api/handler/slot_name.hpp"
 #include "daemon/dns/name_table.hpp"

@@ -1,6 +1,6 @@
 // A node's containers: the simulated part of an agent.
 //
-// A task takes the steps of daemon/agent/task_controller.hpp, each after a random time. Its image's
+// A task takes the steps of daemon/agent/tasks/task_controller.hpp, each after a random time. Its image's
 // name says how it behaves, and one with a command exits by itself. The state outlives skepd, as
 // agent.db and containerd do, but no task takes a step while skepd is gone or stalled.
 // SPDX-License-Identifier: Apache-2.0

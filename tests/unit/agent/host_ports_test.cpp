@@ -1,6 +1,6 @@
 // Tests host-mode ports, and for how long a port stays reserved.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/host_ports.hpp"
+#include "daemon/agent/networks/cluster/host_ports.hpp"
 
 #include <filesystem>
 

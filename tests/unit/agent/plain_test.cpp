@@ -6,7 +6,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "daemon/agent/networks/overlay_guests.hpp"
+#include "daemon/agent/networks/container/overlay_guests.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/world.hpp"

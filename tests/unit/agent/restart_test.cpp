@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <set>
 
-#include "daemon/agent/networks/network_namespace.hpp"
+#include "daemon/agent/networks/container/network_namespace.hpp"
 #include "tests/unit/agent/world.hpp"
 #include "tests/unit/skip.hpp"
 

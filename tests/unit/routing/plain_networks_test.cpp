@@ -5,8 +5,8 @@
 #include "core/endpoints/index.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
-#include "daemon/agent/networks/host_ports.hpp"
-#include "daemon/agent/networks/user_bridges.hpp"
+#include "daemon/agent/networks/cluster/host_ports.hpp"
+#include "daemon/agent/networks/container/user_bridges.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
 namespace skep::test {

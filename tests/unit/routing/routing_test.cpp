@@ -7,7 +7,7 @@
 
 #include "core/endpoints/index.hpp"
 #include "core/model/allowed_clients.hpp"
-#include "daemon/agent/networks/translate.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/transport/endpoints.pb.h"
 #include "daemon/transport/topic_pages.hpp"

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "daemon/agent/networks/translate.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 
 namespace skep::endpoints {
 namespace {

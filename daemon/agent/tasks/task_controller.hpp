@@ -32,7 +32,7 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/lifecycle/container_controller.hpp"
-#include "daemon/agent/task_container.hpp"
+#include "daemon/agent/tasks/task_container.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/backoff.hpp"
 

@@ -1,6 +1,6 @@
 // The directory may change during any call of the driver; a survey ignores nodes that have gone.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/tunnel_probes.hpp"
+#include "daemon/agent/networks/cluster/tunnel_probes.hpp"
 
 #include <algorithm>
 #include <limits>

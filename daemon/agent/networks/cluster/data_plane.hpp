@@ -11,9 +11,9 @@
 #include <optional>
 #include <set>
 
-#include "daemon/agent/networks/balancers.hpp"
+#include "daemon/agent/networks/cluster/balancers.hpp"
+#include "daemon/agent/networks/cluster/numbered_set.hpp"
 #include "daemon/agent/networks/network_drivers.hpp"
-#include "daemon/agent/networks/numbered_set.hpp"
 #include "daemon/agent/options.hpp"
 #include "daemon/base/async/name_locks.hpp"
 

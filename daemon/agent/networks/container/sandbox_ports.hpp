@@ -6,8 +6,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "daemon/agent/networks/cluster_networks.hpp"
-#include "daemon/agent/networks/sandbox.hpp"
+#include "daemon/agent/networks/cluster/cluster_networks.hpp"
+#include "daemon/agent/networks/container/sandbox.hpp"
 
 namespace skep::agent {
 

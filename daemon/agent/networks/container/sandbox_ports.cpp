@@ -1,6 +1,6 @@
 // The checks before a sandbox gets its host-mode ports, and the ingress network of a lone node.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/sandbox_ports.hpp"
+#include "daemon/agent/networks/container/sandbox_ports.hpp"
 
 #include <algorithm>
 

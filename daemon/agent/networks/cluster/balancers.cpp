@@ -1,6 +1,6 @@
 // A previous balancer's errors are only logged: they may be the reason for the swap.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/balancers.hpp"
+#include "daemon/agent/networks/cluster/balancers.hpp"
 
 #include <algorithm>
 

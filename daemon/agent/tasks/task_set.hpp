@@ -4,7 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "daemon/agent/task_controller.hpp"
+#include "daemon/agent/tasks/task_controller.hpp"
 
 namespace skep::agent {
 

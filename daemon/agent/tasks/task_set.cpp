@@ -1,6 +1,6 @@
 // Reconciles the node's tasks with their assignments, and adopts them after a loss of agent.db.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/task_set.hpp"
+#include "daemon/agent/tasks/task_set.hpp"
 
 #include <algorithm>
 #include <boost/asio/post.hpp>

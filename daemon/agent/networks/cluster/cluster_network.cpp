@@ -1,7 +1,7 @@
 // The row in agent.db is written before a driver creates anything, and removed last. The options
 // of the ingress network's row are the reserved ports.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/cluster_network.hpp"
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
@@ -9,7 +9,7 @@
 
 #include "core/model/allowed_clients.hpp"
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/networks/served_ports.hpp"
+#include "daemon/agent/networks/cluster/served_ports.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/backoff.hpp"
 

@@ -11,10 +11,10 @@
 #include <filesystem>
 #include <map>
 
-#include "daemon/agent/networks/network_namespace.hpp"
-#include "daemon/agent/networks/overlay_guests.hpp"
-#include "daemon/agent/networks/sandbox_ports.hpp"
-#include "daemon/agent/networks/user_bridges.hpp"
+#include "daemon/agent/networks/container/network_namespace.hpp"
+#include "daemon/agent/networks/container/overlay_guests.hpp"
+#include "daemon/agent/networks/container/sandbox_ports.hpp"
+#include "daemon/agent/networks/container/user_bridges.hpp"
 
 namespace skep::agent {
 

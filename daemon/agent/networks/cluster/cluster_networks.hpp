@@ -11,8 +11,8 @@
 #include <set>
 #include <vector>
 
-#include "daemon/agent/networks/cluster_network.hpp"
-#include "daemon/agent/networks/tunnel_probes.hpp"
+#include "daemon/agent/networks/cluster/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/tunnel_probes.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
 

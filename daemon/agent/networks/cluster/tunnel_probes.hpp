@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "core/probes/survey.hpp"
-#include "daemon/agent/networks/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/cluster_network.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/netcheck/report.hpp"
 

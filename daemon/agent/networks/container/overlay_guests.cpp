@@ -1,6 +1,6 @@
 // One call to the leader at a time carries all changes since the last one.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/overlay_guests.hpp"
+#include "daemon/agent/networks/container/overlay_guests.hpp"
 
 #include <algorithm>
 

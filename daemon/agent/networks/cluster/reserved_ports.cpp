@@ -1,6 +1,6 @@
 // Most rounds of the ingress network change backends only, and must not wait for another thread.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/reserved_ports.hpp"
+#include "daemon/agent/networks/cluster/reserved_ports.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,6 +1,6 @@
 // Ids and addresses become text here.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/translate.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 
 #include <algorithm>
 #include <map>

@@ -1,6 +1,6 @@
 // Data without templates is shared with the assignment, not copied.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/task_files.hpp"
+#include "daemon/agent/tasks/task_files.hpp"
 
 #include "core/model/files.hpp"
 #include "core/model/templates/functions.hpp"

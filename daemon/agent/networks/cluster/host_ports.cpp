@@ -1,7 +1,7 @@
 // The search for a number begins at a place that the sandbox's id decides, so numbers are seldom reused
 // at once and no cursor has to be stored.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/host_ports.hpp"
+#include "daemon/agent/networks/cluster/host_ports.hpp"
 
 #include <utility>
 

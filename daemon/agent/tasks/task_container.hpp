@@ -8,7 +8,7 @@
 #include "core/model/templates/value.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/containers/container_request.hpp"
-#include "daemon/agent/networks/sandbox.hpp"
+#include "daemon/agent/networks/container/sandbox.hpp"
 #include "daemon/agent/options.hpp"
 
 namespace skep::agent {

@@ -1,6 +1,6 @@
 // The choice of a subnet comes first, then the networks' life.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/user_bridges.hpp"
+#include "daemon/agent/networks/container/user_bridges.hpp"
 
 #include <algorithm>
 #include <utility>

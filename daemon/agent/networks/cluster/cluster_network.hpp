@@ -17,11 +17,11 @@
 #include <string>
 
 #include "core/probes/withdrawals.hpp"
-#include "daemon/agent/networks/data_plane.hpp"
-#include "daemon/agent/networks/host_ports.hpp"
+#include "daemon/agent/networks/cluster/data_plane.hpp"
+#include "daemon/agent/networks/cluster/host_ports.hpp"
+#include "daemon/agent/networks/cluster/reserved_ports.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/agent/networks/local_network.hpp"
-#include "daemon/agent/networks/reserved_ports.hpp"
-#include "daemon/agent/networks/translate.hpp"
 #include "daemon/base/async/signal.hpp"
 
 namespace skep::agent {

@@ -1,6 +1,6 @@
 // step() makes the decisions. Each *_step does one state's work and makes at most one transition.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/task_controller.hpp"
+#include "daemon/agent/tasks/task_controller.hpp"
 
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
@@ -10,7 +10,7 @@
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/task_files.hpp"
+#include "daemon/agent/tasks/task_files.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/backoff.hpp"

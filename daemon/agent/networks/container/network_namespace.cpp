@@ -1,6 +1,6 @@
 // Makes containers' network namespaces, and looks into them, on threads beside the event loop.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/network_namespace.hpp"
+#include "daemon/agent/networks/container/network_namespace.hpp"
 
 #include <arpa/inet.h>
 #include <fcntl.h>

@@ -1,14 +1,14 @@
 // A driver requests its restore plan on every start, which is how we detect a restart.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/cluster_networks.hpp"
+#include "daemon/agent/networks/cluster/cluster_networks.hpp"
 
 #include <algorithm>
 #include <filesystem>
 
 #include "core/model/base64.hpp"
 #include "core/model/networks.hpp"
-#include "daemon/agent/networks/served_ports.hpp"
-#include "daemon/agent/networks/translate.hpp"
+#include "daemon/agent/networks/cluster/served_ports.hpp"
+#include "daemon/agent/networks/cluster/translate.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"

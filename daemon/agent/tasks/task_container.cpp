@@ -1,6 +1,6 @@
 // The rewrites run in the order of their table. The first error ends them.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/task_container.hpp"
+#include "daemon/agent/tasks/task_container.hpp"
 
 #include <algorithm>
 

@@ -1,6 +1,6 @@
 // Networks reconcile concurrently, so prepare() takes a lock.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/data_plane.hpp"
+#include "daemon/agent/networks/cluster/data_plane.hpp"
 
 #include <algorithm>
 
