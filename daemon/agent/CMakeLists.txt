@@ -21,8 +21,8 @@ skep_library(skep_agent
     lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
     networks/endpoint_steps.cpp networks/kernel_tables.cpp networks/local_network.cpp networks/network_audit.cpp
     networks/node_networks.cpp
-    networks/cluster/balancers.cpp networks/cluster/cluster_network.cpp networks/cluster/cluster_networks.cpp
-    networks/cluster/data_plane.cpp networks/cluster/host_ports.cpp networks/cluster/reserved_ports.cpp
+    networks/cluster/balancers.cpp networks/cluster/cluster_networks.cpp networks/cluster/data_plane.cpp
+    networks/cluster/host_ports.cpp networks/cluster/network_reconciler.cpp networks/cluster/reserved_ports.cpp
     networks/cluster/served_ports.cpp networks/cluster/translate.cpp networks/cluster/tunnel_probes.cpp
     networks/container/network_namespace.cpp networks/container/overlay_guests.cpp networks/container/sandbox_ports.cpp
     networks/container/sandboxes.cpp networks/container/user_bridges.cpp

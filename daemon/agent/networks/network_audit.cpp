@@ -147,9 +147,9 @@ asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
   co_return all;
 }
 
-ClusterNetwork* NetworkAudit::wanted(model::NetworkId id) {
+NetworkReconciler* NetworkAudit::wanted(model::NetworkId id) {
   if (!cluster_.all().contains(id)) return nullptr;
-  ClusterNetwork& network = cluster_.network(id);
+  NetworkReconciler& network = cluster_.network(id);
   return network.wanted() ? &network : nullptr;
 }
 
@@ -218,7 +218,7 @@ asio::awaitable<void> NetworkAudit::check_network(model::NetworkId id, Findings&
   while (wanted(id) && wanted(id)->busy() && base::mono_now() < deadline) {
     co_await wanted(id)->round_ended_within(deadline - base::mono_now());
   }
-  const ClusterNetwork* network = wanted(id);
+  const NetworkReconciler* network = wanted(id);
   if (!network) co_return;
   const std::string name = cluster_.name_of(id);
   const std::string scope = network->scope();

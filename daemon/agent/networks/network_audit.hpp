@@ -40,7 +40,7 @@ class NetworkAudit {
   boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
   boost::asio::awaitable<void> repair(std::set<std::string> names);
   // Null unless the network should exist here. Valid until the next suspension.
-  ClusterNetwork* wanted(model::NetworkId id);
+  NetworkReconciler* wanted(model::NetworkId id);
   bool has_wanted_network() const;
   bool idle();
   std::chrono::milliseconds period() const;

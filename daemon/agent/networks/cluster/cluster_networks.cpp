@@ -210,7 +210,7 @@ asio::awaitable<Status> ClusterNetworks::send_all_again() {
   const SandboxId no_sandbox;  // keeps the network's object alive during the wait
   for (const model::NetworkId id : ids) {
     if (!networks_.contains(id) || !networks_.at(id).wanted()) continue;
-    ClusterNetwork& network = networks_.at(id);
+    NetworkReconciler& network = networks_.at(id);
     network.hold(no_sandbox);
     Status sent = co_await network.ready();
     for (int round = 1; !sent && round < kSwapRoundsMax; ++round) sent = co_await network.ready();
@@ -240,7 +240,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
   if (!plane_.configured()) return;
   for (const endpoints::Change& change : news.changes) {
     if (change.topic == endpoints::kDirectory) continue;
-    ClusterNetwork& changed = network(change.topic);
+    NetworkReconciler& changed = network(change.topic);
     changed.take(change);
     if (changed.is_ingress()) ingress_ = change.topic;
   }
@@ -249,7 +249,7 @@ void ClusterNetworks::take(const NetworkChanges& news) {
   }
 }
 
-ClusterNetwork& ClusterNetworks::network(model::NetworkId id) {
+NetworkReconciler& ClusterNetworks::network(model::NetworkId id) {
   const auto [at, is_new] = networks_.try_emplace(id, context_, id);
   if (is_new && started_) background_.start(run(id));
   return at->second;

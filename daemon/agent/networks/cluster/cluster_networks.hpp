@@ -11,7 +11,7 @@
 #include <set>
 #include <vector>
 
-#include "daemon/agent/networks/cluster/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/network_reconciler.hpp"
 #include "daemon/agent/networks/cluster/tunnel_probes.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/async/signal.hpp"
@@ -56,8 +56,8 @@ class ClusterNetworks {
   bool informed() const { return informed_; }
 
   // Creates the object if needed. Valid while a sandbox holds it. Requires: plane().configured().
-  ClusterNetwork& network(model::NetworkId id);
-  const std::map<model::NetworkId, ClusterNetwork>& all() const { return networks_; }
+  NetworkReconciler& network(model::NetworkId id);
+  const std::map<model::NetworkId, NetworkReconciler>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }
   const DataPlane& plane() const { return plane_; }
   TunnelProbes& probes() { return probes_; }
@@ -83,7 +83,7 @@ class ClusterNetworks {
   // Whoever changes these tells the ingress network.
   HostPorts& host_ports() { return host_ports_; }
   // Null until its topic has arrived.
-  ClusterNetwork* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
+  NetworkReconciler* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
   void wake_ingress() {
     if (ingress_) ingress()->wake();
   }
@@ -110,7 +110,7 @@ class ClusterNetworks {
   HostPorts host_ports_;
   DataPlane plane_;
   NetworkContext context_;
-  std::map<model::NetworkId, ClusterNetwork> networks_;
+  std::map<model::NetworkId, NetworkReconciler> networks_;
   TunnelProbes probes_{context_, networks_};
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
   // The name is this node's id, and the handle a page of the feed in base64. Both may be empty.

@@ -38,7 +38,7 @@ void add_clause(std::string& text, const std::string& clause) {
 }  // namespace
 
 TunnelProbes::TunnelProbes(const NetworkContext& context,
-                           std::map<model::NetworkId, ClusterNetwork>& networks)
+                           std::map<model::NetworkId, NetworkReconciler>& networks)
     : context_(context), networks_(networks), woken_(context.loop), advanced_(context.loop) {
   lanes_.back().encrypted = true;
 }

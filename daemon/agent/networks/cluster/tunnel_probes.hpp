@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "core/probes/survey.hpp"
-#include "daemon/agent/networks/cluster/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/network_reconciler.hpp"
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/netcheck/report.hpp"
 
@@ -30,7 +30,8 @@ inline constexpr std::array<const char*, 2> kBeacons = {"probes", "encrypted-pro
 class TunnelProbes {
  public:
   // Both must outlive this object.
-  TunnelProbes(const NetworkContext& context, std::map<model::NetworkId, ClusterNetwork>& networks);
+  TunnelProbes(const NetworkContext& context,
+               std::map<model::NetworkId, NetworkReconciler>& networks);
 
   // Requires: an overlay driver. This object must outlive the coroutines of `background`.
   void start(async::CoroutineGroup& background);
@@ -81,7 +82,7 @@ class TunnelProbes {
   void wake();
 
   const NetworkContext& context_;
-  std::map<model::NetworkId, ClusterNetwork>& networks_;
+  std::map<model::NetworkId, NetworkReconciler>& networks_;
   std::function<std::set<model::TaskId>()> lost_;
   std::array<Lane, 2> lanes_;      // in the order of kBeacons
   bool informed_ = false;          // take_directory() was called

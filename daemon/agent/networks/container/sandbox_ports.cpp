@@ -58,7 +58,7 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
   std::set<model::Port> listening = taken_beyond_loopback(taken);
   // Nothing waits between this choice and the claim, so two containers never choose the same number.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
-  ClusterNetwork* const ingress = cluster_.ingress();
+  NetworkReconciler* const ingress = cluster_.ingress();
   if (!ingress)
     co_return fail(ErrorKind::unavailable, "waiting for the managers to list the published ports");
   SKEP_CO_TRY_ASSIGN(wanted, table_.claim(id, bridge_address(sandbox.endpoints), wanted, listening,
@@ -185,7 +185,7 @@ void SandboxPorts::remove(SandboxId id) {
 }
 
 void SandboxPorts::changed(SandboxId id) {
-  if (ClusterNetwork* ingress = cluster_.ingress()) ingress->host_ports_changed(id);
+  if (NetworkReconciler* ingress = cluster_.ingress()) ingress->host_ports_changed(id);
 }
 
 model::NetworkId SandboxPorts::lone_network() const {

@@ -499,7 +499,7 @@ asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t n
   if (!address) co_return fail(address.error().within("network " + network_name(endpoint.network)));
   endpoint.address = address->str();
   endpoint.mac = model::mac_of(address->address);
-  ClusterNetwork& network = cluster_.network(guest.network);
+  NetworkReconciler& network = cluster_.network(guest.network);
   const auto deadline = base::mono_time() + kDescriptionWaitMax;
   while (!network.described() && base::mono_time() < deadline)
     co_await network.round_ended_within(deadline - base::mono_time());

@@ -1,7 +1,7 @@
 // The row in agent.db is written before a driver creates anything, and removed last. The options
 // of the ingress network's row are the reserved ports.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/cluster/cluster_network.hpp"
+#include "daemon/agent/networks/cluster/network_reconciler.hpp"
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
@@ -22,7 +22,7 @@ constexpr size_t kRecordsPerChange = 500;
 // And this many entries take the table as long.
 constexpr size_t kEntriesPerPart = 1'000;
 
-ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId id)
+NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::NetworkId id)
     : context_(context),
       stored_{.id = id.str()},
       peers_(
@@ -55,26 +55,26 @@ ClusterNetwork::ClusterNetwork(const NetworkContext& context, model::NetworkId i
       served_(context_.loop) {}
 
 // Here the ingress network has this name, whatever the user calls it. No other network may have it.
-bool ClusterNetwork::is_ingress() const {
+bool NetworkReconciler::is_ingress() const {
   return stored_.name == drivers::kIngressScope;
 }
 
-std::string ClusterNetwork::scope() const {
+std::string NetworkReconciler::scope() const {
   return is_ingress() ? drivers::kIngressScope : stored_.id;
 }
 
-bool ClusterNetwork::wanted() const {
+bool NetworkReconciler::wanted() const {
   if (!is_ingress()) return !holders_.empty();
   return feed_ == Feed::awaited ||
          (feed_ == Feed::open && (!table_.empty() || behind() || !context_.host_ports.empty()));
 }
 
-void ClusterNetwork::adopt(StoredNetwork stored) {
+void NetworkReconciler::adopt(StoredNetwork stored) {
   stored_ = std::move(stored);
   present_ = true;
 }
 
-void ClusterNetwork::take(const endpoints::Change& change) {
+void NetworkReconciler::take(const endpoints::Change& change) {
   const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(change.topic.bits);
   if (entry && !entry_) {
     entry_ = *entry;
@@ -84,13 +84,13 @@ void ClusterNetwork::take(const endpoints::Change& change) {
   change_table(change);
 }
 
-void ClusterNetwork::withdraw(const probes::Losses& losses) {
+void NetworkReconciler::withdraw(const probes::Losses& losses) {
   if (losses == losses_) return;
   losses_ = losses;
   if (!table_.empty()) change_table(endpoints::Change());
 }
 
-void ClusterNetwork::change_table(const endpoints::Change& change) {
+void NetworkReconciler::change_table(const endpoints::Change& change) {
   start_round();
   // Only as a whole does a full change tell what to remove.
   const bool whole = change.upsert.size() + change.remove.size() <= kEntriesPerPart ||
@@ -105,7 +105,7 @@ void ClusterNetwork::change_table(const endpoints::Change& change) {
   for (const endpoints::Entry& entry : change.upsert) part().upsert.push_back(entry);
 }
 
-void ClusterNetwork::apply_part(const endpoints::Change& part, const probes::Losses& losses) {
+void NetworkReconciler::apply_part(const endpoints::Change& part, const probes::Losses& losses) {
   if (table_.empty()) names_anew_ = true;
   const uint64_t ports_version = table_.ports_version();
   const std::vector<endpoints::Entry> touched = withdrawals_.apply(table_, part, losses);
@@ -119,13 +119,13 @@ void ClusterNetwork::apply_part(const endpoints::Change& part, const probes::Los
   }
 }
 
-void ClusterNetwork::apply_last_part(const endpoints::Change& part) {
+void NetworkReconciler::apply_last_part(const endpoints::Change& part) {
   apply_part(part, losses_);
   for (const model::ServiceId id : subsets_.settle(table_)) services_.mark(id.bits);
   if (!is_ingress()) send_names();
 }
 
-asio::awaitable<void> ClusterNetwork::catch_up() {
+asio::awaitable<void> NetworkReconciler::catch_up() {
   while (behind() || !names_due_.empty()) {
     co_await asio::post(context_.loop, asio::use_awaitable);
     if (!behind()) {
@@ -139,7 +139,7 @@ asio::awaitable<void> ClusterNetwork::catch_up() {
 }
 
 // catch_up() sends what doesn't fit.
-void ClusterNetwork::send_names() {
+void NetworkReconciler::send_names() {
   dns::ZoneChange names{stored_.id, stored_.name, std::exchange(names_anew_, false)};
   for (size_t count = 0; count < kRecordsPerChange && !names_due_.empty(); ++count) {
     add_record(names, table_, names_due_.extract(names_due_.begin()).value());
@@ -149,7 +149,7 @@ void ClusterNetwork::send_names() {
   context_.plane.resolver().change(std::move(names));
 }
 
-bool ClusterNetwork::follow_directory() {
+bool NetworkReconciler::follow_directory() {
   start_round();
   if (!entry_) return false;
   const auto* entry = context_.plane.directory().find<endpoints::NetworkEntry>(entry_->id.bits);
@@ -157,7 +157,7 @@ bool ClusterNetwork::follow_directory() {
 }
 
 // Requires: the subsets aren't settled yet.
-void ClusterNetwork::mark(const endpoints::Entry& entry) {
+void NetworkReconciler::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
   if (!task) {
@@ -174,7 +174,7 @@ void ClusterNetwork::mark(const endpoints::Entry& entry) {
 }
 
 // A port that only old tasks serve is lost to a service that publishes it, and returns afterwards.
-void ClusterNetwork::mark_former_owners() {
+void NetworkReconciler::mark_former_owners() {
   for (const model::ServiceId id : std::exchange(former_owners_, {})) services_.mark(id.bits);
   for (const auto& [id, tasks] : table_.by_service()) {
     if (tasks.own_ports.empty()) continue;
@@ -184,7 +184,7 @@ void ClusterNetwork::mark_former_owners() {
 }
 
 // While an update changes a port's mode, both kinds want the number. The task on this node gets it.
-void ClusterNetwork::mark_host_ports() {
+void NetworkReconciler::mark_host_ports() {
   const std::set<model::Port> before = std::exchange(taken_, context_.host_ports.ports());
   const std::set<model::Port> closed = context_.reserved.closed();
   taken_.insert(closed.begin(), closed.end());
@@ -202,50 +202,50 @@ void ClusterNetwork::mark_host_ports() {
 }
 
 // A balancer takes a container for the fabric's address, but users list the node's own.
-void ClusterNetwork::allow_inner_address(std::vector<std::string>& allow) const {
+void NetworkReconciler::allow_inner_address(std::vector<std::string>& allow) const {
   if (way_ != Way::encrypted || allow.empty()) return;
   if (model::is_allowed(allow, context_.plane.own_address()))
     allow.push_back(context_.plane.inner_address().str() + "/32");
 }
 
-void ClusterNetwork::host_ports_changed(SandboxId sandbox) {
+void NetworkReconciler::host_ports_changed(SandboxId sandbox) {
   mark_host_ports();
   if (present_ && !context_.host_ports.knows(sandbox)) gone_.insert(model::TaskId{sandbox.bits});
   wake();
 }
 
-void ClusterNetwork::close() {
+void NetworkReconciler::close() {
   if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
 }
 
 // Without agent.db, a sandbox that holds a network is the only sign that the drivers may have it.
-void ClusterNetwork::hold(SandboxId sandbox) {
+void NetworkReconciler::hold(SandboxId sandbox) {
   holders_.insert(sandbox);
   present_ = true;
   wake();
 }
 
-void ClusterNetwork::release(SandboxId sandbox) {
+void NetworkReconciler::release(SandboxId sandbox) {
   holders_.erase(sandbox);
   wake();
 }
 
-void ClusterNetwork::wake() {
+void NetworkReconciler::wake() {
   ports_due_ = true;
   start_round();
 }
 
-void ClusterNetwork::start_round() {
+void NetworkReconciler::start_round() {
   ++wakes_;
   woken_.notify();
 }
 
-void ClusterNetwork::resend() {
+void NetworkReconciler::resend() {
   created_ = false;
   wake();
 }
 
-asio::awaitable<Status> ClusterNetwork::ready() {
+asio::awaitable<Status> NetworkReconciler::ready() {
   if (!entry_) {
     co_return fail(ErrorKind::unavailable,
                    "waiting for the managers to describe network " + stored_.id);
@@ -259,7 +259,7 @@ asio::awaitable<Status> ClusterNetwork::ready() {
                  "network " + stored_.name + ": " + outcome_.error().message);
 }
 
-asio::awaitable<void> ClusterNetwork::run() {
+asio::awaitable<void> NetworkReconciler::run() {
   Backoff backoff(context_.options.retry_first, context_.options.retry_max);
   while (true) {
     const uint64_t wakes = wakes_;
@@ -287,7 +287,7 @@ asio::awaitable<void> ClusterNetwork::run() {
   context_.plane.resolver().remove_zone(stored_.id);
 }
 
-asio::awaitable<Status> ClusterNetwork::reconcile() {
+asio::awaitable<Status> NetworkReconciler::reconcile() {
   co_await catch_up();
   if (!wanted()) {
     if (present_) SKEP_CO_TRY(co_await remove());
@@ -302,7 +302,7 @@ asio::awaitable<Status> ClusterNetwork::reconcile() {
   co_return co_await send();
 }
 
-asio::awaitable<void> ClusterNetwork::reserve_ports() {
+asio::awaitable<void> NetworkReconciler::reserve_ports() {
   ports_due_ = false;
   ports::WantedPorts all;
   if (wanted()) {
@@ -325,7 +325,7 @@ asio::awaitable<void> ClusterNetwork::reserve_ports() {
   if (yields_changed || had_host_ports || has_host_ports_) context_.options.description_changed();
 }
 
-asio::awaitable<Status> ClusterNetwork::create() {
+asio::awaitable<Status> NetworkReconciler::create() {
   const model::Ipv4 local = context_.plane.own_address();
   if (!local) {
     co_return fail(ErrorKind::unimplemented,
@@ -362,7 +362,7 @@ asio::awaitable<Status> ClusterNetwork::create() {
   co_return co_await context_.plane.balancer()->endpoint_attach(std::move(node));
 }
 
-asio::awaitable<Status> ClusterNetwork::send() {
+asio::awaitable<Status> NetworkReconciler::send() {
   const uint64_t wakes = wakes_;
   // Tasks removed during the send remain backends. The next round cuts them.
   const std::set<model::TaskId> gone = gone_;
@@ -384,7 +384,7 @@ asio::awaitable<Status> ClusterNetwork::send() {
   co_return balanced;
 }
 
-asio::awaitable<Status> ClusterNetwork::remove() {
+asio::awaitable<Status> NetworkReconciler::remove() {
   created_ = false;
   gone_.clear();
   if (is_ingress()) save_served_ports(context_.options.run_dir);

@@ -37,11 +37,11 @@ struct NetworkContext {
   const HostPorts& host_ports;
 };
 
-class ClusterNetwork {
+class NetworkReconciler {
  public:
-  ClusterNetwork(const NetworkContext& context, model::NetworkId id);
-  ClusterNetwork(const ClusterNetwork&) = delete;
-  ClusterNetwork& operator=(const ClusterNetwork&) = delete;
+  NetworkReconciler(const NetworkContext& context, model::NetworkId id);
+  NetworkReconciler(const NetworkReconciler&) = delete;
+  NetworkReconciler& operator=(const NetworkReconciler&) = delete;
 
   // Returns once the topic is closed, no sandbox holds the network, and its local state is removed.
   boost::asio::awaitable<void> run();
