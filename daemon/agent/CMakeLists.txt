@@ -12,13 +12,12 @@ skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp row_copies.cpp
     containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
     containers/container_table.cpp containers/exec_streams.cpp containers/folder_watch.cpp containers/log_reader.cpp
-    containers/log_request.cpp containers/node_containers.cpp containers/node_execs.cpp containers/prober.cpp
-    containers/resolv_conf.cpp containers/secret_files.cpp
+    containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
     copies/node_copies.cpp
     images/image_collector.cpp images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/node_access.cpp
-    lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
+    lifecycle/node_containers.cpp lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
     networks/endpoint_steps.cpp networks/kernel_tables.cpp networks/local_network.cpp networks/network_audit.cpp
     networks/node_networks.cpp
     networks/cluster/balancers.cpp networks/cluster/cluster_networks.cpp networks/cluster/data_plane.cpp

@@ -17,8 +17,6 @@
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
-#include "daemon/agent/lifecycle/dead_mounts.hpp"
-#include "daemon/agent/lifecycle/node_access.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/plain/node_plain_containers.hpp"
@@ -172,7 +170,6 @@ class NodeAgent final : public Agent {
 
   asio::awaitable<Status> start() override {
     SKEP_CO_TRY(node_.volumes.load());
-    containers_.release_old_execs();
     SKEP_CO_TRY(co_await restore_containers());
     SKEP_CO_TRY(copies_.load());
     async::CoroutineGroup& background = node_.background;
@@ -182,7 +179,7 @@ class NodeAgent final : public Agent {
     copies_.begin();
     background.start(follow_health());
     background.start(follow_events());
-    background.start(watch_for_dead_mounts(node_, containers_));
+    background.start(watch_for_dead_mounts(node_, *containers_));
     background.start(sweeper_.sweep_forever());
     background.start(audit_.run());
     background.start(sweeper_.sweep_volumes_forever());
@@ -263,8 +260,8 @@ class NodeAgent final : public Agent {
     node_.volumes.driver_set().add(std::move(driver));
   }
   NodeResources resources() override {
-    return {containers_,  node_.images, node_.volumes, node_.networks,
-            node_.events, plain_,       access_,       copies_};
+    return {*containers_, node_.images, node_.volumes, node_.networks,
+            node_.events, plain_,       *access_,      copies_};
   }
 
   model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const override {
@@ -425,12 +422,11 @@ class NodeAgent final : public Agent {
   NodeContext& node_ = *parts_;
   ClusterNetworks& cluster_ = node_.networks.cluster;
   NetworkAudit audit_{node_.loop, node_.options, node_.networks};
-  NodeContainers containers_{node_.loop,    node_.runtime,        node_.table,
-                             node_.options, node_.runtime_status, node_.background};
+  const std::unique_ptr<Containers> containers_ = make_containers(node_);
   ImageCollector collector_{node_.images, std::bind_front(&NodeAgent::has_container_of, this),
                             node_.options};
   NodePlainContainers plain_{node_};
-  NodeAccess access_{node_};
+  const std::unique_ptr<ContainerAccess> access_ = make_container_access(node_);
   NodeCopies copies_{node_, plain_};
   TaskSet tasks_;
   Sweeper sweeper_{node_, tasks_, copies_};

@@ -8,7 +8,6 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/containers/attachments.hpp"
 #include "daemon/agent/containers/container_table.hpp"
-#include "daemon/agent/containers/node_containers.hpp"
 #include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/networks/node_networks.hpp"
@@ -27,6 +26,12 @@ class ContainerController;
 
 // The containers that have an owner, by id. Any other container on the node is swept away.
 using OwnedContainers = std::map<std::string, ContainerController*>;
+
+// The runtime's last reported status.
+struct RuntimeStatus {
+  std::string trouble;  // "runtime containerd is not reachable: ..."; empty if healthy
+  std::string version;  // "containerd 1.6.20"
+};
 
 struct NodeContext {
   // The drivers must outlive this object. Requires: the folders in `settings` exist.
@@ -61,5 +66,13 @@ struct NodeContext {
   std::set<std::string> file_copies;  // the ids under which `docker cp` has borrowed volumes now
   base::MonoTime next_expansion;      // no task's templated files are expanded before this time
 };
+
+// The API's interfaces to the node's containers, from lifecycle/. `node` must outlive the results.
+std::unique_ptr<Containers> make_containers(NodeContext& node);
+std::unique_ptr<ContainerAccess> make_container_access(NodeContext& node);
+
+// Stops the containers that have a volume whose FUSE server has died (lifecycle/dead_mounts.cpp).
+// Runs on the loop until it is cancelled. Both arguments outlive the node's background work.
+asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers);
 
 }  // namespace skep::agent

@@ -1,10 +1,14 @@
+// Stops the containers that have a volume whose FUSE server has died.
+//
+// Such a mount never works again, and a running container doesn't see a new one. So the container
+// fails, and its restart policy gives it a fresh mount. A server that is only slow stops nothing.
+// docs/decisions/0094-a-dead-mount-fails-its-container.md has the reasons.
+//
 // Looks through /proc/PID/root, because the node's own path may have a new mount already.
 //
 // Each look costs a process. So only FUSE mounts are looked at, and one that isn't dead only once in
 // a round. A container can change where its paths lead, so a dead one says nothing about the others.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/lifecycle/dead_mounts.hpp"
-
 #include <fstream>
 #include <set>
 #include <sstream>

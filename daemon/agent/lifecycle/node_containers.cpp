@@ -1,0 +1,342 @@
+// Implements Containers: lookups use the table in memory, actions go to the runtime driver.
+//
+// It never changes a task. When a user stops, kills or removes a container, the task's controller
+// sees the exit and reports it, and the managers decide what follows.
+// SPDX-License-Identifier: Apache-2.0
+#include <algorithm>
+#include <deque>
+#include <filesystem>
+#include <map>
+#include <system_error>
+#include <utility>
+
+#include "core/model/words.hpp"
+#include "daemon/agent/containers/container_request.hpp"
+#include "daemon/agent/containers/exec_streams.hpp"
+#include "daemon/agent/containers/folder_watch.hpp"
+#include "daemon/agent/containers/log_reader.hpp"
+#include "daemon/agent/identity_text.hpp"
+#include "daemon/agent/node_context.hpp"
+#include "daemon/base/async/sleep.hpp"
+#include "daemon/base/log.hpp"
+
+namespace skep::agent {
+namespace {
+
+constexpr size_t kExecsMax = 1024;  // kept for inspection; the oldest finished one is evicted
+constexpr size_t kExecBytesMax = 256 << 10;
+constexpr int64_t kExitMissing = 127;
+constexpr int64_t kExitNotExecutable = 126;
+constexpr int64_t kExitUnknown = 137;  // the container or runtime was lost while the process ran
+
+drivers::ExecRequest exec_request(const std::string& exec_id, const ExecConfig& config) {
+  drivers::ExecRequest request;
+  request.id = config.container_id;
+  request.exec_id = exec_id;
+  request.argv = config.argv;
+  request.env = config.env;
+  request.user = config.user;
+  request.working_dir = config.working_dir;
+  request.tty = config.tty;
+  request.privileged = config.privileged;
+  request.rows = config.rows;
+  request.cols = config.columns;
+  return request;
+}
+
+tl::unexpected<Error> not_running(const std::string& id) {
+  return fail(ErrorKind::conflict, "container " + id + " is not running");
+}
+
+tl::unexpected<Error> no_such_exec(std::string_view id) {
+  return fail(ErrorKind::not_found, "No such exec instance: " + std::string(id));
+}
+
+class NodeContainers final : public Containers {
+ public:
+  explicit NodeContainers(NodeContext& node) : node_(node) { release_old_execs(); }
+
+  // Starts draining the output of old exec processes, which outlive the agent and would block
+  // without a reader.
+  void release_old_execs() {
+    std::error_code error;
+    const std::filesystem::path all = node_.options.run_dir + "/exec";
+    std::vector<std::string> folders;
+    for (std::filesystem::directory_iterator at(all, error), end; !error && at != end;
+         at.increment(error)) {
+      folders.push_back(at->path().string());
+    }
+    for (std::string& folder : folders) {
+      node_.background.start(discard_output(reopen_output(node_.loop, std::move(folder))));
+    }
+  }
+
+  std::vector<std::shared_ptr<const Container>> list() const override { return node_.table.list(); }
+
+  Result<std::shared_ptr<const Container>> find(std::string_view reference) const override {
+    return node_.table.find(reference);
+  }
+
+  asio::awaitable<Result<bool>> stop(std::string id, std::string signal,
+                                     std::optional<model::Nanoseconds> grace) override {
+    SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
+    if (!row->has_process()) co_return false;
+    if (signal.empty()) signal = row->spec.stop_signal;
+    const int64_t grace_ms =
+        grace ? std::chrono::duration_cast<std::chrono::milliseconds>(*grace).count()
+              : stop_grace_ms(row->spec);
+    model::Labels more;
+    more["signal"] = signal.empty() ? "SIGTERM" : signal;
+    node_.table.publish(*row, "kill", std::move(more));
+    SKEP_CO_TRY(co_await node_.runtime.stop(row->id, signal, grace_ms));
+    node_.table.publish(*row, "stop", {});
+    co_return true;
+  }
+
+  asio::awaitable<Status> kill(std::string id, std::string signal) override {
+    SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
+    if (!row->has_process()) co_return not_running(row->id);
+    if (signal.empty()) signal = "SIGKILL";
+    const Status sent = co_await node_.runtime.signal(row->id, signal);
+    if (!sent) {
+      const bool gone =
+          sent.error().kind == ErrorKind::precondition || sent.error().kind == ErrorKind::not_found;
+      if (!gone) co_return sent;
+      co_return not_running(row->id);
+    }
+    model::Labels more;
+    more["signal"] = signal;
+    node_.table.publish(*row, "kill", std::move(more));
+    co_return Status();
+  }
+
+  asio::awaitable<Status> remove(std::string id, bool force) override {
+    SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
+    if (row->has_process() && !force) co_return fail(still_runs(row->name));
+    const Status removed = co_await node_.runtime.remove(row->id, force);
+    if (!removed && removed.error().kind == ErrorKind::precondition) {
+      co_return fail(still_runs(row->name));
+    }
+    if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
+    if (node_.table.get(row->id)) {
+      node_.table.erase(row->id);
+      node_.table.publish(*row, "destroy", {});
+    }
+    co_return Status();
+  }
+
+  asio::awaitable<Result<int64_t>> wait(std::string id, WaitCondition condition) override {
+    SKEP_CO_TRY_ASSIGN(std::shared_ptr<const Container> row, node_.table.find(id));
+    const std::string full = row->id;
+    const auto done = [condition, first = row->finished_at](const Container& now) {
+      switch (condition) {
+        case WaitCondition::not_running:
+          return !now.has_process();  // includes never started, as in Docker
+        case WaitCondition::next_exit:
+          return now.finished_at > first;
+        case WaitCondition::removed:
+          return false;
+      }
+      return false;
+    };
+    while (!done(*row)) {
+      co_await node_.table.changed(full);
+      const std::shared_ptr<const Container> now = node_.table.get(full);
+      if (!now) break;
+      row = now;
+    }
+    co_return row->exit_code;
+  }
+
+  asio::awaitable<Status> logs(std::string id, LogQuery query,
+                               std::function<asio::awaitable<bool>(const LogLine&)> sink) override {
+    SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, node_.table.find(id));
+    const std::string full = row->id;
+    LogSource source;
+    source.folder = container_log_folder(node_.options, full);
+    source.ended = [this, full] {
+      const std::shared_ptr<const Container> now = node_.table.get(full);
+      return !now || now->state == ContainerState::exited || now->state == ContainerState::dead;
+    };
+    source.change = [this, full] { return node_.table.changed(full); };
+    source.watches = watches_;
+    co_return co_await read_log(std::move(source), query, std::move(sink));
+  }
+
+  // An exec is an additional process in a container. A command that can't be started still gets an
+  // exit code, as in a shell: 127 if it isn't found, 126 if it can't be executed.
+  Result<std::string> exec_create(ExecConfig config) override {
+    SKEP_TRY_ASSIGN(const std::shared_ptr<const Container> row,
+                    node_.table.find(config.container_id));
+    if (row->state != ContainerState::running) return not_running(row->id);
+    if (config.argv.empty()) return fail(ErrorKind::invalid, "No exec command specified");
+    size_t bytes = config.user.size() + config.working_dir.size();
+    for (const auto* list : {&config.argv, &config.env}) {
+      for (const std::string& word : *list) bytes += sizeof word + word.size();
+    }
+    if (bytes > kExecBytesMax)
+      return fail(ErrorKind::too_large,
+                  "an exec's command and environment are over 256 KiB; send the data to its input");
+    const auto label = row->labels.find("com.docker.swarm.node.id");
+    const auto node =
+        label == row->labels.end() ? std::nullopt : model::NodeId::parse(label->second);
+    SKEP_TRY_ASSIGN(std::string id, new_exec_id(node.value_or(model::NodeId())));
+    SKEP_TRY(forget_old_execs());
+    config.container_id = row->id;
+    auto exec = std::make_shared<ExecProgress>(node_.loop);
+    exec->state.config = std::move(config);
+    node_.table.publish(*row, "exec_create: " + model::join(exec->state.config.argv, " "),
+                        {{"execID", id}});
+    execs_.emplace(id, std::move(exec));
+    exec_order_.push_back(id);
+    return id;
+  }
+
+  Result<ExecState> exec_inspect(std::string_view exec_id) const override {
+    const auto at = execs_.find(exec_id);
+    if (at == execs_.end()) return no_such_exec(exec_id);
+    return at->second->state;
+  }
+
+  asio::awaitable<Result<std::unique_ptr<ExecStreams>>> exec_start(std::string exec_id) override {
+    const auto at = execs_.find(exec_id);
+    if (at == execs_.end()) co_return no_such_exec(exec_id);
+    const std::shared_ptr<ExecProgress> exec = at->second;
+    if (exec->state.started) {
+      co_return fail(ErrorKind::conflict, "exec " + exec_id + " was started already");
+    }
+    exec->state.started = true;
+    Result<std::unique_ptr<FifoExecStreams>> streams = FifoExecStreams::make(
+        node_.loop, node_.runtime, node_.options.run_dir + "/exec/" + exec_id, exec_id, exec);
+    if (!streams) {
+      exec->state.exit_code = kExitNotExecutable;
+      co_return fail(std::move(streams).error());
+    }
+    co_return co_await start_created_exec(exec_id, exec, std::move(*streams));
+  }
+
+  asio::awaitable<Status> exec_resize(std::string exec_id, uint16_t rows,
+                                      uint16_t columns) override {
+    const auto at = execs_.find(exec_id);
+    if (at == execs_.end()) co_return no_such_exec(exec_id);
+    const std::shared_ptr<ExecProgress> exec = at->second;
+    // If the process isn't running yet, the size is saved and applied when it starts.
+    exec->state.config.rows = rows;
+    exec->state.config.columns = columns;
+    if (!exec->state.running) co_return Status();
+    co_return co_await node_.runtime.exec_resize(exec->state.config.container_id, exec_id, rows,
+                                                 columns);
+  }
+
+  std::string runtime_problem() const override { return node_.runtime_status.trouble; }
+  std::string runtime_version() const override { return node_.runtime_status.version; }
+
+ private:
+  asio::awaitable<void> follow_exec(std::string exec_id, std::shared_ptr<ExecProgress> exec) {
+    const std::string container = exec->state.config.container_id;
+    Result<int64_t> end = co_await node_.runtime.exec_wait(container, exec_id);
+    // Retry if the driver was lost. It returns not_found for an exec it no longer knows.
+    while (!end && (end.error().kind == ErrorKind::plugin_lost ||
+                    end.error().kind == ErrorKind::unavailable)) {
+      co_await async::sleep_for(node_.options.retry_first);
+      end = co_await node_.runtime.exec_wait(container, exec_id);
+    }
+    exec->state.running = false;
+    exec->state.exit_code = end.value_or(kExitUnknown);
+    exec->waiting = false;
+    exec->changed.notify();
+    const auto row = node_.table.get(container);
+    if (!row) co_return;
+    model::Labels more;
+    more["execID"] = exec_id;
+    more["exitCode"] = std::to_string(*exec->state.exit_code);
+    node_.table.publish(*row, "exec_die", std::move(more));
+  }
+
+  asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_created_exec(
+      std::string exec_id, std::shared_ptr<ExecProgress> exec,
+      std::unique_ptr<FifoExecStreams> streams) {
+    const std::string container = exec->state.config.container_id;
+    drivers::ExecRequest request = exec_request(exec_id, exec->state.config);
+    streams->describe(&request);
+    const Status made = co_await node_.runtime.exec_create(request);
+    Result<int64_t> started = made ? Result<int64_t>(int64_t{0}) : fail(made.error());
+    if (made) started = co_await node_.runtime.exec_start(container, exec_id);
+    if (!started) {
+      const ErrorKind kind = started.error().kind;
+      const bool missing = kind == ErrorKind::not_found && node_.table.get(container) != nullptr;
+      exec->state.exit_code = missing ? kExitMissing : kExitNotExecutable;
+      if (missing) co_return fail(ErrorKind::invalid, std::move(started).error().message);
+      if (kind != ErrorKind::precondition) co_return fail(std::move(started).error());
+      co_return not_running(container);
+    }
+    exec->state.pid = *started;
+    exec->state.running = true;
+    exec->waiting = true;
+    node_.background.start(follow_exec(exec_id, exec));
+    streams->set_on_detach(detach_handler(exec_id, exec));
+    const ExecConfig& config = exec->state.config;
+    if (config.rows != request.rows || config.columns != request.cols) {
+      // The terminal was resized while the process was starting. A failed resize affects only the
+      // layout, so the command continues.
+      const Status told =
+          co_await node_.runtime.exec_resize(container, exec_id, config.rows, config.columns);
+      if (!told) base::log_debug("agent", "exec " + exec_id + ": " + told.error().message);
+    }
+    if (const auto row = node_.table.get(container)) {
+      model::Labels more;
+      more["execID"] = exec_id;
+      node_.table.publish(*row, "exec_start: " + model::join(exec->state.config.argv, " "),
+                          std::move(more));
+    }
+    co_return std::unique_ptr<ExecStreams>(std::move(streams));
+  }
+
+  // Errors: exhausted if all tracked execs are running.
+  Status forget_old_execs() {
+    if (exec_order_.size() < kExecsMax) return {};
+    const auto over = [this](const std::string& id) {
+      const auto exec = execs_.find(id);
+      return exec == execs_.end() || !exec->second->state.started || exec->second->state.exit_code;
+    };
+    const auto oldest = std::find_if(exec_order_.begin(), exec_order_.end(), over);
+    if (oldest == exec_order_.end()) {
+      return fail(ErrorKind::exhausted,
+                  std::to_string(kExecsMax) +
+                      " exec processes are still running on this node, which is the limit");
+    }
+    execs_.erase(*oldest);
+    exec_order_.erase(oldest);
+    return {};
+  }
+
+  // The streams may outlive this object during daemon shutdown.
+  FifoExecStreams::OnDetach detach_handler(std::string exec_id,
+                                           std::shared_ptr<ExecProgress> exec) {
+    return node_.background.guard([this, exec_id, exec](std::shared_ptr<DetachedStreams> remains) {
+      if (remains->input_open && exec->state.running) {
+        node_.background.start(end_input(exec_id, exec->state.config.container_id));
+      }
+      node_.background.start(discard_output(std::move(remains)));
+    });
+  }
+
+  asio::awaitable<void> end_input(std::string exec_id, std::string container) {
+    const Status closed = co_await node_.runtime.exec_close_stdin(container, exec_id);
+    if (!closed) base::log_debug("agent", "exec " + exec_id + ": " + closed.error().message);
+  }
+
+  NodeContext& node_;
+  std::map<std::string, std::shared_ptr<ExecProgress>, std::less<>> execs_;
+  std::deque<std::string> exec_order_;  // oldest first, for eviction
+  const std::shared_ptr<FolderWatch::Shared> watches_ =
+      std::make_shared<FolderWatch::Shared>(node_.loop);
+};
+
+}  // namespace
+
+std::unique_ptr<Containers> make_containers(NodeContext& node) {
+  return std::make_unique<NodeContainers>(node);
+}
+
+}  // namespace skep::agent
