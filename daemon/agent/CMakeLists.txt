@@ -12,7 +12,7 @@ skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp row_copies.cpp
     containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
     containers/container_table.cpp containers/exec_streams.cpp containers/folder_watch.cpp containers/log_reader.cpp
-    containers/log_request.cpp containers/prober.cpp containers/resolv_conf.cpp containers/secret_files.cpp
+    containers/log_request.cpp containers/resolv_conf.cpp
     copies/node_copies.cpp
     images/image_collector.cpp images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp

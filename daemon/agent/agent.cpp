@@ -17,6 +17,7 @@
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/images/image_collector.hpp"
+#include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
 #include "daemon/agent/node_description.hpp"
 #include "daemon/agent/plain/node_plain_containers.hpp"

@@ -32,6 +32,15 @@ struct ContainerConfig {
   bool awaits_expected_volumes = false;         // as in model::Task
 };
 
+// A secret or a config, as the container sees it.
+struct SecretFile {
+  std::string target;  // absolute, in the container
+  uint32_t uid = 0;
+  uint32_t gid = 0;
+  uint32_t mode = 0;
+  std::shared_ptr<const std::string> data;  // never null
+};
+
 // The container's hostname: the spec's, or else the first 12 digits of the id.
 std::string container_hostname(const ContainerConfig& config);
 

@@ -11,7 +11,6 @@
 #include "core/model/time_text.hpp"
 #include "core/model/words.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
-#include "daemon/agent/containers/prober.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/clock.hpp"

@@ -3,16 +3,62 @@
 // Nothing is written to a disk. The tmpfs outlives skepd, so a running container keeps its files
 // through a restart of the daemon. It goes when the container has ended.
 // SPDX-License-Identifier: Apache-2.0
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
+#include <filesystem>
 #include <functional>
+#include <system_error>
 
 #include "core/model/files.hpp"
-#include "daemon/agent/containers/secret_files.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
 #include "daemon/base/async/sleep.hpp"
+#include "daemon/base/folders.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/files.hpp"
 
 namespace skep::agent {
 namespace {
+
+tl::unexpected<Error> secrets_failure(const std::string& what) {
+  return fail(ErrorKind::internal, "can't " + what + ": " + std::generic_category().message(errno));
+}
+
+// The tmpfs allows execution, because configs are often scripts.
+Status mount_memory(const std::string& folder) {
+  // Linux has known "noswap" since 6.4.
+  for (const char* options : {"mode=0700,noswap", "mode=0700"}) {
+    if (mount("tmpfs", folder.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, options) == 0) return {};
+  }
+  return secrets_failure("mount a tmpfs at " + folder);
+}
+
+// The files are numbered, so nothing that a user names becomes a path on the node.
+std::string secret_file_path(const std::string& folder, size_t index) {
+  return folder + "/" + std::to_string(index);
+}
+
+// Mounts a new tmpfs at `folder`, in place of any earlier one, and fills it. Owners and modes are as
+// given, whatever the umask. Blocks. Errors: internal.
+Status write_secret_files(const std::string& folder, const std::vector<SecretFile>& files) {
+  SKEP_TRY(remove_secret_files(folder));
+  SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
+  SKEP_TRY(mount_memory(folder));
+  for (size_t i = 0; i < files.size(); ++i) {
+    const SecretFile& file = files[i];
+    const std::string path = secret_file_path(folder, i);
+    if (const os::Result<> written = os::write_file(path, *file.data); !written)
+      return fail_errno("can't make the file for " + file.target, written.error().number);
+    if (chown(path.c_str(), file.uid, file.gid) != 0 || chmod(path.c_str(), file.mode) != 0) {
+      return secrets_failure("make the file for " + file.target);
+    }
+  }
+  return {};
+}
 
 class SecretsStep final : public ContainerStep {
  public:
@@ -73,6 +119,19 @@ class SecretsStep final : public ContainerStep {
 
 std::unique_ptr<ContainerStep> secrets_step(StepContext& container) {
   return std::make_unique<SecretsStep>(container);
+}
+
+std::string secrets_folder(const AgentOptions& options) {
+  return options.run_dir + "/secrets";
+}
+
+Status remove_secret_files(const std::string& folder) {
+  // The files go first: a container that binds the node's root holds a copy of the mount. That the
+  // mount point itself stays is expected, and any other error comes again below.
+  std::error_code still_mounted;
+  std::filesystem::remove_all(folder, still_mounted);
+  if (still_mounted) umount2(folder.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);
+  return remove_folder(folder);
 }
 
 }  // namespace skep::agent

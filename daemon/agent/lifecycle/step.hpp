@@ -19,7 +19,6 @@
 
 #include "core/model/result.hpp"
 #include "daemon/agent/containers/container_request.hpp"
-#include "daemon/agent/containers/secret_files.hpp"
 #include "daemon/agent/node_context.hpp"
 
 namespace skep::agent {

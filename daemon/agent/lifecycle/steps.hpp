@@ -36,4 +36,12 @@ asio::awaitable<void> monitor_health(StepContext& container);
 // container's, which doesn't run.
 Result<std::string> namespace_of(const StepContext& container);
 
+// Where the probes of a container write. It exists once the container was probed.
+std::string probe_fifo_path(const AgentOptions& options, const std::string& container);
+
+// The folder that has a tmpfs for each container's secrets, named by its id.
+std::string secrets_folder(const AgentOptions& options);
+// Removes the files, the tmpfs and the folder, as far as they exist. Blocks. Errors: internal.
+Status remove_secret_files(const std::string& folder);
+
 }  // namespace skep::agent

@@ -10,7 +10,7 @@
 
 #include "core/model/templates/value.hpp"
 #include "daemon/agent/assignments.hpp"
-#include "daemon/agent/containers/secret_files.hpp"
+#include "daemon/agent/containers/container_request.hpp"
 
 namespace skep::agent {
 
