@@ -9,24 +9,23 @@ find_library(SKEP_RE2 re2 REQUIRED)
 skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_async skep_base skep_model)
 
 skep_library(skep_agent
-  SOURCES agent.cpp agent_db.cpp identity_text.cpp node_description.cpp node_events.cpp row_copies.cpp
+  SOURCES agent.cpp agent_db.cpp identity_text.cpp
     containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
-    containers/container_table.cpp containers/exec_streams.cpp containers/folder_watch.cpp containers/log_reader.cpp
-    containers/log_request.cpp containers/resolv_conf.cpp
+    containers/container_table.cpp containers/exec_streams.cpp containers/log_reader.cpp containers/log_request.cpp
+    containers/resolv_conf.cpp
     copies/node_copies.cpp
-    images/image_collector.cpp images/image_config.cpp images/node_images.cpp images/task_images.cpp
+    images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
     lifecycle/image_step.cpp lifecycle/mounts_step.cpp lifecycle/network_step.cpp lifecycle/node_access.cpp
     lifecycle/node_containers.cpp lifecycle/runtime_step.cpp lifecycle/secrets_step.cpp
-    networks/endpoint_steps.cpp networks/kernel_tables.cpp networks/local_network.cpp networks/network_audit.cpp
-    networks/node_networks.cpp
+    networks/kernel_tables.cpp networks/local_network.cpp networks/network_audit.cpp networks/node_networks.cpp
     networks/cluster/balancers.cpp networks/cluster/cluster_networks.cpp networks/cluster/data_plane.cpp
     networks/cluster/host_ports.cpp networks/cluster/network_reconciler.cpp networks/cluster/reserved_ports.cpp
     networks/cluster/served_ports.cpp networks/cluster/translate.cpp networks/cluster/tunnel_probes.cpp
     networks/container/network_namespace.cpp networks/container/overlay_guests.cpp networks/container/sandbox_ports.cpp
     networks/container/sandboxes.cpp networks/container/user_bridges.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
-    tasks/task_container.cpp tasks/task_controller.cpp tasks/task_files.cpp tasks/task_set.cpp
+    tasks/task_container.cpp tasks/task_controller.cpp tasks/task_set.cpp
     volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp
     volumes/volume_drivers.cpp
   LINK skep_async skep_model skep_endpoints skep_probes skep_health skep_images skep_netcheck skep_ports skep_drivers

@@ -3,6 +3,9 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
+#include <sys/utsname.h>
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
 #include <filesystem>
@@ -16,10 +19,10 @@
 #include "daemon/agent/copies/node_copies.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/images/image_collector.hpp"
+#include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
+#include "daemon/agent/networks/kernel_tables.hpp"
 #include "daemon/agent/networks/network_audit.hpp"
-#include "daemon/agent/node_description.hpp"
 #include "daemon/agent/plain/node_plain_containers.hpp"
 #include "daemon/agent/tasks/task_set.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -27,6 +30,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "daemon/storage/nameless_file.hpp"
+#include "daemon/version.hpp"
 
 namespace skep::agent {
 namespace {
@@ -435,6 +439,8 @@ class NodeAgent final : public Agent {
   std::optional<base::MonoTime> runtime_lost_at_;
 };
 
+constexpr int64_t kNanoPerCpu = 1'000'000'000;
+
 }  // namespace
 
 Result<std::unique_ptr<Agent>> Agent::open(asio::any_io_executor loop,
@@ -457,6 +463,27 @@ Result<std::unique_ptr<Agent>> Agent::open(asio::any_io_executor loop,
       std::make_unique<NodeContext>(std::move(loop), std::move(options), std::move(db), runtime,
                                     std::move(networks), std::move(volume_drivers));
   return std::make_unique<NodeAgent>(std::move(node), std::move(report));
+}
+
+// Reports the whole machine's resources, ignoring any cgroup limit on skepd.
+model::NodeDescription describe_node(const std::string& hostname) {
+  model::NodeDescription node;
+  node.hostname = hostname;
+  utsname names{};
+  if (uname(&names) == 0) {
+    node.platform.architecture = names.machine;
+    if (node.hostname.empty()) node.hostname = names.nodename;
+  }
+  node.platform.os = "linux";
+  const long cpus = sysconf(_SC_NPROCESSORS_ONLN);
+  if (cpus > 0) node.resources.nano_cpus = cpus * kNanoPerCpu;
+  const long pages = sysconf(_SC_PHYS_PAGES);
+  const long page_bytes = sysconf(_SC_PAGESIZE);
+  if (pages > 0 && page_bytes > 0) node.resources.memory_bytes = int64_t{pages} * page_bytes;
+  node.engine_version = kVersion;
+  node.feature_level = model::kNewestFeatureLevel;
+  node.routes = machine_routes();
+  return node;
 }
 
 }  // namespace skep::agent

@@ -101,4 +101,8 @@ class Agent {
   virtual void add_volume_driver(NamedVolumeDriver driver) = 0;
 };
 
+// The description that this node reports to the managers: name, platform, resources, routes.
+// Uses uname and sysconf; `plugins` is left empty. Never fails: unknown values are zero.
+model::NodeDescription describe_node(const std::string& hostname);
+
 }  // namespace skep::agent

@@ -26,8 +26,8 @@
 #include "core/model/result.hpp"
 #include "daemon/agent/assignments.hpp"
 #include "daemon/agent/plain/plain_spec.hpp"
-#include "daemon/agent/row_copies.hpp"
 #include "daemon/base/async/blocking_work.hpp"
+#include "daemon/storage/file_system.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
 
 namespace skep::agent {
@@ -106,6 +106,29 @@ struct StoredVolume {
       stopped;           // containers that have unmounted it, but still prevent its removal
   bool cluster = false;  // a cluster volume; its row lasts from stage to unstage
   bool operator==(const StoredVolume&) const = default;
+};
+
+// A second copy of the rows of agent.db that neither the managers nor a driver could give back.
+//
+// Each row is one small file with a checksum, so damage to one doesn't affect another. No call waits
+// for a flush: the database is what makes a row durable. Runs on the loop.
+class RowCopies {
+ public:
+  // `folder` holds the copies of one table, each under its row's id.
+  explicit RowCopies(std::string folder) : folder_(std::move(folder)) {}
+
+  // Creates the folder if needed, and returns the intact copies by id. Errors: the disk's.
+  Result<std::map<std::string, std::string>> load() const;
+  // A failure is logged, and leaves the previous copy.
+  void put(const std::string& id, const std::string& row) const;
+  // A missing copy is not an error. Errors: the disk's.
+  Status remove(const std::string& id) const { return files_->remove(path(id)); }
+  // Where the copy is, or would be.
+  std::string path(const std::string& id) const { return folder_ + "/" + id; }
+
+ private:
+  std::string folder_;
+  std::unique_ptr<storage::FileSystem> files_ = storage::machine_files();
 };
 
 class AgentDb {

@@ -9,6 +9,8 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "core/model/objects.hpp"
 
@@ -23,15 +25,32 @@ struct NodeEvent {
   model::WallTime time;
 };
 
+// Subscribers are called in the order in which they subscribed.
 class NodeEvents {
  public:
-  explicit NodeEvents(std::function<model::WallTime()> clock);
+  explicit NodeEvents(std::function<model::WallTime()> clock) : clock_(std::move(clock)) {}
 
   // Returns the number to pass to unsubscribe().
-  uint64_t subscribe(std::function<void(const NodeEvent&)> sink);
-  void unsubscribe(uint64_t subscription);
+  uint64_t subscribe(std::function<void(const NodeEvent&)> sink) {
+    sinks_.emplace(next_sink_, std::move(sink));
+    return next_sink_++;
+  }
+
+  void unsubscribe(uint64_t subscription) { sinks_.erase(subscription); }
+
   // An event without a time gets the current time.
-  void publish(NodeEvent event);
+  void publish(NodeEvent event) {
+    if (!event.time) event.time = clock_();
+    // Iterate over a copy of the ids: a sink may unsubscribe itself or others.
+    std::vector<uint64_t> numbers;
+    for (const auto& [number, sink] : sinks_) numbers.push_back(number);
+    for (const uint64_t number : numbers) {
+      const auto at = sinks_.find(number);
+      if (at == sinks_.end()) continue;
+      const std::function<void(const NodeEvent&)> sink = at->second;
+      sink(event);
+    }
+  }
 
  private:
   std::function<model::WallTime()> clock_;

@@ -8,7 +8,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
 #include "core/raft/forced_group.hpp"
-#include "daemon/agent/session/announce_restart.hpp"
+#include "daemon/agent/session/session.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"

@@ -10,7 +10,7 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
-#include "daemon/agent/volumes/moved_label.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/log.hpp"

@@ -13,7 +13,6 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"
-#include "daemon/agent/containers/folder_watch.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/node_context.hpp"

@@ -7,7 +7,6 @@
 
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/networks/endpoint_steps.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -183,6 +182,27 @@ boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
   }
   network_.reset();
   co_return fail(ErrorKind::unavailable, "the driver of the node's bridge doesn't list it");
+}
+
+boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
+                                                               StoredEndpoint endpoint) {
+  const drivers::EndpointRequest request{endpoint.network, endpoint.endpoint, endpoint.address,
+                                         endpoint.mac};
+  SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made, co_await driver.endpoint_create(request));
+  endpoint.handle = made.handle;
+  endpoint.address = made.address;
+  endpoint.mac = made.mac;
+  endpoint.gateway = made.gateway;
+  co_return endpoint;
+}
+
+boost::asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver,
+                                               StoredEndpoint endpoint, std::string netns) {
+  const Status left = co_await driver.leave(endpoint.network, endpoint.endpoint, std::move(netns));
+  if (!left && left.error().kind != ErrorKind::not_found) co_return left;
+  const Status removed = co_await driver.endpoint_remove(endpoint.network, endpoint.endpoint);
+  if (!removed && removed.error().kind != ErrorKind::not_found) co_return removed;
+  co_return Status();
 }
 
 }  // namespace skep::agent

@@ -27,6 +27,18 @@
 
 namespace skep::agent {
 
+// The next two are shared by the bridges and the overlays. Both return the driver's errors.
+
+// Requests the endpoint's address and MAC, if set. Returns the endpoint with the driver's response
+// filled in.
+boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
+                                                               StoredEndpoint endpoint);
+
+// Takes the interface out of `netns` (a path; may be empty) and frees the endpoint.
+// Removing something that no longer exists succeeds.
+boost::asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver,
+                                               StoredEndpoint endpoint, std::string netns);
+
 class LocalNetwork {
  public:
   static constexpr const char* kName = "bridge";

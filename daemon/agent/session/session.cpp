@@ -20,6 +20,7 @@
 #include <utility>
 
 #include "core/dispatcher/leases.hpp"
+#include "core/dispatcher/timing.hpp"
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/agent/session/assignment_state.hpp"
@@ -27,6 +28,7 @@
 #include "daemon/agent/session/status_queue.hpp"
 #include "daemon/agent/session/tunnel_dialer.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/transport/join.hpp"
@@ -764,6 +766,18 @@ asio::awaitable<Status> AgentSession::leave() {
   const Result<std::string> answer =
       co_await call(Method::leave, std::move(payload), kCallDeadline);
   if (!answer) co_return fail(answer.error());
+  co_return Status{};
+}
+
+// Without a session an attempt fails at once, and sends nothing.
+asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session) {
+  constexpr std::chrono::milliseconds kRetryPause{50};
+  const base::MonoTime end = base::mono_time() + dispatcher::kAnnounceMax;
+  while (session) {
+    const Status told = co_await session->away(dispatcher::kRestartLease.count());
+    if (told || base::mono_time() >= end) co_return told;
+    co_await async::sleep_for(kRetryPause);
+  }
   co_return Status{};
 }
 

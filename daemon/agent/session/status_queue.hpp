@@ -14,16 +14,37 @@
 
 namespace skep::agent {
 
+// Two maps keyed by task: waiting and in flight. A task can be in both.
 class StatusQueue {
  public:
-  void add(std::vector<TaskReport> reports);
+  void add(std::vector<TaskReport> reports) {
+    for (TaskReport& report : reports) {
+      waiting_.insert_or_assign(report.id, std::move(report.status));
+    }
+  }
+
   // Whether reports are waiting and no batch is in flight.
   bool ready() const { return !waiting_.empty() && out_.empty(); }
   bool empty() const { return waiting_.empty() && out_.empty(); }
+
   // Takes up to count_max waiting reports. Requires: ready().
-  std::vector<TaskReport> take(size_t count_max);
+  std::vector<TaskReport> take(size_t count_max) {
+    SKEP_ASSERT(out_.empty(), "one batch is out at a time, or order would be lost");
+    std::vector<TaskReport> batch;
+    while (!waiting_.empty() && batch.size() < count_max) {
+      auto node = waiting_.extract(waiting_.begin());
+      batch.push_back(TaskReport{node.key(), node.mapped()});
+      out_.insert(std::move(node));
+    }
+    return batch;
+  }
+
   void committed() { out_.clear(); }
-  void failed();
+
+  void failed() {
+    waiting_.merge(out_);  // keeps the newer ones
+    out_.clear();
+  }
 
  private:
   std::map<model::TaskId, model::TaskStatus> waiting_;

@@ -10,7 +10,7 @@
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/tasks/task_files.hpp"
+#include "daemon/agent/tasks/task_container.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "sdk/os/backoff.hpp"

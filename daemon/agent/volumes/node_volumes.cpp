@@ -10,7 +10,7 @@
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/volumes/archive_process.hpp"
-#include "daemon/agent/volumes/moved_label.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {

@@ -10,7 +10,7 @@
 #include "core/model/mounts.hpp"
 #include "core/model/roles.hpp"
 #include "core/store/volumes.hpp"
-#include "daemon/agent/volumes/moved_label.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/filters.hpp"

@@ -15,7 +15,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "daemon/agent/volumes/moved_label.hpp"
+#include "daemon/agent/volumes/volumes.hpp"
 #include "daemon/api/docker_json/docker_json.hpp"
 #include "daemon/api/handler/context.hpp"
 #include "daemon/api/handler/json_text.hpp"

@@ -4,7 +4,7 @@
 
 #include "core/planner/network_requests.hpp"
 #include "core/planner/requests.hpp"
-#include "daemon/agent/session/announce_restart.hpp"
+#include "daemon/agent/session/session.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "tests/sim/cluster/names.hpp"

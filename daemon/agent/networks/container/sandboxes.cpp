@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "daemon/agent/errors.hpp"
-#include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/agent/networks/local_network.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"

@@ -10,7 +10,7 @@
 #include "core/model/validate.hpp"
 #include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
-#include "daemon/agent/networks/endpoint_steps.hpp"
+#include "daemon/agent/networks/local_network.hpp"
 #include "daemon/drivers/balancer_driver.hpp"
 
 namespace skep::agent {
