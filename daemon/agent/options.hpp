@@ -25,7 +25,7 @@ namespace skep::agent {
 
 // Asks the leader which of these keys (images::key_of) the services' specs have.
 using WantedImages =
-    std::function<boost::asio::awaitable<Result<std::set<std::string>>>(std::vector<std::string>)>;
+    std::function<asio::awaitable<Result<std::set<std::string>>>(std::vector<std::string>)>;
 
 struct AgentOptions {
   std::string data_dir;       // agent.db, logs/CONTAINER/, containers/CONTAINER/
@@ -52,9 +52,9 @@ struct AgentOptions {
   WantedImages wanted_images;
   // See AgentSession::set_guests(). Called only if a plain container is, or was, on an overlay.
   using Guests = std::vector<model::OverlayGuest>;
-  std::function<boost::asio::awaitable<Result<Guests>>(Guests)> set_guests;
+  std::function<asio::awaitable<Result<Guests>>(Guests)> set_guests;
   // See AgentSession::report_volume(). Called only for assigned volumes.
-  std::function<boost::asio::awaitable<Status>(model::VolumeReport)> report_volume;
+  std::function<asio::awaitable<Status>(model::VolumeReport)> report_volume;
 
   // Initial retry delay after a transient failure. Doubles up to the maximum.
   std::chrono::milliseconds retry_first{1000};

@@ -7,7 +7,7 @@
 
 namespace skep::agent {
 
-ContainerTable::ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events)
+ContainerTable::ContainerTable(asio::any_io_executor loop, NodeEvents& events)
     : loop_(std::move(loop)), events_(events) {}
 
 std::vector<std::shared_ptr<const Container>> ContainerTable::list() const {
@@ -64,7 +64,7 @@ void ContainerTable::erase(const std::string& id) {
   changed->notify();
 }
 
-boost::asio::awaitable<void> ContainerTable::changed(std::string id) {
+asio::awaitable<void> ContainerTable::changed(std::string id) {
   const auto at = rows_.find(id);
   if (at == rows_.end()) co_return;
   const std::shared_ptr<async::Signal> changed = at->second.changed;

@@ -31,7 +31,7 @@ inline Error still_runs(const std::string& name) {
 
 class ContainerTable {
  public:
-  ContainerTable(boost::asio::any_io_executor loop, NodeEvents& events);
+  ContainerTable(asio::any_io_executor loop, NodeEvents& events);
 
   std::vector<std::shared_ptr<const Container>> list() const;  // by name
   // Looks up by full id, then name, then unique id prefix. Errors: not_found "No such container:
@@ -44,7 +44,7 @@ class ContainerTable {
   void change(const std::string& id, const std::function<void(Container&)>& edit);
   void erase(const std::string& id);
   // Waits until this row is changed or erased. Returns immediately if it doesn't exist.
-  boost::asio::awaitable<void> changed(std::string id);
+  asio::awaitable<void> changed(std::string id);
 
   // Publishes an event with the container's name, image and labels. `more` is added to the
   // attributes.
@@ -56,7 +56,7 @@ class ContainerTable {
     std::shared_ptr<async::Signal> changed;
   };
 
-  boost::asio::any_io_executor loop_;
+  asio::any_io_executor loop_;
   NodeEvents& events_;
   std::map<std::string, Row> rows_;
 };

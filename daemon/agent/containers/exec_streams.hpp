@@ -29,7 +29,7 @@ namespace skep::agent {
 
 // State shared with the process's waiter. The process may exit before or after its streams close.
 struct ExecProgress {
-  explicit ExecProgress(boost::asio::any_io_executor loop) : changed(loop) {}
+  explicit ExecProgress(asio::any_io_executor loop) : changed(loop) {}
   ExecState state;
   bool waiting = false;  // awaiting the runtime's exit code
   async::Signal changed;
@@ -49,7 +49,7 @@ asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains);
 
 // Reopens the streams that a previous agent run left in `folder`. A stream with no writer is left
 // closed.
-std::shared_ptr<DetachedStreams> reopen_output(const boost::asio::any_io_executor& loop,
+std::shared_ptr<DetachedStreams> reopen_output(const asio::any_io_executor& loop,
                                                std::string folder);
 
 class FifoExecStreams final : public ExecStreams {
@@ -58,7 +58,7 @@ class FifoExecStreams final : public ExecStreams {
 
   // Creates the FIFOs that the config requests and opens our ends. Errors: internal, with the
   // reason.
-  static Result<std::unique_ptr<FifoExecStreams>> make(boost::asio::any_io_executor loop,
+  static Result<std::unique_ptr<FifoExecStreams>> make(asio::any_io_executor loop,
                                                        drivers::RuntimeDriver& runtime,
                                                        std::string folder, std::string exec_id,
                                                        std::shared_ptr<ExecProgress> progress);
@@ -78,8 +78,8 @@ class FifoExecStreams final : public ExecStreams {
  private:
   using Stream = asio::posix::stream_descriptor;
 
-  FifoExecStreams(boost::asio::any_io_executor loop, drivers::RuntimeDriver& runtime,
-                  std::string folder, std::string exec_id, std::shared_ptr<ExecProgress> progress);
+  FifoExecStreams(asio::any_io_executor loop, drivers::RuntimeDriver& runtime, std::string folder,
+                  std::string exec_id, std::shared_ptr<ExecProgress> progress);
   // Reads the available bytes. Closes the stream at EOF.
   std::optional<Chunk> read_now(Stream& stream, bool is_stderr);
 

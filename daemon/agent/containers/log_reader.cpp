@@ -35,8 +35,6 @@
 #include "sdk/os/truncation.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
 using namespace asio::experimental::awaitable_operators;
 
 namespace {
@@ -565,7 +563,7 @@ FolderWatch::~FolderWatch() {
   if (shared_->watches_.empty()) shared_->stream_.cancel(ignored);
 }
 
-boost::asio::awaitable<void> FolderWatch::changed() {
+asio::awaitable<void> FolderWatch::changed() {
   constexpr std::chrono::seconds kUnwatchedPeriod{5};
   if (number_ < 0) {
     co_await signal_.changed_within(kUnwatchedPeriod);
@@ -592,7 +590,7 @@ void FolderWatch::pass_events(const std::shared_ptr<Shared>& shared) {
     }
     pass_events(shared);
   };
-  shared->stream_.async_wait(boost::asio::posix::stream_descriptor::wait_read, on_readable);
+  shared->stream_.async_wait(asio::posix::stream_descriptor::wait_read, on_readable);
 }
 
 }  // namespace skep::agent

@@ -45,11 +45,11 @@ class FolderWatch {
   // The inotify instance. The first watch opens it.
   class Shared {
    public:
-    explicit Shared(const boost::asio::any_io_executor& loop) : stream_(loop) {}
+    explicit Shared(const asio::any_io_executor& loop) : stream_(loop) {}
 
    private:
     friend class FolderWatch;
-    boost::asio::posix::stream_descriptor stream_;
+    asio::posix::stream_descriptor stream_;
     std::multimap<int, FolderWatch*> watches_;  // by the kernel's number for their folder
     bool waiting_ = false;                      // for the stream to become readable
   };
@@ -61,7 +61,7 @@ class FolderWatch {
 
   // Returns once a file has changed since the last call. If the folder can't be watched (it was
   // removed), returns after 5 s.
-  boost::asio::awaitable<void> changed();
+  asio::awaitable<void> changed();
 
  private:
   // Passes the kernel's events to their watches, for as long as there are any watches.
@@ -77,16 +77,16 @@ struct LogSource {
   std::string folder;
   std::function<bool()> ended;  // called on the loop: has writing finished?
   // Waits for the next change to the state that `ended` checks.
-  std::function<boost::asio::awaitable<void>()> change;
+  std::function<asio::awaitable<void>()> change;
   std::shared_ptr<FolderWatch::Shared> watches;  // required to follow
 };
 
 // The path of the current file in a container's log folder: ID-json.log, as in Docker.
 std::string current_log_file(const std::string& folder);
 
-using LogSink = std::function<boost::asio::awaitable<bool>(const LogLine&)>;
+using LogSink = std::function<asio::awaitable<bool>(const LogLine&)>;
 
 // Errors: internal if an existing file can't be read. No files means an empty log.
-boost::asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink);
+asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink);
 
 }  // namespace skep::agent

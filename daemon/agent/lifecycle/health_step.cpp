@@ -172,7 +172,7 @@ class Prober {
   drivers::RuntimeDriver& runtime_;
   const AgentOptions& options_;
   drivers::ExecRequest request_;
-  boost::asio::posix::stream_descriptor fifo_;
+  asio::posix::stream_descriptor fifo_;
   std::string output_;
   bool start_hangs_ = false;      // each try since a start that hung has run out of time
   bool outcome_unknown_ = false;  // of the last probe, which may still run

@@ -11,8 +11,8 @@
 
 namespace skep::agent {
 
-LocalNetwork::LocalNetwork(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver,
-                           AgentDb& db, const AgentOptions& options)
+LocalNetwork::LocalNetwork(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+                           const AgentOptions& options)
     : driver_(driver),
       db_(db),
       options_(options),
@@ -26,7 +26,7 @@ StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
   return endpoint;
 }
 
-boost::asio::awaitable<Status> LocalNetwork::make() {
+asio::awaitable<Status> LocalNetwork::make() {
   drivers::NetworkRequest request;
   request.network = id_;
   request.name = kName;
@@ -38,7 +38,7 @@ boost::asio::awaitable<Status> LocalNetwork::make() {
   co_return Status();
 }
 
-boost::asio::awaitable<Status> LocalNetwork::ensure() {
+asio::awaitable<Status> LocalNetwork::ensure() {
   while (making_) co_await made_.changed();
   if (network_) co_return Status();
   making_ = true;
@@ -48,9 +48,9 @@ boost::asio::awaitable<Status> LocalNetwork::ensure() {
   co_return done;
 }
 
-boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
-                                                                    drivers::JoinRequest join,
-                                                                    std::string address) {
+asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoint endpoint,
+                                                             drivers::JoinRequest join,
+                                                             std::string address) {
   SKEP_CO_TRY(co_await ensure());
   StoredEndpoint asked{endpoint.network, endpoint.endpoint, "", std::move(address), endpoint.mac};
   if (join.confined) {
@@ -72,17 +72,15 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::attach(StoredEndpoi
   co_return made;
 }
 
-boost::asio::awaitable<Status> LocalNetwork::detach(StoredEndpoint endpoint,
-                                                    std::string netns_path) {
+asio::awaitable<Status> LocalNetwork::detach(StoredEndpoint endpoint, std::string netns_path) {
   return remove_endpoint(driver_, std::move(endpoint), std::move(netns_path));
 }
 
-boost::asio::awaitable<Status> LocalNetwork::repair() {
+asio::awaitable<Status> LocalNetwork::repair() {
   return network_ ? make() : ensure();
 }
 
-boost::asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint,
-                                                    drivers::JoinRequest join) {
+asio::awaitable<Status> LocalNetwork::rejoin(StoredEndpoint endpoint, drivers::JoinRequest join) {
   join.network = endpoint.network;
   join.endpoint = endpoint.endpoint;
   SKEP_CO_TRY(co_await create_endpoint(driver_, std::move(endpoint)));
@@ -121,7 +119,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   return plan;
 }
 
-boost::asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints()> known) {
+asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints()> known) {
   drivers::RestoreSource source = [this, known = std::move(known)] { return plan(known()); };
   warn_on_error(co_await driver_.restore_from(std::move(source)), "networks are not restored yet");
   // Create it now: users expect to see it before the first task, and that task need not wait for
@@ -129,7 +127,7 @@ boost::asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints(
   warn_on_error(co_await ensure(), "network " + std::string(kName));
 }
 
-boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> endpoints) {
+asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> endpoints) {
   std::vector<std::string> ids = std::move(endpoints);
   if (const Result<std::vector<StoredNetwork>> networks = db_.networks()) {
     for (const StoredNetwork& network : *networks) ids.push_back(network.id);
@@ -142,9 +140,8 @@ boost::asio::awaitable<void> LocalNetwork::end_restore(std::vector<std::string> 
   }
 }
 
-boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoint endpoint,
-                                                                   std::string address,
-                                                                   std::string mac) {
+asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoint endpoint,
+                                                            std::string address, std::string mac) {
   SKEP_CO_TRY(co_await ensure());
   restored_ = true;
   endpoint.address = std::move(address);
@@ -152,7 +149,7 @@ boost::asio::awaitable<Result<StoredEndpoint>> LocalNetwork::adopt(StoredEndpoin
   co_return co_await create_endpoint(driver_, std::move(endpoint));
 }
 
-boost::asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::string>()> wanted) {
+asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::string>()> wanted) {
   const Result<drivers::NetworkListing> all = co_await driver_.list();
   if (!all) co_return;
   const std::set<std::string> kept = wanted();
@@ -172,7 +169,7 @@ std::optional<Networks::Local> LocalNetwork::description() const {
                          network_->subnet, network_->gateway, network_->created_at};
 }
 
-boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
+asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
   SKEP_CO_TRY(co_await ensure());
   SKEP_CO_TRY_ASSIGN(const drivers::NetworkListing all, co_await driver_.list());
   for (const drivers::ListedNetwork& one : all.networks) {
@@ -184,8 +181,8 @@ boost::asio::awaitable<Result<LocalNetwork::Device>> LocalNetwork::device() {
   co_return fail(ErrorKind::unavailable, "the driver of the node's bridge doesn't list it");
 }
 
-boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
-                                                               StoredEndpoint endpoint) {
+asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
+                                                        StoredEndpoint endpoint) {
   const drivers::EndpointRequest request{endpoint.network, endpoint.endpoint, endpoint.address,
                                          endpoint.mac};
   SKEP_CO_TRY_ASSIGN(const drivers::CreatedEndpoint made, co_await driver.endpoint_create(request));
@@ -196,8 +193,8 @@ boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkD
   co_return endpoint;
 }
 
-boost::asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver,
-                                               StoredEndpoint endpoint, std::string netns) {
+asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver, StoredEndpoint endpoint,
+                                        std::string netns) {
   const Status left = co_await driver.leave(endpoint.network, endpoint.endpoint, std::move(netns));
   if (!left && left.error().kind != ErrorKind::not_found) co_return left;
   const Status removed = co_await driver.endpoint_remove(endpoint.network, endpoint.endpoint);

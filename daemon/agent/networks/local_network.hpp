@@ -31,19 +31,19 @@ namespace skep::agent {
 
 // Requests the endpoint's address and MAC, if set. Returns the endpoint with the driver's response
 // filled in.
-boost::asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
-                                                               StoredEndpoint endpoint);
+asio::awaitable<Result<StoredEndpoint>> create_endpoint(drivers::NetworkDriver& driver,
+                                                        StoredEndpoint endpoint);
 
 // Takes the interface out of `netns` (a path; may be empty) and frees the endpoint.
 // Removing something that no longer exists succeeds.
-boost::asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver,
-                                               StoredEndpoint endpoint, std::string netns);
+asio::awaitable<Status> remove_endpoint(drivers::NetworkDriver& driver, StoredEndpoint endpoint,
+                                        std::string netns);
 
 class LocalNetwork {
  public:
   static constexpr const char* kName = "bridge";
 
-  LocalNetwork(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+  LocalNetwork(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
                const AgentOptions& options);
   ~LocalNetwork() { driver_.forget_source(); }
 
@@ -52,20 +52,17 @@ class LocalNetwork {
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
   // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a namespace
   // adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the driver.
-  boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
-                                                        drivers::JoinRequest join,
-                                                        std::string address);
+  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint, drivers::JoinRequest join,
+                                                 std::string address);
   // Also for an endpoint on a user-defined bridge.
-  boost::asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
+  asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
   // One message for each discrepancy in the kernel, including endpoints.
-  boost::asio::awaitable<Result<std::vector<std::string>>> check() const {
-    return driver_.check(id_, "");
-  }
+  asio::awaitable<Result<std::vector<std::string>>> check() const { return driver_.check(id_, ""); }
   // These repeat the calls that created the network and an attached endpoint. Addresses don't
   // change.
-  boost::asio::awaitable<Status> repair();
-  boost::asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinRequest join);
+  asio::awaitable<Status> repair();
+  asio::awaitable<Status> rejoin(StoredEndpoint endpoint, drivers::JoinRequest join);
   // Returns true once after the driver has restored endpoints. It can't check them before a
   // rejoin().
   bool take_restored() { return std::exchange(restored_, false); }
@@ -77,16 +74,16 @@ class LocalNetwork {
   // Restores the driver's state at startup and after each driver restart, and creates the network
   // if it is missing. A failure to create it is logged, and attach() retries. `known` may be called
   // until the driver's restore source is cleared.
-  boost::asio::awaitable<void> restore(std::function<KnownEndpoints()> known);
+  asio::awaitable<void> restore(std::function<KnownEndpoints()> known);
   // Tells the driver that this list of endpoints is complete, so it may remove any others.
-  boost::asio::awaitable<void> end_restore(std::vector<std::string> endpoints);
+  asio::awaitable<void> end_restore(std::vector<std::string> endpoints);
   // Registers an endpoint that the driver has forgotten but whose interface still exists with this
   // address. The interface is not modified.
-  boost::asio::awaitable<Result<StoredEndpoint>> adopt(StoredEndpoint endpoint, std::string address,
-                                                       std::string mac);
+  asio::awaitable<Result<StoredEndpoint>> adopt(StoredEndpoint endpoint, std::string address,
+                                                std::string mac);
   // Removes this network's endpoints that `wanted` doesn't return. `wanted` is called after the
   // listing and must include tasks started meanwhile.
-  boost::asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
+  asio::awaitable<void> sweep(std::function<std::set<std::string>()> wanted);
 
   std::optional<Networks::Local> description() const;
   // The node's own interface on this network.
@@ -94,11 +91,11 @@ class LocalNetwork {
     std::string name;
     std::string address;  // CIDR
   };
-  boost::asio::awaitable<Result<Device>> device();
+  asio::awaitable<Result<Device>> device();
 
  private:
-  boost::asio::awaitable<Status> ensure();
-  boost::asio::awaitable<Status> make();
+  asio::awaitable<Status> ensure();
+  asio::awaitable<Status> make();
   drivers::RestorePlan plan(KnownEndpoints known);
 
   drivers::NetworkDriver& driver_;

@@ -10,9 +10,6 @@
 #include "daemon/netcheck/view_digest.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
 using netcheck::Finding;

@@ -19,26 +19,25 @@ namespace skep::agent {
 class NetworkAudit {
  public:
   // The references must outlive this object, and it must outlive its coroutines.
-  NetworkAudit(boost::asio::any_io_executor loop, const AgentOptions& options,
-               NodeNetworks& networks);
+  NetworkAudit(asio::any_io_executor loop, const AgentOptions& options, NodeNetworks& networks);
 
   // Audits until it is cancelled. Requires: `networks` has started.
-  boost::asio::awaitable<void> run();
+  asio::awaitable<void> run();
 
   // Audits the node now and returns the result without waiting for the repair. Returns within ten
   // seconds. Concurrent callers share one audit.
-  boost::asio::awaitable<netcheck::NodeReport> report();
+  asio::awaitable<netcheck::NodeReport> report();
   netcheck::DriftCounts drift() const { return log_.counts(); }
   // Asks the balancer about each network.
-  boost::asio::awaitable<netcheck::Traffic> traffic();
+  asio::awaitable<netcheck::Traffic> traffic();
 
  private:
   using Findings = std::set<netcheck::Finding>;
 
-  boost::asio::awaitable<void> audit();
-  boost::asio::awaitable<Findings> check_all();
-  boost::asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
-  boost::asio::awaitable<void> repair(std::set<std::string> names);
+  asio::awaitable<void> audit();
+  asio::awaitable<Findings> check_all();
+  asio::awaitable<void> check_network(model::NetworkId id, Findings& found);
+  asio::awaitable<void> repair(std::set<std::string> names);
   // Null unless the network should exist here. Valid until the next suspension.
   NetworkReconciler* wanted(model::NetworkId id);
   bool has_wanted_network() const;

@@ -15,9 +15,6 @@
 #include "daemon/transport/topic_pages.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
 constexpr std::chrono::seconds kLocalAddressPeriod{2};

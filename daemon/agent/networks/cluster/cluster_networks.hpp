@@ -28,19 +28,19 @@ class ClusterNetworks {
   };
 
   // All references must outlive this object, and it must outlive the coroutines of `background`.
-  ClusterNetworks(boost::asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
+  ClusterNetworks(asio::any_io_executor loop, const AgentOptions& options, AgentDb& db,
                   NetworkDrivers drivers, LocalNetwork& bridge, async::CoroutineGroup& background,
                   Callbacks callbacks);
 
   // Restores the drivers from agent.db and starts reconciling. Call once, after the stored sandboxes
   // hold their networks. Errors: the database's.
-  boost::asio::awaitable<Status> start();
+  asio::awaitable<Status> start();
   // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
-  boost::asio::awaitable<void> end_restore();
+  asio::awaitable<void> end_restore();
 
   // Resends every network to the drivers in full and waits for completion. One call at a time.
   // Errors: unavailable, with the reason.
-  boost::asio::awaitable<Status> send_all_again();
+  asio::awaitable<Status> send_all_again();
 
   // Has the overlay driver write its rules for the tunnels again. Doesn't wait.
   void resend_nodes();
@@ -79,7 +79,7 @@ class ClusterNetworks {
   // The ports that services publish on all nodes.
   std::set<model::Port> ingress_ports() const;
   // Waits while a large change of those is being applied. Errors: unavailable, after 10 s.
-  boost::asio::awaitable<Status> await_ingress_ports();
+  asio::awaitable<Status> await_ingress_ports();
   // Whoever changes these tells the ingress network.
   HostPorts& host_ports() { return host_ports_; }
   // Null until its topic has arrived.
@@ -89,15 +89,15 @@ class ClusterNetworks {
   }
 
   // Waits until no network but `kept` is left here. Errors: unavailable after `limit`.
-  boost::asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit, model::NetworkId kept);
+  asio::awaitable<Status> all_removed(std::chrono::nanoseconds limit, model::NetworkId kept);
 
   bool alone = false;  // the node is known to be in no cluster
 
  private:
-  boost::asio::awaitable<void> run(model::NetworkId id);
-  boost::asio::awaitable<void> reserve_after_reboot();
-  boost::asio::awaitable<void> keep_tunnels_guarded();
-  boost::asio::awaitable<void> watch_local_address();
+  asio::awaitable<void> run(model::NetworkId id);
+  asio::awaitable<void> reserve_after_reboot();
+  asio::awaitable<void> keep_tunnels_guarded();
+  asio::awaitable<void> watch_local_address();
   drivers::RestorePlan overlay_plan();
   drivers::RestorePlan balancer_plan();
   void store_directory();

@@ -11,7 +11,7 @@
 
 namespace skep::agent {
 
-DataPlane::DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
+DataPlane::DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
                      const AgentOptions& options, drivers::RestoreSource scopes)
     : drivers_(std::move(drivers)),
       find_local_(options.local_address),
@@ -46,7 +46,7 @@ Status DataPlane::usable() const {
   return {};
 }
 
-boost::asio::awaitable<Status> DataPlane::prepare() {
+asio::awaitable<Status> DataPlane::prepare() {
   SKEP_CO_TRY(usable());
   const async::NameLocks::Held lock = co_await locks_.hold("prepare");
   SKEP_CO_TRY_ASSIGN(drivers::BalancerDriver * chosen, drivers_.balancer());
@@ -54,7 +54,7 @@ boost::asio::awaitable<Status> DataPlane::prepare() {
   co_return co_await guard_tunnels();
 }
 
-boost::asio::awaitable<Status> DataPlane::guard_tunnels() {
+asio::awaitable<Status> DataPlane::guard_tunnels() {
   const async::NameLocks::Held lock = co_await locks_.hold("nodes");
   // After a start, keep the kernel's list of nodes until the managers have answered.
   if (!configured() || directory_.empty()) co_return Status();
@@ -65,7 +65,7 @@ boost::asio::awaitable<Status> DataPlane::guard_tunnels() {
 }
 
 // A failure must not stop the clear networks. One that may pass changes nothing: the next call comes soon.
-boost::asio::awaitable<void> DataPlane::ask_for_key() {
+asio::awaitable<void> DataPlane::ask_for_key() {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
   if (!node) co_return;
   const std::string name = self_.str() + "/" + std::to_string(node->key_generation);
@@ -98,7 +98,7 @@ Result<drivers::Encryption> DataPlane::encryption() const {
   return fail(ErrorKind::unavailable, "waiting for the managers to accept this node's key");
 }
 
-boost::asio::awaitable<void> DataPlane::end_guard() {
+asio::awaitable<void> DataPlane::end_guard() {
   const async::NameLocks::Held lock = co_await locks_.hold("nodes");
   if (!configured() || !informed_ || !directory_.empty()) co_return;
   guarded_ = false;

@@ -22,7 +22,7 @@ namespace skep::agent {
 class DataPlane {
  public:
   // `scopes` lists the balancer's objects, on first use and after each restart.
-  DataPlane(boost::asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
+  DataPlane(asio::any_io_executor loop, NetworkDrivers drivers, AgentDb& db,
             const AgentOptions& options, drivers::RestoreSource scopes);
   ~DataPlane();
 
@@ -31,17 +31,17 @@ class DataPlane {
   // Checks that both drivers are present. Errors: unavailable, naming the missing one.
   Status usable() const;
   // Errors: those of usable(), and the overlay driver's.
-  boost::asio::awaitable<Status> prepare();
+  asio::awaitable<Status> prepare();
 
   // Sends the nodes and their tunnels' ports to the overlay driver, if they have changed. It needs
   // them even without a network, to keep containers out of other nodes' tunnels. Does nothing while
   // the directory is empty, or without an overlay driver. Errors: the driver's.
-  boost::asio::awaitable<Status> guard_tunnels();
+  asio::awaitable<Status> guard_tunnels();
   // Whether guard_tunnels() has sent the nodes since startup.
   bool guarded() const { return guarded_; }
   // Ends that, if the node is known to be in no cluster. Call it when no task is left. A failure is
   // logged.
-  boost::asio::awaitable<void> end_guard();
+  asio::awaitable<void> end_guard();
 
   // Require: configured().
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
@@ -83,7 +83,7 @@ class DataPlane {
       std::optional<drivers::BalancedService> service) const;
 
  private:
-  boost::asio::awaitable<void> ask_for_key();
+  asio::awaitable<void> ask_for_key();
 
   NetworkDrivers drivers_;
   std::function<model::Ipv4(model::Ipv4)> find_local_;

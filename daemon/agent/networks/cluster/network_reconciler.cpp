@@ -15,8 +15,6 @@
 
 namespace skep::agent {
 
-namespace asio = boost::asio;
-
 // This many records take skepd and skep-dns about 10 ms each.
 constexpr size_t kRecordsPerChange = 500;
 // And this many entries take the table as long.

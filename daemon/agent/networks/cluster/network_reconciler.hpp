@@ -28,7 +28,7 @@ namespace skep::agent {
 
 // Owned by ClusterNetworks, which outlives its networks.
 struct NetworkContext {
-  boost::asio::any_io_executor loop;
+  asio::any_io_executor loop;
   const AgentOptions& options;
   AgentDb& db;
   DataPlane& plane;
@@ -44,7 +44,7 @@ class NetworkReconciler {
   NetworkReconciler& operator=(const NetworkReconciler&) = delete;
 
   // Returns once the topic is closed, no sandbox holds the network, and its local state is removed.
-  boost::asio::awaitable<void> run();
+  asio::awaitable<void> run();
 
   // Adopts a row left by a previous skepd.
   void adopt(StoredNetwork stored);
@@ -69,7 +69,7 @@ class NetworkReconciler {
 
   // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox holds the
   // network. Errors: unavailable, with the reason; precondition if it is encrypted and this node can't encrypt.
-  boost::asio::awaitable<Status> ready();
+  asio::awaitable<Status> ready();
 
   // Whether the managers have described the network since startup.
   bool described() const { return entry_.has_value(); }
@@ -78,7 +78,7 @@ class NetworkReconciler {
   // Whether changes are on their way to the drivers.
   bool busy() const { return wakes_served_ < wakes_; }
   // Waits for the end of a round. The network may be gone afterwards.
-  boost::asio::awaitable<void> round_ended_within(std::chrono::nanoseconds limit) {
+  asio::awaitable<void> round_ended_within(std::chrono::nanoseconds limit) {
     return served_.changed_within(limit);
   }
   // The result of the last round.
@@ -100,11 +100,11 @@ class NetworkReconciler {
  private:
   enum class Feed : uint8_t { awaited, open, closed };
 
-  boost::asio::awaitable<Status> reconcile();
-  boost::asio::awaitable<Status> create();
-  boost::asio::awaitable<Status> send();
-  boost::asio::awaitable<Status> remove();
-  boost::asio::awaitable<void> reserve_ports();
+  asio::awaitable<Status> reconcile();
+  asio::awaitable<Status> create();
+  asio::awaitable<Status> send();
+  asio::awaitable<Status> remove();
+  asio::awaitable<void> reserve_ports();
   void change_table(const endpoints::Change& change);
   void mark(const endpoints::Entry& entry);
   void mark_host_ports();
@@ -112,7 +112,7 @@ class NetworkReconciler {
   void mark_former_owners();
   void apply_part(const endpoints::Change& part, const probes::Losses& losses);
   void apply_last_part(const endpoints::Change& part);
-  boost::asio::awaitable<void> catch_up();
+  asio::awaitable<void> catch_up();
   void send_names();
   void start_round();
 

@@ -13,9 +13,6 @@
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
 // After this many failed calls in a row, the node tells the others not to expect answers.

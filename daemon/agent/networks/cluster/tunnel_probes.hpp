@@ -44,10 +44,10 @@ class TunnelProbes {
 
   // Probes these nodes now, or up to 128 of all if `nodes` is empty. Returns the faults, and why
   // nothing is known if that is so. Takes a moment if all answer, and 6 s if not.
-  boost::asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
-                                                                 base::MonoTime deadline);
+  asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
+                                                          base::MonoTime deadline);
   // Waits until the beacons that are no longer wanted are gone, unless the driver is failing.
-  boost::asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
+  asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
   // The beacons that the driver has set up.
   std::vector<std::string> beacons() const;
 
@@ -73,9 +73,9 @@ class TunnelProbes {
   };
 
   void follow_directory(Lane& lane, const endpoints::Change* change = nullptr) const;
-  boost::asio::awaitable<void> run(Lane& lane);
-  boost::asio::awaitable<Status> run_round(Lane& lane);
-  boost::asio::awaitable<Status> keep_note(Lane& lane);
+  asio::awaitable<void> run(Lane& lane);
+  asio::awaitable<Status> run_round(Lane& lane);
+  asio::awaitable<Status> keep_note(Lane& lane);
   void conclude(Lane& lane, const Status& called);
   std::vector<probes::Fault> faults_of(const Lane& lane) const;
   std::string sentence(const Lane& lane, const std::vector<probes::Fault>& faults) const;

@@ -9,9 +9,6 @@
 #include "daemon/base/clock.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
 // The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.

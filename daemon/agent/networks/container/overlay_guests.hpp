@@ -25,11 +25,11 @@ class OverlayGuests {
  public:
   // `options` must outlive this object. `lost` is called when the leader has refused an address that
   // a container may have.
-  OverlayGuests(boost::asio::any_io_executor loop, const AgentOptions& options,
+  OverlayGuests(asio::any_io_executor loop, const AgentOptions& options,
                 std::function<void()> lost);
 
   // Keeps the leader's list equal to ours. Ends only by cancellation.
-  boost::asio::awaitable<void> run();
+  asio::awaitable<void> run();
 
   // Lists the guest, or changes its names, without waiting.
   void keep(model::OverlayGuest guest);
@@ -37,7 +37,7 @@ class OverlayGuests {
   // during this call. Errors:
   // not_found (the network), conflict (the asked address is taken), exhausted (the network, or this
   // node's share), invalid (its names); those of AgentOptions::set_guests.
-  boost::asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest guest);
+  asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest guest);
   // Gives the address back. Doesn't wait; an unknown guest is fine.
   void drop(const std::string& container, model::NetworkId network);
   // Takes the list in this node's row.
@@ -47,8 +47,8 @@ class OverlayGuests {
   using Key = std::pair<std::string, model::NetworkId>;
 
   // Waits until the leader has the wanted list. Without a session, waits a few seconds for one.
-  boost::asio::awaitable<void> ask();
-  boost::asio::awaitable<Status> send();
+  asio::awaitable<void> ask();
+  asio::awaitable<Status> send();
   void wake();
 
   const AgentOptions& options_;

@@ -14,9 +14,6 @@
 #include "daemon/drivers/balancer_driver.hpp"
 
 namespace skep::agent {
-
-namespace asio = boost::asio;
-
 namespace {
 
 constexpr const char* kBridgesLock = "bridges";

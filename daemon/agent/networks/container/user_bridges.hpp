@@ -41,7 +41,7 @@ class UserBridges {
   static constexpr size_t kCountMax = 200;  // the audit checks each, every few seconds
 
   // The references must outlive this object.
-  UserBridges(boost::asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
+  UserBridges(asio::any_io_executor loop, drivers::NetworkDriver& driver, AgentDb& db,
               const AgentOptions& options);
 
   // Reads the rows. Errors: the database's.
@@ -50,17 +50,17 @@ class UserBridges {
 
   // Returns the id. Errors: invalid; unimplemented (a setting); conflict (the name); exhausted; those
   // of choose_bridge_subnet(), the driver and the database.
-  boost::asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
+  asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
   // Errors: not_found; the driver's, which refuses while there are endpoints; the database's.
-  boost::asio::awaitable<Status> remove(std::string id);
+  asio::awaitable<Status> remove(std::string id);
   // Creates in the kernel whatever is missing. Errors: not_found; the driver's.
-  boost::asio::awaitable<Status> repair(std::string id);
+  asio::awaitable<Status> repair(std::string id);
 
   // Creates the endpoint, with its address if it has one, and joins it. Errors: as repair().
-  boost::asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
-                                                        drivers::JoinRequest join);
+  asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint,
+                                                 drivers::JoinRequest join);
   // One message for each discrepancy in the kernel.
-  boost::asio::awaitable<Result<std::vector<std::string>>> check(std::string id) const {
+  asio::awaitable<Result<std::vector<std::string>>> check(std::string id) const {
     return driver_.check(std::move(id), "");
   }
 
