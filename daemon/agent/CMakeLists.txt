@@ -10,9 +10,9 @@ skep_library(skep_volume_queues SOURCES volumes/volume_queues.cpp LINK skep_asyn
 
 skep_library(skep_agent
   SOURCES agent.cpp agent_db.cpp identity_text.cpp
-    containers/attachments.cpp containers/container_files.cpp containers/container_request.cpp
-    containers/container_table.cpp containers/exec_streams.cpp containers/log_reader.cpp containers/log_request.cpp
-    containers/resolv_conf.cpp
+    containers/container_files.cpp containers/container_request.cpp containers/container_table.cpp
+    containers/exec_streams.cpp containers/log_reader.cpp containers/log_request.cpp containers/resolv_conf.cpp
+    containers/stdio_streams.cpp
     copies/node_copies.cpp
     images/image_config.cpp images/node_images.cpp images/task_images.cpp
     lifecycle/container_controller.cpp lifecycle/dead_mounts.cpp lifecycle/files_step.cpp lifecycle/health_step.cpp
@@ -22,8 +22,8 @@ skep_library(skep_agent
     networks/cluster/balancers.cpp networks/cluster/cluster_networks.cpp networks/cluster/data_plane.cpp
     networks/cluster/host_ports.cpp networks/cluster/network_reconciler.cpp networks/cluster/reserved_ports.cpp
     networks/cluster/served_ports.cpp networks/cluster/translate.cpp networks/cluster/tunnel_probes.cpp
-    networks/container/network_namespace.cpp networks/container/overlay_guests.cpp networks/container/sandbox_ports.cpp
-    networks/container/sandboxes.cpp networks/container/user_bridges.cpp
+    networks/container/network_namespace.cpp networks/container/overlay_addresses.cpp
+    networks/container/sandbox_ports.cpp networks/container/sandboxes.cpp networks/container/user_bridges.cpp
     plain/node_plain_containers.cpp plain/plain_container.cpp
     tasks/task_container.cpp tasks/task_controller.cpp tasks/task_set.cpp
     volumes/archive_process.cpp volumes/cluster_volumes.cpp volumes/node_volumes.cpp volumes/path_probes.cpp

@@ -51,7 +51,7 @@ Status check_room_for_a_container(const std::string& folder) {
   return file.append(std::string(kNeededBytes, 'x'));
 }
 
-// The volumes that these containers hold or are about to hold.
+// The volumes that these containers use or are about to use.
 VolumeHolders holders_of(const OwnedContainers& containers) {
   VolumeHolders holders;
   for (const auto& [id, container] : containers) {
@@ -89,7 +89,7 @@ class Sweeper {
     sweep_folders(node_.options.data_dir + "/containers", remove_folder);
     sweep_folders(secrets_folder(node_.options), remove_secret_files);
     if (all) {
-      std::set<std::string> strays;
+      std::set<std::string> orphans;
       for (const drivers::ContainerState& container : *all) {
         if (node_.owned.contains(container.id)) continue;
         if (!is_orphan(container.id)) {
@@ -97,16 +97,16 @@ class Sweeper {
                             "a container is hidden because its record is damaged; to remove the "
                             "container, delete " +
                                 node_.db->plain_copy_path(container.id));
-          strays.insert(container.id);
+          orphans.insert(container.id);
           continue;
         }
         base::log_info("agent", "container " + container.id + " has no owner and is removed");
         const Status gone = co_await node_.runtime.remove(container.id, /*force=*/true);
         if (gone || gone.error().kind == ErrorKind::not_found) continue;
         base::log_warning("agent", gone.error().message);
-        strays.insert(container.id);
+        orphans.insert(container.id);
       }
-      strays_ = std::move(strays);
+      orphans_ = std::move(orphans);
       sweep_folders(node_.options.data_dir + "/logs", remove_folder);
     }
     co_await node_.sandboxes.sweep();
@@ -118,16 +118,16 @@ class Sweeper {
     while (true) {
       co_await node_.volumes.settle();
       std::function<std::set<std::string>()> existing = [this] {
-        std::set<std::string> ids = strays_.value();
+        std::set<std::string> ids = orphans_.value();
         for (const auto& [id, container] : node_.owned) ids.insert(id);
         ids.insert(node_.file_copies.begin(), node_.file_copies.end());
         ids.merge(copies_.holders());
         return ids;
       };
       bool complete = true;
-      if (strays_) complete = co_await node_.volumes.sweep(std::move(existing));
+      if (orphans_) complete = co_await node_.volumes.sweep(std::move(existing));
       if (!tasks_.is_removing())
-        co_await node_.volumes.cluster().unstage_strays(model::VolumeAction::discard);
+        co_await node_.volumes.cluster().unstage_orphans(model::VolumeAction::discard);
       co_await swept_.changed_within(complete ? node_.options.sweep_period
                                               : node_.options.retry_max);
     }
@@ -161,7 +161,7 @@ class Sweeper {
   // Containers that have no owner and could not be removed. They remain, and so do their
   // volumes. Unset until the runtime is first queried. The last listing is recent enough, because
   // any later container has an owner.
-  std::optional<std::set<std::string>> strays_;
+  std::optional<std::set<std::string>> orphans_;
 };
 
 class NodeAgent final : public Agent {
@@ -213,12 +213,12 @@ class NodeAgent final : public Agent {
 
   asio::awaitable<Status> remove_all(std::chrono::seconds limit) override {
     const auto deadline = base::mono_time() + limit;
-    // Without a recent word from the managers, its cluster volumes may be another node's by now.
+    // Without a recent message from the managers, its cluster volumes may be another node's by now.
     const auto how = node_.volumes.cluster().assigned().is_current() ? model::VolumeAction::unstage
                                                                      : model::VolumeAction::discard;
     assign_nothing();
     SKEP_CO_TRY(co_await tasks_.all_removed(deadline));
-    co_await node_.volumes.cluster().unstage_strays(how);
+    co_await node_.volumes.cluster().unstage_orphans(how);
     co_return co_await cluster_.all_removed(deadline - base::mono_time(),
                                             node_.sandboxes.ports().lone_network());
   }
@@ -229,7 +229,7 @@ class NodeAgent final : public Agent {
     return all;
   }
 
-  void take(const NetworkChanges& news) override { node_.networks.take(news); }
+  void take(const NetworkChanges& changes) override { node_.networks.take(changes); }
 
   void take_row(const model::Node& row) override {
     node_.sandboxes.overlay_addresses().seen(row.guests);
@@ -258,7 +258,7 @@ class NodeAgent final : public Agent {
 
   netcheck::DriftCounts drift() const override { return audit_.drift(); }
   asio::awaitable<netcheck::Traffic> traffic() override { return audit_.traffic(); }
-  std::string tunnel_trouble() const override { return cluster_.probes().trouble(); }
+  std::string tunnel_trouble() const override { return cluster_.probes().error(); }
   asio::awaitable<Status> swap_balancer() override { return node_.sandboxes.swap_balancer(); }
   void refresh_volume_drivers() override { node_.volumes.driver_set().refresh_all(); }
   void add_volume_driver(NamedVolumeDriver driver) override {
@@ -283,7 +283,7 @@ class NodeAgent final : public Agent {
     node_.sandboxes.ports().describe(node);
     if (runtime_lost_at_ && base::mono_time() - *runtime_lost_at_ >= kRuntimeOutageMax) {
       node.takes_no_tasks = true;
-      model::append_item(node.trouble, "; ", node_.runtime_status.trouble);
+      model::append_item(node.trouble, "; ", node_.runtime_status.error);
     }
     cluster_.plane().describe_key(node);
     cluster_.probes().describe(node);
@@ -337,7 +337,7 @@ class NodeAgent final : public Agent {
     return plan;
   }
 
-  // Adds the actual state to the stored one: an existing container holds its volumes even if the
+  // Adds the actual state to the stored one: an existing container stays a user of its volumes even if the
   // database was lost. In that case only the runtime knows about it, so we wait for the runtime.
   asio::awaitable<void> restore_volumes(VolumeHolders holders) {
     const bool lost =
@@ -365,23 +365,23 @@ class NodeAgent final : public Agent {
         note_health(health);
       };
       const Status end = co_await node_.runtime.fingerprint(std::move(note));
-      if (!end) node_.runtime_status.trouble = "runtime driver: " + end.error().message;
+      if (!end) node_.runtime_status.error = "runtime driver: " + end.error().message;
       co_await async::sleep_for(node_.options.retry_first);
     }
   }
 
   void note_health(const drivers::RuntimeHealth& health) {
     const std::string name = health.name.empty() ? "containerd" : health.name;
-    const std::string trouble =
+    const std::string error =
         health.healthy ? "" : "runtime " + name + " is not reachable: " + health.reason;
-    if (trouble != node_.runtime_status.trouble) {
+    if (error != node_.runtime_status.error) {
       if (health.healthy) base::log_info("agent", "runtime " + name + " is back");
-      if (!health.healthy) base::log_warning("agent", trouble);
+      if (!health.healthy) base::log_warning("agent", error);
       if (health.healthy) {
         for (const auto& [id, task] : tasks_.all()) task->note_runtime_recovery();
       }
     }
-    node_.runtime_status.trouble = trouble;
+    node_.runtime_status.error = error;
     if (!health.version.empty()) node_.runtime_status.version = name + " " + health.version;
     if (!health.healthy) {
       if (!runtime_lost_at_) runtime_lost_at_ = base::mono_time();

@@ -57,7 +57,7 @@ class Agent {
   // Sets the full desired state. Requires: start() has succeeded.
   virtual void assign(const AssignmentSet& wanted) = 0;
   // Applies network changes. Requires: start() has succeeded.
-  virtual void take(const NetworkChanges& news) = 0;
+  virtual void take(const NetworkChanges& changes) = 0;
   // Takes this node's row, as the leader has it. Requires: start() has succeeded.
   virtual void take_row(const model::Node& row) = 0;
   // Audits the networks now and starts repairing them. Also probes `peers`, or a sample of all

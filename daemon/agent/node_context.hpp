@@ -6,8 +6,8 @@
 #pragma once
 
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/agent/containers/attachments.hpp"
 #include "daemon/agent/containers/container_table.hpp"
+#include "daemon/agent/containers/stdio_streams.hpp"
 #include "daemon/agent/images/node_images.hpp"
 #include "daemon/agent/images/task_images.hpp"
 #include "daemon/agent/networks/node_networks.hpp"
@@ -29,7 +29,7 @@ using OwnedContainers = std::map<std::string, ContainerController*>;
 
 // The runtime's last reported status.
 struct RuntimeStatus {
-  std::string trouble;  // "runtime containerd is not reachable: ..."; empty if healthy
+  std::string error;    // "runtime containerd is not reachable: ..."; empty if healthy
   std::string version;  // "containerd 1.6.20"
 };
 
@@ -56,7 +56,7 @@ struct NodeContext {
   PathProbes paths{loop};
   NodeEvents events{options.clock};
   ContainerTable table{loop, events};
-  Attachments attachments{runtime, table, options};
+  StdioStreams stdio{runtime, table, options};
   NodeNetworks networks;
   Sandboxes& sandboxes = networks.sandboxes;
   NodeVolumes volumes;

@@ -26,11 +26,11 @@ namespace {
 
 constexpr size_t kVolumeCopiesMax = 16;  // each is a process
 // For the volume's last copy, whose client may just have been interrupted.
-constexpr std::chrono::seconds kCopyTurnWait{10};
-// The client may hear of a hold before this node does.
+constexpr std::chrono::seconds kEarlierCopyWait{10};
+// The client may hear of a volume lease before this node does.
 constexpr std::chrono::seconds kGrantWait{10};
 constexpr std::chrono::milliseconds kGrantPoll{200};
-constexpr int kPutRightAttempts = 12;  // for over a minute, which lets drivers start after a boot
+constexpr int kRecoveryAttempts = 12;  // for over a minute, which lets drivers start after a boot
 constexpr char kRecordSuffix[] = ".json";
 
 bool excludes_users(VolumeUsers users) {
@@ -71,7 +71,7 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
   const std::string name = copy.volume.name;
   SKEP_CO_TRY(model::validate_volume_name(name));
   SKEP_CO_TRY_ASSIGN(const std::string holder, copy.hold.empty() ? random_hex_id() : copy.hold);
-  const base::MonoTime limit = base::mono_time() + kCopyTurnWait;
+  const base::MonoTime limit = base::mono_time() + kEarlierCopyWait;
   while (records_.contains(name) || records_.size() >= kVolumeCopiesMax) {
     if (base::mono_time() >= limit)
       co_return fail(ErrorKind::busy,
@@ -84,11 +84,11 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
       copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
   asio::awaitable<Status> work = reads ? read(copy, record) : write(copy, record);
   const Status done = co_await async::catching(std::move(work));
-  const Status ended = co_await put_right(record);
+  const Status ended = co_await recover(record);
   if (ended) {
     forget(name);
   } else {
-    node_.background.start(put_right_later(record));
+    node_.background.start(recover_later(record));
   }
   if (!done && done.error().message.starts_with("volume " + name)) co_return done;
   if (!done) co_return fail(done.error().within("volume " + name));
@@ -99,7 +99,7 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
 asio::awaitable<Status> NodeCopies::read(const VolumeCopy& copy, CopyRecord& record) {
   if (copy.hold.empty()) SKEP_CO_TRY(node_.volumes.find(record.volume));  // mounting would make it
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await mount(record, Access::read));
-  SKEP_CO_TRY(co_await hold_users(copy, record));
+  SKEP_CO_TRY(co_await suspend_users(copy, record));
   const model::WallTime since = node_.options.clock();
   const char* action = copy.action == VolumeCopy::Action::measure ? "measure" : "pack";
   ArchiveProcess process(node_.loop);
@@ -113,7 +113,7 @@ asio::awaitable<Status> NodeCopies::write(const VolumeCopy& copy, CopyRecord& re
   SKEP_CO_TRY_ASSIGN(const std::string path, co_await prepare_target(copy, record));
   if (copy.action == VolumeCopy::Action::check && copy.users == VolumeUsers::stop)
     co_return Status();
-  SKEP_CO_TRY(co_await hold_users(copy, record));
+  SKEP_CO_TRY(co_await suspend_users(copy, record));
   if (copy.action == VolumeCopy::Action::check) co_return Status();
   const model::WallTime since = node_.options.clock();
   record.staging = true;
@@ -200,7 +200,7 @@ std::vector<std::shared_ptr<const Container>> NodeCopies::users_of(
   return users;
 }
 
-asio::awaitable<Status> NodeCopies::hold_users(const VolumeCopy& copy, CopyRecord& record) {
+asio::awaitable<Status> NodeCopies::suspend_users(const VolumeCopy& copy, CopyRecord& record) {
   std::set<std::string> ids;
   std::string names;
   for (const auto& user : users_of(record.volume)) {
@@ -303,20 +303,20 @@ Status NodeCopies::load() {
 
 void NodeCopies::begin() {
   for (auto at = records_.begin(); at != records_.end();)  // each erases its own record
-    node_.background.start(put_right_later(at++->second));
+    node_.background.start(recover_later(at++->second));
 }
 
-asio::awaitable<Status> NodeCopies::put_right(CopyRecord& record) {
-  SKEP_CO_TRY(co_await put_files_right(record));
+asio::awaitable<Status> NodeCopies::recover(CopyRecord& record) {
+  SKEP_CO_TRY(co_await recover_files(record));
   node_.volumes.unreserve(record.volume);
   SKEP_CO_TRY(co_await resume_users(record));  // before the release, which would empty a tmpfs
   SKEP_CO_TRY(co_await node_.volumes.release(record.holder));
   co_return co_await save(record);
 }
 
-asio::awaitable<Status> NodeCopies::put_files_right(CopyRecord& record) {
+asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   const Result<Volume> volume = node_.volumes.find(record.volume);
-  // Once its hold has ended, a cluster volume can't be mounted again.
+  // Once its volume lease has ended, a cluster volume can't be mounted again.
   const bool reachable = volume && (!record.of_cluster || volume->holders.contains(record.holder));
   if ((record.staging || record.created) && reachable) {
     std::string path = volume->path;
@@ -348,14 +348,14 @@ asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
   co_return all;
 }
 
-asio::awaitable<void> NodeCopies::put_right_later(CopyRecord& record) {
+asio::awaitable<void> NodeCopies::recover_later(CopyRecord& record) {
   Backoff backoff(node_.options.retry_first, node_.options.retry_max);
-  Status done = co_await put_right(record);
+  Status done = co_await recover(record);
   // Nobody else can resume a task, so that is never given up.
-  for (int attempt = 1; !done && (attempt < kPutRightAttempts || !record.paused.empty());
+  for (int attempt = 1; !done && (attempt < kRecoveryAttempts || !record.paused.empty());
        ++attempt) {
     co_await async::sleep_for(backoff.next());
-    done = co_await put_right(record);
+    done = co_await recover(record);
   }
   if (!done) {
     base::log_error("agent", "can't clean up after a copy of volume " + record.volume +

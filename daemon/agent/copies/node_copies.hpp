@@ -1,7 +1,7 @@
 // Implements VolumeCopies.
 //
 // A copy mounts its volume as a container does, under a holder's id of its own. Before it changes
-// anything, it writes down what will have to be put right: a file in DATA/copies, named after the
+// anything, it writes down what will have to be recovered: a file in DATA/copies, named after the
 // volume. The end of a copy and the start of skepd both work that off, with the same code.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -17,11 +17,11 @@
 
 namespace skep::agent {
 
-// What is to be put right after a copy. Stored.
+// What is to be recovered after a copy. Stored.
 struct CopyRecord {
   std::string volume;
   std::string holder;
-  bool of_cluster = false;          // a cluster volume, and the holder is a hold
+  bool of_cluster = false;          // a cluster volume, and the holder is a volume lease
   bool created = false;             // the volume is removed again, unless it has data
   bool staging = false;             // the volume may have a staging folder
   std::set<std::string> paused{};   // container ids
@@ -57,7 +57,7 @@ class NodeCopies final : public VolumeCopies {
   // The containers that mount the volume, whether or not they run.
   std::vector<std::shared_ptr<const Container>> users_of(const std::string& volume) const;
   // Does to the running ones what `copy.users` says.
-  asio::awaitable<Status> hold_users(const VolumeCopy& copy, CopyRecord& record);
+  asio::awaitable<Status> suspend_users(const VolumeCopy& copy, CopyRecord& record);
   // Fails if one runs, or has run since. It may have had the volume before that was reserved.
   Status check_unused(const std::string& volume, model::WallTime since) const;
   asio::awaitable<Status> set_paused(std::string id, bool paused);
@@ -65,10 +65,10 @@ class NodeCopies final : public VolumeCopies {
 
   asio::awaitable<Status> save(CopyRecord record);
   // Does what the record asks for. May be repeated after an error.
-  asio::awaitable<Status> put_right(CopyRecord& record);
-  asio::awaitable<Status> put_files_right(CopyRecord& record);
+  asio::awaitable<Status> recover(CopyRecord& record);
+  asio::awaitable<Status> recover_files(CopyRecord& record);
   asio::awaitable<Status> resume_users(CopyRecord& record);
-  asio::awaitable<void> put_right_later(CopyRecord& record);
+  asio::awaitable<void> recover_later(CopyRecord& record);
   // Destroys the record, and lets the volume's next copy begin.
   void forget(std::string volume);
 

@@ -1,4 +1,4 @@
-// Reads the members, and adds the volumes as Docker does.
+// Reads the fields, and adds the volumes as Docker does.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/image_config.hpp"
 
@@ -13,7 +13,7 @@
 namespace skep::agent {
 namespace {
 
-nlohmann::json object_member(const nlohmann::json& config, const char* name) {
+nlohmann::json object_field(const nlohmann::json& config, const char* name) {
   const auto found = config.find(name);
   return found != config.end() && found->is_object() ? *found : nlohmann::json::object();
 }
@@ -23,7 +23,7 @@ std::string config_string(const nlohmann::json& config, const char* name) {
   return found != config.end() && found->is_string() ? found->get<std::string>() : "";
 }
 
-std::vector<std::string> list_member(const nlohmann::json& config, const char* name) {
+std::vector<std::string> list_field(const nlohmann::json& config, const char* name) {
   if (!config.contains(name)) return {};
   const nlohmann::json& list = config.at(name);
   const auto is_text = [](const nlohmann::json& one) { return one.is_string(); };
@@ -37,7 +37,7 @@ model::HealthCheck health_check_of(const nlohmann::json& object) {
     return found != object.end() && found->is_number_integer() ? found->get<int64_t>() : 0;
   };
   model::HealthCheck check;
-  check.test = list_member(object, "Test");
+  check.test = list_field(object, "Test");
   check.interval = model::Nanoseconds(number("Interval"));
   check.timeout = model::Nanoseconds(number("Timeout"));
   check.start_period = model::Nanoseconds(number("StartPeriod"));
@@ -54,26 +54,26 @@ ImageConfig parse_image_config(const std::string& json) {
   if (image.too_large) return image;
   const nlohmann::json config = parse_json(json);
   image.too_large = config.contains("TooLarge");  // the driver has left it out
-  const nlohmann::json volumes = object_member(config, "Volumes");
+  const nlohmann::json volumes = object_field(config, "Volumes");
   std::set<std::string> paths;
   for (const auto& volume : volumes.items()) paths.insert(model::clean_path("/" + volume.key()));
   image.volumes.assign(paths.begin(), paths.end());
-  const nlohmann::json ports = object_member(config, "ExposedPorts");
+  const nlohmann::json ports = object_field(config, "ExposedPorts");
   for (const auto& port : ports.items()) {
     const bool has_protocol = port.key().find('/') != std::string::npos;
     image.exposed_ports.push_back(port.key() + (has_protocol ? "" : "/tcp"));
   }
-  const nlohmann::json labels = object_member(config, "Labels");
+  const nlohmann::json labels = object_field(config, "Labels");
   for (const auto& label : labels.items()) {
     if (label.value().is_string()) image.labels[label.key()] = label.value();
   }
   image.stop_signal = config_string(config, "StopSignal");
-  const nlohmann::json check = object_member(config, "Healthcheck");
+  const nlohmann::json check = object_field(config, "Healthcheck");
   if (!check.empty()) image.health_check = health_check_of(check);
-  image.shell = list_member(config, "Shell");
-  image.env = list_member(config, "Env");
-  image.entrypoint = list_member(config, "Entrypoint");
-  image.command = list_member(config, "Cmd");
+  image.shell = list_field(config, "Shell");
+  image.env = list_field(config, "Env");
+  image.entrypoint = list_field(config, "Entrypoint");
+  image.command = list_field(config, "Cmd");
   image.user = config_string(config, "User");
   return image;
 }

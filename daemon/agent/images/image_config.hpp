@@ -2,7 +2,7 @@
 //
 // The runtime applies the rest itself: user, environment, entrypoint, command, working directory and
 // stop signal. docs/registries.md lists every field. The image's author wrote this text, so a
-// member of the wrong type counts as absent. Pure.
+// field of the wrong type counts as absent. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

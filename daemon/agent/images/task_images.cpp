@@ -19,10 +19,10 @@ namespace skep::agent {
 namespace {
 
 // Once layers arrive there is a new build, which is worth this many times the wait.
-constexpr int kDownloadPatienceFactor = 6;
+constexpr int kDownloadTimeoutFactor = 6;
 
 // As in Docker, the name is case-insensitive and the last duplicate wins.
-std::string text_member(const nlohmann::json& object, const char* name) {
+std::string text_field(const nlohmann::json& object, const char* name) {
   std::string text;
   for (const auto& item : object.items()) {
     if (item.value().is_string() && strcasecmp(item.key().c_str(), name) == 0) text = item.value();
@@ -52,7 +52,7 @@ asio::awaitable<void> until_stalled(const Downloads* downloads, std::chrono::mil
     co_await async::sleep_for(limit);
   } while (!downloads->layers.empty() &&
            (downloads->only_unpacks() ||
-            base::mono_time() < downloads->advanced_at + limit * kDownloadPatienceFactor));
+            base::mono_time() < downloads->advanced_at + limit * kDownloadTimeoutFactor));
 }
 
 }  // namespace
@@ -60,8 +60,8 @@ asio::awaitable<void> until_stalled(const Downloads* downloads, std::chrono::mil
 std::optional<RegistryAuth> registry_auth(const std::string& text) {
   const nlohmann::json object = parse_json(model::from_base64(text).value_or(""));
   if (!object.is_object()) return std::nullopt;
-  RegistryAuth auth{text_member(object, "username"), text_member(object, "password"),
-                    text_member(object, "serveraddress"), text_member(object, "identitytoken")};
+  RegistryAuth auth{text_field(object, "username"), text_field(object, "password"),
+                    text_field(object, "serveraddress"), text_field(object, "identitytoken")};
   if (auth.username.empty() && auth.identity_token.empty()) return std::nullopt;
   return auth;
 }
@@ -73,8 +73,8 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   std::shared_ptr<Outcome> outcome = pulls_[need.deploy].lock();
   if (!outcome) pulls_[need.deploy] = outcome = std::make_shared<Outcome>();
   Result<Image> image;
-  {  // One by one, or the loop would parse the replies for all replicas in one turn.
-    const async::NameLocks::Held turn = co_await locks_.hold("find " + need.image);
+  {  // One by one, or the loop would parse the replies for all replicas in one iteration.
+    const async::NameLocks::Held lock = co_await locks_.hold("find " + need.image);
     image = co_await images_.find(need.image);
   }
   // A runtime may keep no images. Its create then finds the image by its own means.
@@ -82,9 +82,9 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   const bool is_id = model::is_image_id(need.image);
   const bool is_one_build = is_id || need.image.find('@') != std::string::npos;
   if (!image && image.error().kind == ErrorKind::not_found && !is_id) {
-    image = co_await shared_pull(need, Patience::unlimited);
+    image = co_await shared_pull(need, Timeout::none);
   } else if (image && !is_one_build && !need.is_restart) {
-    Result<Image> newest = co_await shared_pull(need, Patience::while_it_progresses);
+    Result<Image> newest = co_await shared_pull(need, Timeout::when_stalled);
     if (newest) {
       image = std::move(newest);
     } else {
@@ -101,12 +101,12 @@ asio::awaitable<Result<TaskImage>> TaskImages::ensure(ImageNeed need) {
   co_return here;
 }
 
-asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Patience patience) {
+asio::awaitable<Result<Image>> TaskImages::shared_pull(ImageNeed need, Timeout timeout) {
   const std::shared_ptr<Outcome> outcome = pulls_.at(need.deploy).lock();  // ensure() holds it
-  const async::NameLocks::Held turn = co_await locks_.hold(need.deploy);
+  const async::NameLocks::Held lock = co_await locks_.hold(need.deploy);
   if (*outcome) co_return **outcome;
   Result<Image> pulled;
-  if (patience == Patience::unlimited) {
+  if (timeout == Timeout::none) {
     const std::function<void(const PullProgress&)> no_progress;
     pulled = co_await images_.pull(need.image, need.auth, no_progress);
   } else {

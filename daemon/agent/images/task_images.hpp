@@ -50,9 +50,9 @@ class TaskImages {
 
  private:
   using Outcome = std::optional<Result<Image>>;  // of a pull; empty until it has ended
-  enum class Patience : uint8_t { unlimited, while_it_progresses };
+  enum class Timeout : uint8_t { none, when_stalled };
 
-  asio::awaitable<Result<Image>> shared_pull(ImageNeed need, Patience patience);
+  asio::awaitable<Result<Image>> shared_pull(ImageNeed need, Timeout timeout);
   asio::awaitable<Result<Image>> pull_unless_stalled(ImageNeed need);
 
   Images& images_;

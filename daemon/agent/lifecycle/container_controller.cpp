@@ -74,8 +74,8 @@ asio::awaitable<Status> ContainerController::prepare_steps() {
   co_return shared_.owner.save_container();
 }
 
-asio::awaitable<Status> ContainerController::prepare_dormant() {
-  shared_.dormant = true;
+asio::awaitable<Status> ContainerController::create() {
+  shared_.create_only = true;
   SKEP_CO_TRY(co_await prepare_steps());
   SKEP_CO_TRY_ASSIGN(const drivers::ContainerState state, co_await node_.runtime.inspect(id_));
   Container row = new_row();
@@ -87,7 +87,7 @@ asio::awaitable<Status> ContainerController::prepare_dormant() {
 }
 
 asio::awaitable<Status> ContainerController::prepare() {
-  shared_.dormant = false;
+  shared_.create_only = false;
   SKEP_CO_TRY(co_await prepare_steps());
   if (config().keeps_files) {
     exit_.reset();
@@ -110,7 +110,7 @@ asio::awaitable<Status> ContainerController::prepare_from(size_t step) {
 }
 
 asio::awaitable<Result<int64_t>> ContainerController::start() {
-  co_await node_.attachments.before_start(id_);
+  co_await node_.stdio.before_start(id_);
   const Result<drivers::StartedContainer> started = co_await node_.runtime.start(id_);
   if (!started) {
     const Error& error = started.error();
@@ -279,7 +279,7 @@ void ContainerController::note_exit(ProcessExit exit) {
   if (!exit.finished_at) exit.finished_at = node_.options.clock();
   exit.failure = std::exchange(failure_, {});
   exit_ = exit;
-  node_.attachments.note_exit(id_);
+  node_.stdio.note_exit(id_);
   node_.table.change(id_, [&exit](Container& row) {
     row.state = exit.vanished ? ContainerState::dead : ContainerState::exited;
     row.pid = 0;

@@ -52,7 +52,7 @@ class ContainerController {
   asio::awaitable<Status> prepare();
   // The same without a network and a process, so it needs a prepare() before each start. Requires:
   // ContainerConfig::keeps_files.
-  asio::awaitable<Status> prepare_dormant();
+  asio::awaitable<Status> create();
   // Counts from the next call on. Requires: the same id, and no call is being awaited.
   void reconfigure(ContainerConfig config) { shared_.config = std::move(config); }
   // Returns the PID, above 0. Errors: a temporary one, or a sentence that says why it will never start.
@@ -69,7 +69,7 @@ class ContainerController {
   const StoredContainer& stored() const { return shared_.stored; }
   const std::optional<ProcessExit>& exit() const { return exit_; }
   std::optional<bool> binds_files_only() const { return shared_.binds_files_only; }
-  const std::string& probe_trouble() const { return shared_.probe_trouble; }
+  const std::string& probe_error() const { return shared_.probe_error; }
   // Whether its owner wants it to run, now or later.
   bool is_wanted() const { return shared_.owner.intent() == ContainerOwner::Intent::run; }
   // Whether it may exist although users can't see it: it was never fully prepared, or they have

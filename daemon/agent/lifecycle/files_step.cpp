@@ -24,7 +24,7 @@ class FilesStep final : public ContainerStep {
     const ResolvConf resolv =
         task_resolv_conf(config.spec, read_node_resolver(sandboxes.has_resolver()));
     SKEP_CO_TRY(write_container_files(files, config.spec, container_hostname(config), resolv.text));
-    if (container_.dormant || !resolv.uses_resolver || !config.network_of.empty())
+    if (container_.create_only || !resolv.uses_resolver || !config.network_of.empty())
       co_return Status();
     co_return sandboxes.use_resolver(config.sandbox);
   }

@@ -189,13 +189,13 @@ class HealthStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare() override {
     container_.stored.health.reset();
-    if (check_of(container_) && !container_.dormant) container_.stored.health.emplace();
+    if (check_of(container_) && !container_.create_only) container_.stored.health.emplace();
     co_return Status();
   }
 
   std::string warning() const override {
     const std::optional<model::HealthCheck>& own = container_.config.spec.container.health_check;
-    if (container_.stored.health || container_.dormant || !own || !own->test.empty()) return {};
+    if (container_.stored.health || container_.create_only || !own || !own->test.empty()) return {};
     return "no health check runs: neither the service nor the image has a command for it";
   }
 };
@@ -219,7 +219,7 @@ void note_no_result(StepContext& container, const Error& error) {
   // The container has just ended, or is paused.
   if (error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found) return;
   const std::string text = std::string(health::kFailureBegins) + "has no result: " + error.message;
-  if (std::exchange(container.probe_trouble, text).empty())
+  if (std::exchange(container.probe_error, text).empty())
     base::log_warning("agent", container.config.name + ": " + text);
   container.changed.notify();
 }
@@ -312,7 +312,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
     last = base::mono_time();
     if (is_paused()) continue;  // the probe was frozen too
     if (probe) {
-      container.probe_trouble.clear();
+      container.probe_error.clear();
       if (!probe->output.empty()) {
         if (!secrets) secrets = secret_texts(container);
         probe->output = hide_secrets(secrets, std::move(probe->output));

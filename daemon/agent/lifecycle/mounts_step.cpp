@@ -1,7 +1,7 @@
 // The mounts of the spec and the volumes of the image: checks each bind and publishes each volume.
 //
 // A volume that another node may need is unmounted as soon as the container has stopped. The
-// container holds its volumes, so that nobody removes them, until it is removed itself.
+// container stays a user of its volumes, so that nobody removes them, until it is removed itself.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>

@@ -27,7 +27,7 @@ class NetworkStep final : public ContainerStep {
   using ContainerStep::ContainerStep;
 
   asio::awaitable<Status> prepare() override {
-    if (container_.dormant) co_return Status();
+    if (container_.create_only) co_return Status();
     const ContainerConfig& config = container_.config;
     if (config.network_of.empty())
       co_return co_await container_.node.sandboxes.open(config.sandbox);
@@ -40,7 +40,7 @@ class NetworkStep final : public ContainerStep {
 
   asio::awaitable<Status> prepare_concurrently() override {
     const ContainerConfig& config = container_.config;
-    if (container_.dormant || !config.network_of.empty()) co_return Status();
+    if (container_.create_only || !config.network_of.empty()) co_return Status();
     Sandboxes& sandboxes = container_.node.sandboxes;
     SKEP_CO_TRY_ASSIGN(container_.stored.endpoints, co_await sandboxes.attach(config.sandbox));
     const ContainerFiles files{container_files_folder(container_.node.options, config.id)};
@@ -85,7 +85,7 @@ class NetworkStep final : public ContainerStep {
 Result<std::string> namespace_of(const StepContext& container) {
   const NodeContext& node = container.node;
   const std::string& other = container.config.network_of;
-  if (other.empty() || container.dormant)
+  if (other.empty() || container.create_only)
     return node.sandboxes.namespace_path(container.config.sandbox);
   const std::shared_ptr<const Container> row = node.table.get(other);
   if (!row || !row->has_process() || !node.owned.contains(other)) {

@@ -1,7 +1,7 @@
 // Implements ContainerAccess.
 //
 // A running container's files are what its process sees. A stopped one has no mounts, so a copy
-// borrows its volumes, under a holder's id of its own: the container's hold is never touched. A task
+// borrows its volumes, under a holder's id of its own: the container's own use of them is never touched. A task
 // that has ended may have handed a disk over to another node, so such a volume stays unmounted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/errors.hpp"
@@ -20,10 +20,10 @@ class NodeAccess final : public ContainerAccess {
 
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
                                                                WithInput input) override {
-    return node_.attachments.attach(std::move(id), input);
+    return node_.stdio.attach(std::move(id), input);
   }
   asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns) override {
-    return node_.attachments.resize(std::move(id), rows, columns);
+    return node_.stdio.resize(std::move(id), rows, columns);
   }
 
   // One copy: borrow, stat, transfer, give back.

@@ -227,7 +227,7 @@ class NodeContainers final : public Containers {
                                                  columns);
   }
 
-  std::string runtime_problem() const override { return node_.runtime_status.trouble; }
+  std::string runtime_problem() const override { return node_.runtime_status.error; }
   std::string runtime_version() const override { return node_.runtime_status.version; }
 
  private:

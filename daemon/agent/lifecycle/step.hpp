@@ -57,8 +57,8 @@ struct StepContext {
   // For the runtime's request. Each attempt to prepare begins with none.
   std::vector<drivers::ContainerMount> mounts{};
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
-  std::string probe_trouble{};             // why the last probe had no result; usually empty
-  bool dormant = false;                    // this preparation makes no network and no process
+  std::string probe_error{};               // why the last probe had no result; usually empty
+  bool create_only = false;                // this preparation makes no network and no process
 };
 
 // How much to undo. Each extent includes the ones before it. The process never runs by then.

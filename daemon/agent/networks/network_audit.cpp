@@ -39,9 +39,9 @@ void add_drift(const std::string& network, const Result<std::vector<std::string>
       {network, error.message, differs ? Finding::State::present : Finding::State::unchecked});
 }
 
-void log_drift(const std::vector<Finding>& news) {
-  for (size_t at = 0; at < std::min(news.size(), kLoggedMax); ++at) {
-    const Finding& one = news[at];
+void log_drift(const std::vector<Finding>& changes) {
+  for (size_t at = 0; at < std::min(changes.size(), kLoggedMax); ++at) {
+    const Finding& one = changes[at];
     const std::string where = one.network.empty() ? "the resolver" : "network " + one.network;
     if (one.state == Finding::State::repaired) {
       base::log_info("agent", "repaired in " + where + ": " + one.text);
@@ -49,8 +49,8 @@ void log_drift(const std::vector<Finding>& news) {
       base::log_warning("agent", "drift in " + where + ": " + one.text);
     }
   }
-  if (news.size() > kLoggedMax)
-    base::log_info("agent", "and " + std::to_string(news.size() - kLoggedMax) + " more");
+  if (changes.size() > kLoggedMax)
+    base::log_info("agent", "and " + std::to_string(changes.size() - kLoggedMax) + " more");
 }
 
 // A failure is only logged: the next check reports the remaining drift.
@@ -198,9 +198,9 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
     const auto guard = co_await cluster_.plane().overlay().check(drivers::kNodesSet, "");
     add_drift(drivers::kIngressScope, guard, found);
   }
-  const std::vector<std::string> beacons = cluster_.probes().beacons();
-  for (const std::string& beacon : beacons) {
-    const auto drift = co_await cluster_.plane().overlay().check(beacon, "");
+  const std::vector<std::string> probe_namespaces = cluster_.probes().probe_namespaces();
+  for (const std::string& probe_namespace : probe_namespaces) {
+    const auto drift = co_await cluster_.plane().overlay().check(probe_namespace, "");
     // A driver that has just started learns of it with the next probe.
     if (drift || drift.error().kind != ErrorKind::not_found)
       add_drift(drivers::kIngressScope, drift, found);

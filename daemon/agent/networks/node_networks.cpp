@@ -44,9 +44,9 @@ asio::awaitable<Status> NodeNetworks::start(const std::vector<StoredSandbox>& st
   co_return Status();
 }
 
-void NodeNetworks::take(const NetworkChanges& news) {
+void NodeNetworks::take(const NetworkChanges& changes) {
   cluster.alone = false;
-  cluster.take(news);
+  cluster.take(changes);
 }
 
 void NodeNetworks::take_nothing() {

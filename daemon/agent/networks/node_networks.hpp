@@ -18,7 +18,7 @@ class NodeNetworks final : public Networks {
   // Restores the drivers. The arguments are those of Sandboxes::load(). Errors: the database's.
   asio::awaitable<Status> start(const std::vector<StoredSandbox>& stored, bool all_known);
   // Applies changes from the managers.
-  void take(const NetworkChanges& news);
+  void take(const NetworkChanges& changes);
   // The node is in no cluster, until the next take().
   void take_nothing();
 

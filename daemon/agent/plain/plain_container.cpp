@@ -93,8 +93,8 @@ PlainContainer::PlainContainer(NodeContext& node, std::function<void()> flush_db
       container_(node_, *this, stored_.container, plain_config(stored_.record)) {}
 
 asio::awaitable<Status> PlainContainer::create() {
-  const Turn turn = co_await locks_.hold(record().id);
-  Status made = co_await container_.prepare_dormant();
+  const Lock lock = co_await locks_.hold(record().id);
+  Status made = co_await container_.create();
   // Another node may need a volume that was mounted only to be filled.
   if (made) made = co_await container_.undo(Undo::hand_over);
   if (made) made = enter(PlainStage::idle);
@@ -118,14 +118,14 @@ void PlainContainer::adopt() {
   keep_or_free_ports(node_.sandboxes, stored_);
   using Phase = ContainerController::Phase;
   container_.adopt(has_process() ? Phase::running : Phase::ended);
-  if (has_process()) node_.background.start(node_.attachments.end_abandoned_input(own.id));
+  if (has_process()) node_.background.start(node_.stdio.end_abandoned_input(own.id));
 }
 
 asio::awaitable<void> PlainContainer::run() {
   while (true) {
     Status done;
     {
-      const Turn turn = co_await locks_.hold(record().id);
+      const Lock lock = co_await locks_.hold(record().id);
       done = co_await settle();
       if (gone_ && waiting_ == 0) co_return;
       if (done && record().stage == PlainStage::restarting && base::mono_time() >= restart_at_) {
@@ -155,23 +155,23 @@ asio::awaitable<void> PlainContainer::run() {
   }
 }
 
-asio::awaitable<Result<PlainContainer::Turn>> PlainContainer::take_turn(bool kills) {
+asio::awaitable<Result<PlainContainer::Lock>> PlainContainer::take_lock(bool kills) {
   ++waiting_;
   if (kills && has_process() && locks_.is_held(record().id)) {
     // If this fails, so does the stop that follows it, or that has nothing to do.
     const Status sent = co_await node_.runtime.signal(record().id, "SIGKILL");
     if (!sent) base::log_debug("agent", record().name + ": " + sent.error().message);
   }
-  Turn turn = co_await locks_.hold(record().id);
+  Lock lock = co_await locks_.hold(record().id);
   --waiting_;
-  container_.changed().notify();  // run() looks again after this turn
+  container_.changed().notify();  // run() looks again after this request
   SKEP_CO_TRY(co_await settle());
   if (gone_) co_return fail(ErrorKind::not_found, "No such container: " + record().id);
-  co_return Result<Turn>(std::move(turn));
+  co_return Result<Lock>(std::move(lock));
 }
 
 asio::awaitable<Result<bool>> PlainContainer::start() {
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   if (node_.table.get(record().id)->state == ContainerState::paused)
     co_return fail(ErrorKind::conflict, "cannot start a paused container, try unpause instead");
   if (has_process()) co_return false;
@@ -181,7 +181,7 @@ asio::awaitable<Result<bool>> PlainContainer::start() {
 
 asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
   const bool kills = how.grace == model::Nanoseconds(0);
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn(kills));
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock(kills));
   if (record().stage == PlainStage::idle) co_return false;
   SKEP_CO_TRY(co_await halt(std::move(how)));
   plan_next();
@@ -190,7 +190,7 @@ asio::awaitable<Result<bool>> PlainContainer::stop(Stop how) {
 }
 
 asio::awaitable<Status> PlainContainer::restart(Stop how) {
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   SKEP_CO_TRY(co_await halt(std::move(how)));
   node_.sandboxes.ports().keep(sandbox_of(stored_.record));  // it is idle only for a moment
   const Status settled = co_await settle();
@@ -204,10 +204,10 @@ asio::awaitable<Status> PlainContainer::restart(Stop how) {
 asio::awaitable<Status> PlainContainer::remove(Removal how) {
   discarded_ = how.force || !has_process();
   container_.changed().notify();
-  const Result<Turn> turn = co_await take_turn(how.force);
+  const Result<Lock> lock = co_await take_lock(how.force);
   if (gone_) co_return Status();
-  discarded_ = turn && (how.force || record().stage == PlainStage::idle);
-  if (!turn) co_return fail(turn.error());
+  discarded_ = lock && (how.force || record().stage == PlainStage::idle);
+  if (!lock) co_return fail(lock.error());
   if (!discarded_) co_return fail(still_runs(record().name));
   const Stop at_once{"SIGKILL", model::Nanoseconds(0)};
   SKEP_CO_TRY(co_await halt(at_once));
@@ -217,7 +217,7 @@ asio::awaitable<Status> PlainContainer::remove(Removal how) {
 }
 
 asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   const auto refusal = [this](const char* state) {
     return fail(ErrorKind::conflict, "container " + record().name + " is " + state);
   };
@@ -236,7 +236,7 @@ asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
 }
 
 asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)> edit) {
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   StoredPlain wanted = stored_;
   PlainSpec& spec = wanted.record.spec;
   SKEP_CO_TRY(edit(spec));
@@ -263,7 +263,7 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
 }
 
 asio::awaitable<Status> PlainContainer::change_networks(NetworksEdit edit) {
-  SKEP_CO_TRY_ASSIGN(const Turn turn, co_await take_turn());
+  SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
   if (!record().spec.network_of.empty()) {
     co_return fail(ErrorKind::invalid,
                    "container " + record().name + " uses another container's network");

@@ -2,11 +2,11 @@
 //
 //   creating -> idle -> starting -> running -> idle | restarting -> starting ...;  any -> removing
 //
-// An idle container has its files and holds its volumes, but has no process and no network. Each
+// An idle container has its files and reserves its volumes, but has no process and no network. Each
 // start prepares it again, with the steps that tasks use. A user's request makes one attempt, and
 // its error is the answer. Work that no user waits for is retried by run().
 //
-// Changes take turns: each holds the container's lock, and first does what is due after an exit.
+// Changes run one at a time: each holds the container's lock, and first does what is due after an exit.
 // So a client that has seen the container exit can start or remove it at once.
 //
 // Errors of all requests: not_found once it is being removed; conflict if its state forbids them; the
@@ -72,7 +72,7 @@ class PlainContainer final : private ContainerOwner {
   std::string warnings() const { return container_.warnings(); }
 
  private:
-  using Turn = async::NameLocks::Held;
+  using Lock = async::NameLocks::Held;
 
   Intent intent() const override;
   ImageNeed image_need() const override;
@@ -81,7 +81,7 @@ class PlainContainer final : private ContainerOwner {
   void complete_row(Container& row) const override;
 
   // Waits for the lock, and for settle(). If `kills`, first ends a process that a stop waits for.
-  asio::awaitable<Result<Turn>> take_turn(bool kills = false);
+  asio::awaitable<Result<Lock>> take_lock(bool kills = false);
 
   // All of the following require the lock.
 

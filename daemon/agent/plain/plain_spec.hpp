@@ -31,7 +31,7 @@ struct PlainSpec {
   bool auto_remove = false;
   bool stdin_once = false;  // its input ends when that of the first attached client does
   std::vector<std::string> exposed_ports{};  // "80/tcp", beside the image's
-  // JSON: the members of the client's request that `inspect` shows as they were given.
+  // JSON: the fields of the client's request that `inspect` shows as they were given.
   std::string as_given{};
   // The id of the container in whose network namespace it runs. Its own network is "none" then.
   std::string network_of{};

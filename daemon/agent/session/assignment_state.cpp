@@ -110,9 +110,9 @@ Status AssignmentState::apply_topics(const rpc::AssignmentsItem& item) {
 
 std::optional<NetworkChanges> AssignmentState::take_network_changes(model::NodeId self) {
   if (!std::exchange(topics_changed_, false)) return std::nullopt;
-  NetworkChanges news{self, {}, std::exchange(changes_, {})};
-  for (const auto& [topic, generation] : topics_) news.followed.insert(topic);
-  return news;
+  NetworkChanges changes{self, {}, std::exchange(changes_, {})};
+  for (const auto& [topic, generation] : topics_) changes.followed.insert(topic);
+  return changes;
 }
 
 Status AssignmentState::apply_tasks(const rpc::AssignmentsItem& item) {

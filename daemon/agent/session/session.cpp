@@ -539,8 +539,8 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
       *again = !applied;
       if (!applied) held_topics = {};
       if (!applied || !state->complete()) return applied;
-      const auto news = state->take_network_changes(options.credentials.identity.node);
-      if (news && events.on_networks && !stopped) events.on_networks(*news);
+      const auto changes = state->take_network_changes(options.credentials.identity.node);
+      if (changes && events.on_networks && !stopped) events.on_networks(*changes);
       if (state->take_tasks_changed() && events.on_assignments && !stopped) {
         AssignmentSet set = state->set();
         set.self = options.credentials.identity.node;

@@ -213,7 +213,7 @@ void TaskController::unlist() {
 }
 
 void TaskController::note_runtime_recovery() {
-  if (erased_ || trouble_.empty() || stored_.status.error != trouble_) return;
+  if (erased_ || retried_error_.empty() || stored_.status.error != retried_error_) return;
   stored_.status.error.clear();
   publish_status();
 }
@@ -305,7 +305,7 @@ asio::awaitable<void> TaskController::prepare_step() {
   if (prepared) {
     advance(TaskState::ready, "prepared", "");
   } else if (is_temporary(prepared.error().kind)) {
-    trouble(prepared.error());
+    report_retry(prepared.error());
     co_await pause();
   } else {
     advance(TaskState::rejected, status.message, prepared.error().message);
@@ -333,7 +333,7 @@ asio::awaitable<Status> TaskController::await_cluster_volumes() {
     }
     awaits_volumes_ = !granted;
     if (granted) co_return granted;
-    trouble(granted.error());
+    report_retry(granted.error());
     co_await container_.changed().changed();
   }
   co_return fail(ErrorKind::cancelled, "it is not wanted any more");
@@ -380,7 +380,7 @@ asio::awaitable<void> TaskController::start_step() {
     stored_.status.error.clear();
     publish_status();
   } else if (is_temporary(pid.error().kind)) {
-    trouble(pid.error());
+    report_retry(pid.error());
     co_await pause();
   } else {
     advance(TaskState::failed, stored_.status.message, pid.error().message);
@@ -394,13 +394,13 @@ asio::awaitable<void> TaskController::starting_step() {
     co_await container_.changed().changed();
     note_health();
   }
-  std::string deaf;
-  if (!checked) deaf = co_await await_listening();
+  std::string not_listening;
+  if (!checked) not_listening = co_await await_listening();
   if (!goes_on()) co_return;
-  if (!deaf.empty()) warn({ErrorKind::deadline, deaf});
+  if (!not_listening.empty()) warn({ErrorKind::deadline, not_listening});
   // The error is the only text that `service ps` shows.
   const std::string warnings = container_.warnings();
-  advance(TaskState::running, "started", warnings.empty() ? deaf : warnings);
+  advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
 }
 
 asio::awaitable<std::string> TaskController::await_listening() {
@@ -410,12 +410,12 @@ asio::awaitable<std::string> TaskController::await_listening() {
     const Result<Listens> listens = co_await listens_on_ports(node_, stored_.assigned);
     if (!listens) warn(listens.error());
     if (listens.value_or(Listens::enough) == Listens::enough) break;
-    const bool deaf = *listens == Listens::on_none;
-    const auto limit = deaf && stored_.assigned.task.made_for.rollout
+    const bool not_listening = *listens == Listens::on_none;
+    const auto limit = not_listening && stored_.assigned.task.made_for.rollout
                            ? node_.options.update_listen_wait_max
                            : node_.options.listen_wait_max;
     if (base::mono_time() - begun >= limit) {
-      if (!deaf) break;
+      if (!not_listening) break;
       co_return "listened on none of its published ports within " +
           std::to_string(limit.count() / 1000) + " s";
     }
@@ -456,7 +456,7 @@ void TaskController::note_health() {
   const std::optional<health::State>& checked = stored_.container.health;
   if (!checked || !goes_on()) return;
   const bool is_unhealthy = checked->condition == health::Condition::unhealthy;
-  std::string failure = container_.probe_trouble();
+  std::string failure = container_.probe_error();
   if (failure.empty() || is_unhealthy) failure = health::last_failure(*checked);
   model::TaskStatus& status = stored_.status;
   const std::string shown = status.error.starts_with(health::kFailureBegins) ? status.error : "";
@@ -513,7 +513,7 @@ asio::awaitable<Status> TaskController::drain_and_stop() {
 asio::awaitable<void> TaskController::shut_down_step() {
   const Status stopped = co_await drain_and_stop();
   if (!stopped) {
-    trouble(stopped.error());
+    report_retry(stopped.error());
     co_await pause();
     co_return;
   }
@@ -533,7 +533,7 @@ asio::awaitable<void> TaskController::shut_down_step() {
 asio::awaitable<void> TaskController::ended_step() {
   const TaskState desired = stored_.assigned.task.desired;
   Status done = co_await container_.undo(Undo::release);
-  // Users couldn't tell what holds the volumes of a container that they can't see.
+  // Users couldn't tell what uses the volumes of a container that they can't see.
   const bool rejected = stored_.status.state == TaskState::rejected;
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
     done = co_await container_.undo(Undo::remove);
@@ -580,16 +580,16 @@ void TaskController::advance(TaskState state, std::string_view message, std::str
   stored_.status.state = state;
   stored_.status.message = message;
   stored_.status.error = std::move(error);
-  trouble_.clear();
+  retried_error_.clear();
   delay_.reset();
   publish_status();
 }
 
-void TaskController::trouble(const Error& error) {
+void TaskController::report_retry(const Error& error) {
   if (stored_.status.unhealthy) return warn(error);  // the status keeps the reason for its end
-  std::string text = node_.runtime_status.trouble;
+  std::string text = node_.runtime_status.error;
   if (text.empty() || error.kind != ErrorKind::unavailable) text = error.message;
-  trouble_ = text;
+  retried_error_ = text;
   if (text == stored_.status.error) return;
   stored_.status.error = std::move(text);
   publish_status();

@@ -80,10 +80,10 @@ class TaskController final : private ContainerOwner {
   // Opens its host-mode ports, and starts the process. Returns the pid.
   asio::awaitable<Result<int64_t>> start();
   void show_host_ports();
-  // Whether the task is held back, and has a volume that its predecessor may still need on another
-  // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   asio::awaitable<Status> await_cluster_volumes();
   bool has_lost_a_volume() const;
+  // Whether the task is blocked, and has a volume that its predecessor may still need on another
+  // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   bool must_leave_volumes_to_predecessor() const;
   // Returns a warning if it gave up on a task that listens on none of its ports.
   asio::awaitable<std::string> await_listening();
@@ -97,7 +97,7 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<Status> erase_once();
 
   void advance(model::TaskState state, std::string_view message, std::string error);
-  void trouble(const Error& error);  // reports it; the state is kept
+  void report_retry(const Error& error);  // reports it; the state is kept
   void warn(const Error& error) const;
   void publish_status();
   void reserve_endpoints();
@@ -120,7 +120,7 @@ class TaskController final : private ContainerOwner {
   bool erased_ = false;  // nothing is left on the node
   bool awaits_volumes_ = false;
   bool drained_ = false;
-  std::string trouble_;  // what trouble() last reported in the present state
+  std::string retried_error_;  // what report_retry() last reported in the present state
   Backoff delay_{node_.options.retry_first, node_.options.retry_max};
   base::MonoTime next_probe_report_;
 };

@@ -109,7 +109,7 @@ asio::awaitable<Status> TaskSet::all_removed(base::MonoTime deadline) {
       co_return fail(
           ErrorKind::unavailable,
           std::to_string(tasks_.size()) + " tasks could not be removed yet" +
-              (node_.runtime_status.trouble.empty() ? "" : ": " + node_.runtime_status.trouble));
+              (node_.runtime_status.error.empty() ? "" : ": " + node_.runtime_status.error));
     }
     co_await tasks_changed_.changed_within(left);
   }

@@ -1,6 +1,6 @@
 // The calls to a driver for the steps of cluster volumes.
 //
-// A step and a publish each hold the volume's lock. The grant is checked again in the same turn of
+// A step and a publish each hold the volume's lock. The grant is checked again in the same iteration of
 // the loop in which its user becomes a holder. So no unmount is confirmed for a user that then mounts.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/cluster_volumes.hpp"
@@ -49,7 +49,7 @@ VolumeQueues::Hooks ClusterVolumes::queue_hooks() {
 asio::awaitable<model::VolumeReport> ClusterVolumes::run_step(VolumeQueues::VolumeRow volume,
                                                               model::VolumeStep step) {
   // The managers may have forgotten a volume that the fence covers.
-  if (step.action == VolumeAction::unfence) co_await unstage_strays(VolumeAction::discard);
+  if (step.action == VolumeAction::unfence) co_await unstage_orphans(VolumeAction::discard);
   const async::NameLocks::Held lock = co_await table_.lock(volume->spec.name);
   const Result<model::VolumeReport> done = co_await perform(*volume, step);
   if (done) co_return *done;
@@ -146,8 +146,8 @@ asio::awaitable<Result<StoredVolume>> ClusterVolumes::ensure_staged(std::string 
   co_return table_.at(name);
 }
 
-asio::awaitable<void> ClusterVolumes::unstage_strays(VolumeAction how) {
-  const auto is_stray = [this](const std::string& name) {
+asio::awaitable<void> ClusterVolumes::unstage_orphans(VolumeAction how) {
+  const auto is_orphan = [this](const std::string& name) {
     const StoredVolume* stored = table_.find(name);
     const model::VolumeAttachment* own = queues_.own_attachment(name);
     return queues_.is_current() && (!own || own->state == model::AttachmentState::waiting) &&
@@ -155,11 +155,11 @@ asio::awaitable<void> ClusterVolumes::unstage_strays(VolumeAction how) {
   };
   std::vector<std::string> names;
   for (const auto& [name, row] : table_.all()) {
-    if (is_stray(name)) names.push_back(name);
+    if (is_orphan(name)) names.push_back(name);
   }
   for (const std::string& name : names) {
     const async::NameLocks::Held lock = co_await table_.lock(name);
-    if (!is_stray(name)) continue;
+    if (!is_orphan(name)) continue;
     const StoredVolume& row = table_.at(name);
     const model::ClusterVolume volume{.spec = {name, row.driver}, .handle = row.handle};
     const model::VolumeStep step{.action = how};

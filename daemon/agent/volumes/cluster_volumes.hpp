@@ -27,7 +27,7 @@ class ClusterVolumes {
   // The cluster volumes that the managers have assigned to this node.
   VolumeQueues& assigned() { return queues_; }
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
-  asio::awaitable<void> unstage_strays(model::VolumeAction how);
+  asio::awaitable<void> unstage_orphans(model::VolumeAction how);
   // Stages the volume again for `holder`, because a reboot may have ended its mount, and returns its
   // row. Requires: the volume's lock. Errors: busy without a grant; the driver's.
   asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);

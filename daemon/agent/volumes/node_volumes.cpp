@@ -362,20 +362,20 @@ bool NodeVolumes::may_be_exclusive(const model::Mount& mount) const {
 }
 
 asio::awaitable<Status> NodeVolumes::unmount(std::string container) {
-  return release_holds(std::move(container), Hold::keep_reference);
+  return leave_all(std::move(container), Leaving::stopped);
 }
 
 asio::awaitable<Status> NodeVolumes::release(std::string container) {
   drivers_.note_released(container);
-  return release_holds(std::move(container), Hold::release);
+  return leave_all(std::move(container), Leaving::removed);
 }
 
-asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold hold) {
+asio::awaitable<Status> NodeVolumes::leave_all(std::string container, Leaving why) {
   std::vector<std::string> names;
   for (const auto& [name, row] : table_.all()) {
     const bool holds = row.holders.contains(container);
     const bool affected =
-        hold == Hold::release
+        why == Leaving::removed
             ? holds || row.stopped.contains(container) || row.owner == container
             : holds && row.owner.empty() && !is_plain_folder(row.driver, row.options);
     if (affected) names.push_back(name);
@@ -384,17 +384,16 @@ asio::awaitable<Status> NodeVolumes::release_holds(std::string container, Hold h
   Status released;
   for (const std::string& name : names) {
     const async::NameLocks::Held lock = co_await table_.lock(name);
-    Status left = co_await release_hold(name, container, hold);
+    Status left = co_await leave(name, container, why);
     if (!left && released) released = std::move(left);
   }
   co_return released;
 }
 
-asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string container,
-                                                  Hold hold) {
+asio::awaitable<Status> NodeVolumes::leave(std::string name, std::string container, Leaving why) {
   if (!table_.find(name)) co_return Status();
   if (StoredVolume row = table_.at(name);
-      hold == Hold::release && row.stopped.erase(container) != 0) {
+      why == Leaving::removed && row.stopped.erase(container) != 0) {
     SKEP_CO_TRY(table_.keep(std::move(row)));
     if (!table_.at(name).holders.contains(container)) co_return Status();
   }
@@ -419,7 +418,7 @@ asio::awaitable<Status> NodeVolumes::release_hold(std::string name, std::string 
       co_return fail(left.error().within("volume " + name + ": " + (*owner)->title()));
     }
     row.holders.erase(container);
-    if (hold == Hold::keep_reference && !row.cluster) row.stopped.insert(container);
+    if (why == Leaving::stopped && !row.cluster) row.stopped.insert(container);
     SKEP_CO_TRY(table_.keep(row));
     model::Labels more;
     more["container"] = container;
@@ -562,7 +561,7 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     for (const std::string& container : gone_from(*stored, existing())) {
       base::log_info("agent",
                      "container " + container + " is gone; releasing its hold on volume " + name);
-      warn_on_error(co_await release_hold(name, container, Hold::release));
+      warn_on_error(co_await leave(name, container, Leaving::removed));
     }
   }
   co_return complete;

@@ -53,7 +53,7 @@ class NodeVolumes final : public Volumes {
 
   // Creates the mount's volume if it is missing and publishes it to `container`, which becomes a
   // holder. Idempotent. Requires: a mount of a volume. The holder of a cluster volume is a
-  // granted task's container, or a hold's id. Errors name the volume and the driver.
+  // granted task's container, or a volume lease's id. Errors name the volume and the driver.
   asio::awaitable<Result<PublishedVolume>> publish(std::string container, model::Mount mount);
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
@@ -72,7 +72,7 @@ class NodeVolumes final : public Volumes {
 
   // Completes unfinished operations, which may take minutes.
   asio::awaitable<void> settle();
-  // Releases volumes held by containers that `existing` doesn't return. Returns false if it skipped
+  // Releases volumes used by containers that `existing` doesn't return. Returns false if it skipped
   // a volume that was busy.
   asio::awaitable<bool> sweep(std::function<std::set<std::string>()> existing);
 
@@ -102,10 +102,10 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Result<StoredVolume>> ensure(VolumeSpec wish, std::string owner);
   asio::awaitable<Status> make(std::string name, Driver& driver, Attempt attempt);
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
-  enum class Hold : uint8_t { keep_reference, release };
-  asio::awaitable<Status> release_hold(std::string name, std::string container, Hold hold);
+  enum class Leaving : uint8_t { stopped, removed };
+  asio::awaitable<Status> leave(std::string name, std::string container, Leaving why);
   // Takes each volume's lock in turn.
-  asio::awaitable<Status> release_holds(std::string container, Hold hold);
+  asio::awaitable<Status> leave_all(std::string container, Leaving why);
   asio::awaitable<Status> settle_one(std::string name);
 
   // The containers that prevent the volume's removal.

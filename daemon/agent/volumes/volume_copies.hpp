@@ -1,8 +1,8 @@
 // Backups and restores of this node's volumes, as tar with zstd. A move is one of each.
 //
-// A volume has one copy at a time. Whatever a copy has paused, stopped or half written is put right
+// A volume has one copy at a time. Whatever a copy has paused, stopped or half written is recovered
 // when it ends, or else at the next start of skepd. Tasks are never stopped here: the managers do that,
-// for a hold. Runs on the loop.
+// for a volume lease. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -39,7 +39,7 @@ struct VolumeCopy {
   };
   Action action = Action::backup;
   VolumeSpec volume;  // a restore creates it if it is missing
-  std::string hold;   // for a cluster volume: the id of the hold that has attached it here
+  std::string hold;   // for a cluster volume: the id of the volume lease that has attached it here
   VolumeUsers users = VolumeUsers::warn;
   // Runs the part of the work that may be cancelled, and cancels it if the client leaves.
   std::function<boost::asio::awaitable<Status>(boost::asio::awaitable<Status>)> while_wanted;

@@ -26,7 +26,7 @@ constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endl
 asio::awaitable<Status> await_flag(VolumeDrivers::Driver& driver, const bool& flag,
                                    base::MonoTime limit) {
   while (!flag) {
-    if (!driver.trouble.empty()) co_return fail(ErrorKind::unavailable, driver.trouble);
+    if (!driver.error.empty()) co_return fail(ErrorKind::unavailable, driver.error);
     if (base::mono_time() >= limit) co_return fail(ErrorKind::unavailable, "it is still starting");
     co_await driver.changed.changed_within(limit - base::mono_time());
   }
@@ -86,14 +86,14 @@ void VolumeDrivers::begin_restore(VolumeHolders found) {
   for (auto& [name, holders] : found_) {
     for (const std::string& container : released_early_) holders.erase(container);
     const StoredVolume* stored = table_.find(name);
-    if (!stored || stored->cluster) continue;  // stopped containers don't hold those
+    if (!stored || stored->cluster) continue;  // stopped containers don't use those
     StoredVolume row = *stored;
     std::ranges::set_difference(holders, row.stopped,
                                 std::inserter(row.holders, row.holders.end()));
     if (row != *stored) table_.correct(std::move(row));
   }
   for (const auto& driver : drivers_) {
-    driver->trouble.clear();
+    driver->error.clear();
     background_.start(restore(*driver));
   }
 }
@@ -110,7 +110,7 @@ bool VolumeDrivers::inventory_incomplete() const {
 
 void VolumeDrivers::set_wait_reason(const std::string& why) {
   for (const auto& driver : drivers_) {
-    driver->trouble = why;
+    driver->error = why;
     driver->changed.notify();
   }
 }
@@ -125,11 +125,11 @@ asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
       done = co_await restore_again(driver);
     } else {
       done = co_await restore_first(driver);
-      const std::string trouble = done ? "" : done.error().message;
-      if (!done && trouble != driver.trouble) {
-        base::log_warning("agent", "volume driver " + driver.named.name + ": " + trouble);
+      const std::string error = done ? "" : done.error().message;
+      if (!done && error != driver.error) {
+        base::log_warning("agent", "volume driver " + driver.named.name + ": " + error);
       }
-      driver.trouble = trouble;
+      driver.error = error;
       driver.ready = done.has_value();
       driver.changed.notify();
       if (done) on_ready_();

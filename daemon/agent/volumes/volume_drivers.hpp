@@ -23,7 +23,7 @@ struct NamedVolumeDriver {
   drivers::VolumeDriver* driver = nullptr;
 };
 
-// Maps a volume's name to the ids of the containers that hold it.
+// Maps a volume's name to the ids of the containers that use it.
 using VolumeHolders = std::map<std::string, std::set<std::string>>;
 
 class VolumeDrivers {
@@ -39,7 +39,7 @@ class VolumeDrivers {
     bool refreshing = false;
     bool told = false;                // has listed its volumes once for this agent.db
     bool ready = false;               // its volumes are restored
-    std::string trouble;              // why it isn't ready
+    std::string error;                // why it isn't ready
     std::set<std::string> untracked;  // its volumes that have no row; they must not be removed
     // The volumes whose restore failed with a transient error, and the errors.
     std::map<std::string, std::string> withheld;

@@ -3,7 +3,7 @@
 // Each volume has its own queue: one step at a time, and a pause after each failure that doubles up
 // to half a minute. So storage that hangs holds up no other volume, and causes no storm.
 //
-// Two rules guard against a node that acts on old news. Without a session it begins nothing and
+// Two rules guard against a node that acts on outdated rows. Without a session it begins nothing and
 // grants nothing. And a step that has succeeded is only reported again, never repeated: a second
 // unfence could lift a newer fence. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0

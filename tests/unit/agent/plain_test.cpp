@@ -6,7 +6,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "daemon/agent/networks/container/overlay_guests.hpp"
+#include "daemon/agent/networks/container/overlay_addresses.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "sdk/os/descriptor.hpp"
 #include "tests/unit/agent/world.hpp"
@@ -267,7 +267,7 @@ TEST_CASE("a request for an overlay address waits for the next session") {
     wanted.at(0).address = granted;
     co_return wanted;
   };
-  OverlayGuests guests(world.loop.get_executor(), options, [] {});
+  OverlayAddresses guests(world.loop.get_executor(), options, [] {});
   async::CoroutineGroup background(world.loop.get_executor());
   background.start(guests.run());
   model::OverlayGuest guest;
@@ -284,7 +284,7 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
   int calls = 0;
   int losses = 0;
   AgentOptions options;
-  OverlayGuests guests(world.loop.get_executor(), options, [&] { ++losses; });
+  OverlayAddresses guests(world.loop.get_executor(), options, [&] { ++losses; });
   options.set_guests =
       [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
     ++calls;

@@ -130,7 +130,7 @@ drivers::RestorePlan ClusterNetworks::overlay_plan() {
   for (const auto& [id, network] : networks_) {
     if (network.present() || network.wanted()) add(id.str(), network.stored().handle);
   }
-  for (const char* beacon : kBeacons) add(beacon, "");
+  for (const char* probe_namespace : kProbeNamespaces) add(probe_namespace, "");
   const LocalNetwork::KnownEndpoints known = callbacks_.endpoints();
   for (const StoredEndpoint& endpoint : known.endpoints) add(endpoint.endpoint, endpoint.handle);
   if (!known.all) plan.ids.reset();
@@ -208,25 +208,25 @@ asio::awaitable<Status> ClusterNetworks::send_all_again() {
   for (const model::NetworkId id : ids) {
     if (!networks_.contains(id) || !networks_.at(id).wanted()) continue;
     NetworkReconciler& network = networks_.at(id);
-    network.hold(no_sandbox);
+    network.add_user(no_sandbox);
     Status sent = co_await network.ready();
     for (int round = 1; !sent && round < kSwapRoundsMax; ++round) sent = co_await network.ready();
-    network.release(no_sandbox);
+    network.remove_user(no_sandbox);
     SKEP_CO_TRY(sent);
   }
   co_return Status();
 }
 
-void ClusterNetworks::take(const NetworkChanges& news) {
+void ClusterNetworks::take(const NetworkChanges& changes) {
   if (!std::exchange(informed_, true)) {
     reserved_.end_restore();
     wake_ingress();
     callbacks_.reattach();
   }
-  for (const endpoints::Change& change : news.changes) {
+  for (const endpoints::Change& change : changes.changes) {
     if (change.topic != endpoints::kDirectory) continue;
     const model::Ipv4 inner = plane_.inner_address();
-    plane_.take(change, news.self);
+    plane_.take(change, changes.self);
     directory_changed_ = true;
     wake_guard();
     bool moved = plane_.follow_address() || (inner && inner != plane_.inner_address());
@@ -235,14 +235,14 @@ void ClusterNetworks::take(const NetworkChanges& news) {
     probes_.take_directory(&change);
   }
   if (!plane_.configured()) return;
-  for (const endpoints::Change& change : news.changes) {
+  for (const endpoints::Change& change : changes.changes) {
     if (change.topic == endpoints::kDirectory) continue;
     NetworkReconciler& changed = network(change.topic);
     changed.take(change);
     if (changed.is_ingress()) ingress_ = change.topic;
   }
   for (auto& [id, network] : networks_) {
-    if (!news.followed.contains(id)) network.close();
+    if (!changes.followed.contains(id)) network.close();
   }
 }
 

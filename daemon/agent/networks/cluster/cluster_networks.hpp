@@ -1,6 +1,6 @@
 // The cluster's networks on this node: hands each its part of the feed, and restores their drivers.
 //
-// A network has an object here while the managers send its topic, a sandbox holds it, or a driver
+// A network has an object here while the managers send its topic, a sandbox uses it, or a driver
 // still has state for it. A node without an overlay driver keeps only the directory. Runs on the
 // loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -33,7 +33,7 @@ class ClusterNetworks {
                   Callbacks callbacks);
 
   // Restores the drivers from agent.db and starts reconciling. Call once, after the stored sandboxes
-  // hold their networks. Errors: the database's.
+  // use their networks. Errors: the database's.
   asio::awaitable<Status> start();
   // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
   asio::awaitable<void> end_restore();
@@ -45,7 +45,7 @@ class ClusterNetworks {
   // Has the overlay driver write its rules for the tunnels again. Doesn't wait.
   void resend_nodes();
 
-  void take(const NetworkChanges& news);
+  void take(const NetworkChanges& changes);
   // Lets host-mode ports open before a manager has answered, with the nodes, networks and services
   // that were known last.
   void use_stored_directory();
@@ -55,7 +55,7 @@ class ClusterNetworks {
   // Whether take() has been called since startup.
   bool informed() const { return informed_; }
 
-  // Creates the object if needed. Valid while a sandbox holds it. Requires: plane().configured().
+  // Creates the object if needed. Valid while a sandbox uses it. Requires: plane().configured().
   NetworkReconciler& network(model::NetworkId id);
   const std::map<model::NetworkId, NetworkReconciler>& all() const { return networks_; }
   DataPlane& plane() { return plane_; }

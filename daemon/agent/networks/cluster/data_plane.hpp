@@ -65,7 +65,7 @@ class DataPlane {
   // This node's address in encrypted networks. Unset until the managers have accepted its key.
   model::Ipv4 inner_address() const;
   // For the request of an encrypted network. Errors, without an inner address: precondition, with
-  // the obstacle; unavailable.
+  // the reason; unavailable.
   Result<drivers::Encryption> encryption() const;
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }

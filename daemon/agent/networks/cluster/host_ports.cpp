@@ -31,7 +31,7 @@ Result<HostPorts::List> HostPorts::claim(SandboxId sandbox, model::Ipv4 address,
   std::set<model::Port> taken = ports();
   for (const model::PortConfig& port : wanted) {
     const std::string name = "host-mode port " + model::port_text(port.on_node());
-    if (const SandboxId other = holder_of(port.on_node())) {
+    if (const SandboxId other = owner_of(port.on_node())) {
       return fail(ErrorKind::unavailable,
                   "waiting for " + name + ", which task " + other.str() + " still has");
     }
@@ -78,10 +78,10 @@ ports::WantedPorts HostPorts::kept() const {
   return all;
 }
 
-SandboxId HostPorts::holder_of(model::Port port) const {
-  for (const auto& [sandbox, holder] : sandboxes_) {
-    for (const model::PortConfig& held : holder.ports) {
-      if (!holder.closed && held.on_node() == port) return sandbox;
+SandboxId HostPorts::owner_of(model::Port port) const {
+  for (const auto& [sandbox, owner] : sandboxes_) {
+    for (const model::PortConfig& owned : owner.ports) {
+      if (!owner.closed && owned.on_node() == port) return sandbox;
     }
   }
   return {};
@@ -89,10 +89,10 @@ SandboxId HostPorts::holder_of(model::Port port) const {
 
 ports::WantedPorts HostPorts::to_reserve() const {
   ports::WantedPorts all;
-  for (const auto& [sandbox, holder] : sandboxes_) {
-    for (const model::PortConfig& port : holder.ports) {
-      if (!holder.closed || !all.contains(port.on_node()))
-        all[port.on_node()] = {port.address, model::allowed_ipv6(holder.allowed_clients)};
+  for (const auto& [sandbox, owner] : sandboxes_) {
+    for (const model::PortConfig& port : owner.ports) {
+      if (!owner.closed || !all.contains(port.on_node()))
+        all[port.on_node()] = {port.address, model::allowed_ipv6(owner.allowed_clients)};
     }
   }
   return all;
@@ -100,8 +100,8 @@ ports::WantedPorts HostPorts::to_reserve() const {
 
 std::set<model::Port> HostPorts::ports() const {
   std::set<model::Port> all;
-  for (const auto& [sandbox, holder] : sandboxes_) {
-    for (const model::PortConfig& port : holder.ports) all.insert(port.on_node());
+  for (const auto& [sandbox, owner] : sandboxes_) {
+    for (const model::PortConfig& port : owner.ports) all.insert(port.on_node());
   }
   return all;
 }
@@ -110,21 +110,21 @@ std::set<model::Port> HostPorts::ports() const {
 std::vector<drivers::BalancedService> HostPorts::services(
     model::Ipv4 node, const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::BalancedService> by_port;
-  std::map<model::Port, model::Ipv4> addresses;  // an open holder's counts
-  for (const auto& [sandbox, holder] : sandboxes_) {
-    for (const model::PortConfig& port : holder.ports) {
+  std::map<model::Port, model::Ipv4> addresses;  // an open owner's counts
+  for (const auto& [sandbox, owner] : sandboxes_) {
+    for (const model::PortConfig& port : owner.ports) {
       if (in_use.contains(port.on_node())) continue;
       const drivers::LbPort own{std::string(protocol_name(port.protocol)), port.published,
                                 port.target};
       drivers::BalancedService& service = by_port[port.on_node()];
       service.service = "host-" + own.protocol + "-" + std::to_string(port.published);
-      if (service.ports.empty() || !holder.closed) {
+      if (service.ports.empty() || !owner.closed) {
         addresses[port.on_node()] = port.address;
-        service.allow = model::allowed_ipv4(holder.allowed_clients);
+        service.allow = model::allowed_ipv4(owner.allowed_clients);
       }
       if (service.ports.empty()) service.ports = {own};
       service.backends.push_back(
-          {sandbox.str(), holder.address.str(), mac_of(holder.address), node.str(), holder.closed});
+          {sandbox.str(), owner.address.str(), mac_of(owner.address), node.str(), owner.closed});
       if (own != service.ports.front())
         service.backends.back().targets = {{own.protocol, own.published, own.target}};
     }

@@ -59,7 +59,7 @@ class HostPorts {
     return knows(sandbox) ? sandboxes_.at(sandbox).ports : List();
   }
   // None if no open sandbox has it.
-  SandboxId holder_of(model::Port port) const;
+  SandboxId owner_of(model::Port port) const;
   // All that the balancer serves here, also for closed sandboxes.
   std::set<model::Port> ports() const;
   // The same, with what their sockets need. An open sandbox's settings come first.
@@ -71,14 +71,14 @@ class HostPorts {
                                                  const std::set<model::Port>& in_use) const;
 
  private:
-  struct Holder {
+  struct Owner {
     model::Ipv4 address;  // on the bridge
     List ports;
     bool closed = false;
     std::vector<std::string> allowed_clients = {};
   };
 
-  std::map<SandboxId, Holder> sandboxes_;
+  std::map<SandboxId, Owner> sandboxes_;
   std::map<SandboxId, ports::WantedPorts> kept_;  // none is empty
 };
 

@@ -62,7 +62,7 @@ std::string NetworkReconciler::scope() const {
 }
 
 bool NetworkReconciler::wanted() const {
-  if (!is_ingress()) return !holders_.empty();
+  if (!is_ingress()) return !users_.empty();
   return feed_ == Feed::awaited ||
          (feed_ == Feed::open && (!table_.empty() || behind() || !context_.host_ports.empty()));
 }
@@ -216,15 +216,15 @@ void NetworkReconciler::close() {
   if (std::exchange(feed_, Feed::closed) != Feed::closed) wake();
 }
 
-// Without agent.db, a sandbox that holds a network is the only sign that the drivers may have it.
-void NetworkReconciler::hold(SandboxId sandbox) {
-  holders_.insert(sandbox);
+// Without agent.db, a sandbox that uses a network is the only sign that the drivers may have it.
+void NetworkReconciler::add_user(SandboxId sandbox) {
+  users_.insert(sandbox);
   present_ = true;
   wake();
 }
 
-void NetworkReconciler::release(SandboxId sandbox) {
-  holders_.erase(sandbox);
+void NetworkReconciler::remove_user(SandboxId sandbox) {
+  users_.erase(sandbox);
   wake();
 }
 
@@ -270,7 +270,7 @@ asio::awaitable<void> NetworkReconciler::run() {
     served_.notify();
     if (!outcome_) created_ = false;
     if (wakes != wakes_) continue;
-    if (feed_ == Feed::closed && holders_.empty() && !present_) break;
+    if (feed_ == Feed::closed && users_.empty() && !present_) break;
     if (outcome_) {
       backoff.reset();
       if (is_ingress() && !context_.reserved.settled()) {

@@ -1,6 +1,6 @@
 // One network of the cluster on this node: a coroutine that reconciles the drivers with its topic.
 //
-// An overlay exists here while a sandbox holds it; `ingress` exists while any port is published. Each
+// An overlay exists here while a sandbox uses it; `ingress` exists while any port is published. Each
 // round creates what is missing and sends what has changed, peers before backends. A round that
 // fails is repeated with a growing delay.
 //
@@ -43,7 +43,7 @@ class NetworkReconciler {
   NetworkReconciler(const NetworkReconciler&) = delete;
   NetworkReconciler& operator=(const NetworkReconciler&) = delete;
 
-  // Returns once the topic is closed, no sandbox holds the network, and its local state is removed.
+  // Returns once the topic is closed, no sandbox uses the network, and its local state is removed.
   asio::awaitable<void> run();
 
   // Adopts a row left by a previous skepd.
@@ -53,13 +53,13 @@ class NetworkReconciler {
   // Starts a round after a change of the directory. Returns whether encryption was switched on or
   // off: the drivers then need the network again, and its tasks.
   bool follow_directory();
-  // Called when the managers stop sending the topic. Tasks that still hold the network keep its
+  // Called when the managers stop sending the topic. Sandboxes that still use the network keep its
   // last state.
   void close();
   // Takes these tasks out of service, and puts all others back.
   void withdraw(const probes::Losses& losses);
-  void hold(SandboxId sandbox);
-  void release(SandboxId sandbox);
+  void add_user(SandboxId sandbox);
+  void remove_user(SandboxId sandbox);
   // For `ingress`: the context's host ports have changed for this sandbox.
   void host_ports_changed(SandboxId sandbox);
   // Starts a round, because something that all networks share has changed.
@@ -67,7 +67,7 @@ class NetworkReconciler {
   // The next round assumes nothing about the drivers.
   void resend();
 
-  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox holds the
+  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox uses the
   // network. Errors: unavailable, with the reason; precondition if it is encrypted and this node can't encrypt.
   asio::awaitable<Status> ready();
 
@@ -127,7 +127,7 @@ class NetworkReconciler {
   std::set<model::ServiceId> former_owners_;  // their old tasks have ports of their own
   probes::Losses losses_;
   probes::Withdrawals withdrawals_;
-  std::set<SandboxId> holders_;
+  std::set<SandboxId> users_;
   NumberedSet<endpoints::TaskEntry, drivers::Peer> peers_;
   NumberedSet<endpoints::ServiceEntry, drivers::VirtualIp> virtual_ips_;
   NumberedSet<endpoints::ServiceEntry, drivers::BalancedService> services_;

@@ -81,7 +81,7 @@ void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change)
   const std::string address_before = own_address();
   lane.wanted.reset();
   if (lane.mtu_needed != 0 && nodes > 1 && self != nullptr && address_of(*self)) {
-    lane.wanted = drivers::ReachRequest{kBeacons[lane.encrypted], "", tunnel};
+    lane.wanted = drivers::ReachRequest{kProbeNamespaces[lane.encrypted], "", tunnel};
     lane.wanted->address = address_of(*self).str();
     if (lane.encrypted)
       lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
@@ -133,9 +133,9 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
   }
 }
 
-// For a beacon of an earlier skepd.
+// For a probe namespace of an earlier skepd.
 asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
-  const drivers::ReachRequest request{kBeacons[lane.encrypted], lane.survey.note()};
+  const drivers::ReachRequest request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
   const auto kept = co_await context_.plane.overlay().reach(request);
   if (kept) co_return Status();
   const ErrorKind kind = kept.error().kind;
@@ -149,7 +149,7 @@ asio::awaitable<Status> TunnelProbes::run_round(Lane& lane) {
   if (!lane.wanted && !lane.present) co_return Status();
   if (!informed_) co_return co_await keep_note(lane);
   if (!lane.wanted) {
-    SKEP_CO_TRY(co_await context_.plane.overlay().remove(kBeacons[lane.encrypted]));
+    SKEP_CO_TRY(co_await context_.plane.overlay().remove(kProbeNamespaces[lane.encrypted]));
     lane.present = false;
     co_return Status();
   }
@@ -202,7 +202,7 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   if (lane.survey.cut_off() && !lane.encrypted &&
       lane.wanted->address != lane.wanted->tunnel->local)
     add_clause(text, "its address " + lane.wanted->address + " is on none of its interfaces");
-  const std::string earlier = std::exchange(lane.trouble, text);
+  const std::string earlier = std::exchange(lane.error, text);
   const bool is_new = earlier != text;
   if (is_new && text.empty()) base::log_info("agent", "no longer found: " + earlier);
   if (is_new && !text.empty() && !no_tunnel) base::log_warning("agent", text);
@@ -242,7 +242,7 @@ std::string TunnelProbes::sentence(const Lane& lane,
   return text;
 }
 
-std::vector<std::string> TunnelProbes::beacons() const {
+std::vector<std::string> TunnelProbes::probe_namespaces() const {
   std::vector<std::string> names;
   for (const Lane& lane : lanes_) {
     if (lane.wanted && lane.present && lane.failed_calls == 0)
@@ -251,10 +251,10 @@ std::vector<std::string> TunnelProbes::beacons() const {
   return names;
 }
 
-std::string TunnelProbes::trouble() const {
+std::string TunnelProbes::error() const {
   model::NodeDescription node;
   context_.plane.describe_key(node);
-  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.trouble);
+  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.error);
   return node.trouble;
 }
 
@@ -262,7 +262,7 @@ void TunnelProbes::describe(model::NodeDescription& node) const {
   if (!context_.plane.configured()) return;
   node.clear_tunnel = lanes_.front().state;
   node.encrypted_tunnel = lanes_.back().state;
-  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.trouble);
+  for (const Lane& lane : lanes_) add_clause(node.trouble, lane.error);
 }
 
 asio::awaitable<std::vector<netcheck::Finding>> TunnelProbes::examine(netcheck::NodeChoice nodes,

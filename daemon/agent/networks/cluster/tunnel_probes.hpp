@@ -1,10 +1,10 @@
 // Probes the other nodes through this node's tunnels, and passes on what the probes find.
 //
 // The rules are in core/probes/survey.hpp. The clear and the encrypted tunnel each have a survey, a
-// beacon in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed while some
+// probe namespace in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed while some
 // network of the cluster uses it and the cluster has another node, even if this node has no task.
 //
-// After a restart the directory is unknown until a manager answers. The beacons then keep answering,
+// After a restart the directory is unknown until a manager answers. The probe namespaces then keep answering,
 // with this node's lost tasks, but nothing is probed. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -24,8 +24,8 @@
 
 namespace skep::agent {
 
-// The overlay driver's names for the beacons of the clear and the encrypted tunnel.
-inline constexpr std::array<const char*, 2> kBeacons = {"probes", "encrypted-probes"};
+// The overlay driver's names for the probe namespaces of the clear and the encrypted tunnel.
+inline constexpr std::array<const char*, 2> kProbeNamespaces = {"probes", "encrypted-probes"};
 
 class TunnelProbes {
  public:
@@ -46,30 +46,30 @@ class TunnelProbes {
   // nothing is known if that is so. Takes a moment if all answer, and 6 s if not.
   asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
                                                           base::MonoTime deadline);
-  // Waits until the beacons that are no longer wanted are gone, unless the driver is failing.
+  // Waits until the probe namespaces that are no longer wanted are gone, unless the driver is failing.
   asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
-  // The beacons that the driver has set up.
-  std::vector<std::string> beacons() const;
+  // The probe namespaces that the driver has set up.
+  std::vector<std::string> probe_namespaces() const;
 
-  // Sets the states of the tunnels, and adds trouble().
+  // Sets the states of the tunnels, and adds error().
   void describe(model::NodeDescription& node) const;
   // The lasting faults, such as "node1 can't reach node2 on UDP 4789"; empty if there are none.
-  std::string trouble() const;
+  std::string error() const;
 
  private:
   struct Lane {
     bool encrypted = false;
     probes::Survey survey{};
-    // These three follow the directory.
-    std::optional<drivers::ReachRequest> wanted{};  // without note and nodes; none: no beacon
+    // These three follow the directory. Without `wanted` there is no probe namespace.
+    std::optional<drivers::ReachRequest> wanted{};  // without note and nodes
     std::set<model::NodeId> peers{};
     uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does
 
-    bool present = true;  // the driver may have the beacon
+    bool present = true;  // the driver may have the probe namespace
     uint32_t failed_calls = 0;
     Error failure{};  // of the last call, if that failed
     model::TunnelState state = model::TunnelState::probed;
-    std::string trouble{};
+    std::string error{};
   };
 
   void follow_directory(Lane& lane, const endpoints::Change* change = nullptr) const;
@@ -84,7 +84,7 @@ class TunnelProbes {
   const NetworkContext& context_;
   std::map<model::NetworkId, NetworkReconciler>& networks_;
   std::function<std::set<model::TaskId>()> lost_;
-  std::array<Lane, 2> lanes_;      // in the order of kBeacons
+  std::array<Lane, 2> lanes_;      // in the order of kProbeNamespaces
   bool informed_ = false;          // take_directory() was called
   bool awaits_directory_ = false;  // a session has begun, and will bring it
   uint64_t wakes_ = 0;

@@ -65,9 +65,9 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
                                           cluster_.ingress_ports()));
   table_.allow(id, sandbox.spec->allowed_clients);
   changed(id);
-  ingress->hold(id);  // keeps the object alive during the wait
+  ingress->add_user(id);  // keeps the object alive during the wait
   const Status opened = co_await ingress->ready();
-  ingress->release(id);
+  ingress->remove_user(id);
   SKEP_CO_TRY(opened);
   co_return wanted;
 }
@@ -76,9 +76,9 @@ asio::awaitable<Status> SandboxPorts::check_ports(SandboxId id, ports::Taken tak
   const HostPorts::List ports = sandboxes_.at(id).spec->host_ports;
   const bool plain = sandboxes_.at(id).plain.has_value();
   for (const model::PortConfig& port : ports) {
-    const SandboxId holder = table_.holder_of(port.on_node());
+    const SandboxId owner = table_.owner_of(port.on_node());
     const bool refused =
-        sandboxes_.contains(holder) && holder != id && (plain || sandboxes_.at(holder).plain);
+        sandboxes_.contains(owner) && owner != id && (plain || sandboxes_.at(owner).plain);
     if (!plain && !port.address && !refused) continue;
     // Clients look for Docker's words, and then try another port.
     const auto refusal = [&port](const std::string& why) {
@@ -91,9 +91,9 @@ asio::awaitable<Status> SandboxPorts::check_ports(SandboxId id, ports::Taken tak
       co_return refusal("port is already allocated: a service publishes it");
     }
     if (refused) {
-      const std::optional<Sandbox::Names>& other = sandboxes_.at(holder).plain;
+      const std::optional<Sandbox::Names>& other = sandboxes_.at(owner).plain;
       co_return refusal("port is already allocated to " +
-                        (other ? "container " + other->name : "task " + holder.str()));
+                        (other ? "container " + other->name : "task " + owner.str()));
     }
     if (port.address && local_address_for(port.address) != port.address)
       co_return fail(ErrorKind::invalid, port.address.str() + " is not an address of this node");
@@ -130,14 +130,14 @@ Status SandboxPorts::choose_in_ranges(const PortRanges& ranges, std::set<model::
 }
 
 void SandboxPorts::describe(model::NodeDescription& node) const {
-  std::set<model::Port> held;
+  std::set<model::Port> owned;
   for (const auto& [id, sandbox] : sandboxes_) {
     if (!sandbox.plain) continue;
-    for (const model::PortConfig& port : table_.ports_of(id)) held.insert(port.on_node());
+    for (const model::PortConfig& port : table_.ports_of(id)) owned.insert(port.on_node());
   }
   std::set<model::Port> in_use = cluster_.reserved().closed(cluster_.plane().own_address());
-  const auto published = held.empty() ? held : cluster_.ingress_ports();
-  for (const model::Port port : held) {
+  const auto published = owned.empty() ? owned : cluster_.ingress_ports();
+  for (const model::Port port : owned) {
     if (published.contains(port)) in_use.insert(port);
     // Numbers that the node chose change often, and each change is a write on every manager.
     const bool chosen =

@@ -42,7 +42,7 @@ drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
           .confined = sandbox.client.confined};
 }
 
-model::OverlayGuest guest_of(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
+model::OverlayGuest address_request(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
   const model::Ipv4 held = endpoint.cidr().address;
   return {sandbox.plain->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
           held ? held : sandbox.attachment_to(endpoint.network).address};
@@ -149,7 +149,7 @@ void Sandboxes::describe(SandboxState& sandbox) {
     const StoredEndpoint& endpoint = sandbox.endpoints[number];
     client.zones.push_back(endpoint.network);
     if (endpoint.overlay() && has_resolver())
-      cluster_.network(*endpoint.overlay()).hold(sandbox.id);
+      cluster_.network(*endpoint.overlay()).add_user(sandbox.id);
   }
   if (!sandbox.plain) {
     sandbox.interfaces = model::task_interfaces(spec.networks);
@@ -293,7 +293,7 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
     }
     SKEP_CO_TRY(
         co_await remove_endpoint(cluster_.plane().overlay(), endpoint, sandbox.client.netns));
-    cluster_.network(*overlay).release(id);
+    cluster_.network(*overlay).remove_user(id);
     if (sandbox.plain) overlay_addresses_.drop(sandbox.plain->id, *overlay);
   }
   sandbox.endpoints.erase(sandbox.endpoints.begin() + static_cast<std::ptrdiff_t>(number));
@@ -448,7 +448,7 @@ void Sandboxes::announce(const SandboxState& sandbox) {
     const StoredEndpoint& endpoint = sandbox.endpoints[number];
     if (endpoint.address.empty() || !has_resolver()) continue;
     if (endpoint.overlay()) {
-      overlay_addresses_.keep(guest_of(sandbox, endpoint));
+      overlay_addresses_.keep(address_request(sandbox, endpoint));
     } else if (user_bridges_.all().contains(endpoint.network)) {
       name_on_bridge(sandbox, endpoint);
     }
@@ -493,13 +493,13 @@ asio::awaitable<Status> Sandboxes::join_user_bridge(SandboxState& sandbox, size_
 
 asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t number) {
   StoredEndpoint& endpoint = sandbox.endpoints[number];
-  const model::OverlayGuest guest = guest_of(sandbox, endpoint);
+  const model::OverlayGuest request = address_request(sandbox, endpoint);
   Result<model::Cidr> address = fail(ErrorKind::not_found, "this node has left its cluster");
-  if (!cluster_.alone) address = co_await overlay_addresses_.claim(guest);
+  if (!cluster_.alone) address = co_await overlay_addresses_.claim(request);
   if (!address) co_return fail(address.error().within("network " + network_name(endpoint.network)));
   endpoint.address = address->str();
   endpoint.mac = model::mac_of(address->address);
-  NetworkReconciler& network = cluster_.network(guest.network);
+  NetworkReconciler& network = cluster_.network(request.network);
   const auto deadline = base::mono_time() + kDescriptionWaitMax;
   while (!network.described() && base::mono_time() < deadline)
     co_await network.round_ended_within(deadline - base::mono_time());

@@ -12,7 +12,7 @@
 #include <map>
 
 #include "daemon/agent/networks/container/network_namespace.hpp"
-#include "daemon/agent/networks/container/overlay_guests.hpp"
+#include "daemon/agent/networks/container/overlay_addresses.hpp"
 #include "daemon/agent/networks/container/sandbox_ports.hpp"
 #include "daemon/agent/networks/container/user_bridges.hpp"
 
@@ -92,7 +92,7 @@ class Sandboxes {
   LocalNetwork::KnownEndpoints endpoints_at(Driver driver) const;
 
   SandboxPorts& ports() { return ports_; }
-  OverlayGuests& overlay_addresses() { return overlay_addresses_; }
+  OverlayAddresses& overlay_addresses() { return overlay_addresses_; }
 
  private:
   void add(const Sandbox& wanted, Endpoints endpoints);
@@ -124,7 +124,7 @@ class Sandboxes {
   UserBridges& user_bridges_;
   ClusterNetworks& cluster_;
   NetworkNamespaces namespaces_{options_.run_dir + "/netns"};
-  OverlayGuests overlay_addresses_;
+  OverlayAddresses overlay_addresses_;
   std::map<SandboxId, SandboxState> sandboxes_;
   async::NameLocks locks_;  // by sandbox: one change at a time
   SandboxPorts ports_{cluster_, sandboxes_, locks_};

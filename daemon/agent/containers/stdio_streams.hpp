@@ -24,9 +24,9 @@
 
 namespace skep::agent {
 
-class Attachments {
+class StdioStreams {
  public:
-  Attachments(drivers::RuntimeDriver& runtime, ContainerTable& table, const AgentOptions& options)
+  StdioStreams(drivers::RuntimeDriver& runtime, ContainerTable& table, const AgentOptions& options)
       : runtime_(runtime), table_(table), options_(options) {}
 
   // As in ContainerAccess. The streams may be destroyed after this object, but not used.

@@ -1,6 +1,6 @@
 // A link is one client's socket and FIFO. skep/runtime.h has their protocol.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/containers/attachments.hpp"
+#include "daemon/agent/containers/stdio_streams.hpp"
 
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -49,12 +49,12 @@ Result<Descriptor> dial_output(const std::string& path) {
 
 }  // namespace
 
-struct Attachments::Link {
+struct StdioStreams::Link {
   Link(const asio::any_io_executor& loop, std::string container, WithInput wanted)
       : id(std::move(container)), with_input(wanted), output(loop), input(loop) {}
   void give_up(const Error& error) {
     exited = true;
-    if (!says_no_process(error)) complaint = error.message + "\r\n";
+    if (!says_no_process(error)) error_text = error.message + "\r\n";
   }
 
   const std::string id;
@@ -63,12 +63,13 @@ struct Attachments::Link {
   asio::posix::stream_descriptor input;
   bool input_ends = false;
   bool exited = false;  // its process has, or it will get none
-  std::string complaint;
+  std::string error_text;
 };
 
-class Attachments::Streams final : public ExecStreams {
+class StdioStreams::Streams final : public ExecStreams {
  public:
-  Streams(Attachments& owner, std::shared_ptr<Link> link) : owner_(owner), link_(std::move(link)) {}
+  Streams(StdioStreams& owner, std::shared_ptr<Link> link)
+      : owner_(owner), link_(std::move(link)) {}
 
   asio::awaitable<std::optional<Chunk>> read() override {
     co_await owner_.await_process(*link_);
@@ -77,8 +78,8 @@ class Attachments::Streams final : public ExecStreams {
       const auto [error, count] = co_await link_->output.async_read_some(
           asio::buffer(packet_), asio::as_tuple(asio::use_awaitable));
       if (!error) chunk = Chunk{packet_[0] == 2, packet_.substr(1, count - 1)};
-    } else if (!link_->complaint.empty()) {
-      chunk = Chunk{true, std::exchange(link_->complaint, std::string())};
+    } else if (!link_->error_text.empty()) {
+      chunk = Chunk{true, std::exchange(link_->error_text, std::string())};
     }
     co_return chunk;
   }
@@ -98,12 +99,12 @@ class Attachments::Streams final : public ExecStreams {
   }
 
  private:
-  Attachments& owner_;
+  StdioStreams& owner_;
   const std::shared_ptr<Link> link_;
   std::string packet_ = std::string(kPacketBytes, '\0');
 };
 
-std::vector<std::shared_ptr<Attachments::Link>> Attachments::links_of(const std::string& id) {
+std::vector<std::shared_ptr<StdioStreams::Link>> StdioStreams::links_of(const std::string& id) {
   std::erase_if(links_, [](const std::weak_ptr<Link>& link) { return link.expired(); });
   std::vector<std::shared_ptr<Link>> found;
   for (const std::weak_ptr<Link>& link : links_) {
@@ -112,8 +113,8 @@ std::vector<std::shared_ptr<Attachments::Link>> Attachments::links_of(const std:
   return found;
 }
 
-asio::awaitable<Result<std::unique_ptr<ExecStreams>>> Attachments::attach(std::string id,
-                                                                          WithInput input) {
+asio::awaitable<Result<std::unique_ptr<ExecStreams>>> StdioStreams::attach(std::string id,
+                                                                           WithInput input) {
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   if (links_of(id).size() >= kAttachedMax) {
     co_return fail(ErrorKind::exhausted,
@@ -131,7 +132,7 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> Attachments::attach(std::s
   co_return std::unique_ptr<ExecStreams>(std::make_unique<Streams>(*this, link));
 }
 
-asio::awaitable<Status> Attachments::connect(Link& link) {
+asio::awaitable<Status> StdioStreams::connect(Link& link) {
   const Result<drivers::AttachPoints> points = co_await runtime_.attach_open(link.id);
   if (link.output.is_open()) co_return Status();  // another call was faster
   if (!points) co_return fail(points.error());
@@ -150,7 +151,7 @@ asio::awaitable<Status> Attachments::connect(Link& link) {
   co_return Status();
 }
 
-asio::awaitable<void> Attachments::await_process(Link& link) {
+asio::awaitable<void> StdioStreams::await_process(Link& link) {
   while (!link.output.is_open() && !link.exited) {
     const std::shared_ptr<const Container> row = table_.get(link.id);
     if (!row) co_return;
@@ -163,11 +164,11 @@ asio::awaitable<void> Attachments::await_process(Link& link) {
   }
 }
 
-std::string Attachments::input_mark(const std::string& id) const {
+std::string StdioStreams::input_mark(const std::string& id) const {
   return container_files_folder(options_, id) + "/input-taken";
 }
 
-Status Attachments::mark_input_taken(const std::string& id) const {
+Status StdioStreams::mark_input_taken(const std::string& id) const {
   const std::shared_ptr<const Container> row = table_.get(id);
   if (!row || !row->plain || !row->plain->spec.stdin_once || row->spec.tty) return {};
   const std::string path = input_mark(id);
@@ -176,7 +177,7 @@ Status Attachments::mark_input_taken(const std::string& id) const {
   return {};
 }
 
-asio::awaitable<void> Attachments::end_abandoned_input(std::string id) {
+asio::awaitable<void> StdioStreams::end_abandoned_input(std::string id) {
   if (::access(input_mark(id).c_str(), F_OK) != 0) co_return;
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   const auto link = std::make_shared<Link>(loop, std::move(id), WithInput::yes);
@@ -184,13 +185,13 @@ asio::awaitable<void> Attachments::end_abandoned_input(std::string id) {
   co_await send_end_of_input(*link);
 }
 
-asio::awaitable<void> Attachments::end_input(Link& link) {
+asio::awaitable<void> StdioStreams::end_input(Link& link) {
   if (!link.input.is_open()) co_return;
   link.input.close();
   co_await send_end_of_input(link);
 }
 
-asio::awaitable<void> Attachments::send_end_of_input(const Link& link) {
+asio::awaitable<void> StdioStreams::send_end_of_input(const Link& link) {
   async::Signal never(co_await asio::this_coro::executor);
   // After an exit, the call could reach the container's next process.
   for (int tries = 1; !link.exited; ++tries) {
@@ -207,7 +208,7 @@ asio::awaitable<void> Attachments::send_end_of_input(const Link& link) {
   }
 }
 
-asio::awaitable<Status> Attachments::resize(std::string id, uint16_t rows, uint16_t columns) {
+asio::awaitable<Status> StdioStreams::resize(std::string id, uint16_t rows, uint16_t columns) {
   SKEP_CO_TRY_ASSIGN(const std::shared_ptr<const Container> row, table_.find(id));
   if (!row->spec.tty) co_return Status();
   if (row->has_process()) {
@@ -219,7 +220,7 @@ asio::awaitable<Status> Attachments::resize(std::string id, uint16_t rows, uint1
   co_return Status();
 }
 
-asio::awaitable<void> Attachments::before_start(std::string id) {
+asio::awaitable<void> StdioStreams::before_start(std::string id) {
   const std::vector<std::shared_ptr<Link>> links = links_of(id);
   const auto has_input = [](const auto& link) { return link->input.is_open() && !link->exited; };
   if (std::ranges::none_of(links, has_input)) ::unlink(input_mark(id).c_str());  // an earlier run's
@@ -236,7 +237,7 @@ asio::awaitable<void> Attachments::before_start(std::string id) {
   if (!sized) base::log_debug("agent", "container " + id + ": " + sized.error().message);
 }
 
-void Attachments::note_exit(const std::string& id) {
+void StdioStreams::note_exit(const std::string& id) {
   for (const std::shared_ptr<Link>& link : links_of(id)) {
     link->exited = true;
     if (link->output.is_open()) ::shutdown(link->output.native_handle(), SHUT_WR);

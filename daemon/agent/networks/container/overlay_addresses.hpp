@@ -21,24 +21,24 @@
 
 namespace skep::agent {
 
-class OverlayGuests {
+class OverlayAddresses {
  public:
   // `options` must outlive this object. `lost` is called when the leader has refused an address that
   // a container may have.
-  OverlayGuests(asio::any_io_executor loop, const AgentOptions& options,
-                std::function<void()> lost);
+  OverlayAddresses(asio::any_io_executor loop, const AgentOptions& options,
+                   std::function<void()> lost);
 
   // Keeps the leader's list equal to ours. Ends only by cancellation.
   asio::awaitable<void> run();
 
-  // Lists the guest, or changes its names, without waiting.
-  void keep(model::OverlayGuest guest);
+  // Lists the endpoint, or changes its names, without waiting.
+  void keep(model::OverlayGuest endpoint);
   // As keep(), and returns its address. The caller must drop() it, also after an error, but not
   // during this call. Errors:
   // not_found (the network), conflict (the asked address is taken), exhausted (the network, or this
   // node's share), invalid (its names); those of AgentOptions::set_guests.
-  asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest guest);
-  // Gives the address back. Doesn't wait; an unknown guest is fine.
+  asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest endpoint);
+  // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
   // Takes the list in this node's row.
   void seen(std::vector<model::OverlayGuest> stored);

@@ -1,6 +1,6 @@
 // One call to the leader at a time carries all changes since the last one.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/agent/networks/container/overlay_guests.hpp"
+#include "daemon/agent/networks/container/overlay_addresses.hpp"
 
 #include <algorithm>
 
@@ -18,49 +18,50 @@ constexpr std::chrono::seconds kFreedAddressWaitMax{1};
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
 // Null unless the list has it as it is wanted.
-const model::OverlayGuest* find_guest(const std::vector<model::OverlayGuest>& list,
-                                      const model::OverlayGuest& wanted) {
-  for (const model::OverlayGuest& guest : list) {
-    if (guest.container != wanted.container || guest.network != wanted.network) continue;
-    const bool fits = !wanted.asked || !guest.address || guest.address.address == wanted.asked;
-    return fits && guest.names == wanted.names ? &guest : nullptr;
+const model::OverlayGuest* find_endpoint(const std::vector<model::OverlayGuest>& list,
+                                         const model::OverlayGuest& wanted) {
+  for (const model::OverlayGuest& endpoint : list) {
+    if (endpoint.container != wanted.container || endpoint.network != wanted.network) continue;
+    const bool fits =
+        !wanted.asked || !endpoint.address || endpoint.address.address == wanted.asked;
+    return fits && endpoint.names == wanted.names ? &endpoint : nullptr;
   }
   return nullptr;
 }
 
 model::Cidr granted_address(const std::vector<model::OverlayGuest>& list,
                             const model::OverlayGuest& wanted) {
-  const model::OverlayGuest* found = find_guest(list, wanted);
+  const model::OverlayGuest* found = find_endpoint(list, wanted);
   return found ? found->address : model::Cidr();
 }
 
 }  // namespace
 
-OverlayGuests::OverlayGuests(asio::any_io_executor loop, const AgentOptions& options,
-                             std::function<void()> lost)
+OverlayAddresses::OverlayAddresses(asio::any_io_executor loop, const AgentOptions& options,
+                                   std::function<void()> lost)
     : options_(options), lost_(std::move(lost)), woken_(loop), served_(loop) {}
 
-void OverlayGuests::wake() {
+void OverlayAddresses::wake() {
   ++wakes_;
   woken_.notify();
 }
 
-void OverlayGuests::keep(model::OverlayGuest guest) {
-  wanted_[{guest.container, guest.network}] = guest;
+void OverlayAddresses::keep(model::OverlayGuest endpoint) {
+  wanted_[{endpoint.container, endpoint.network}] = endpoint;
   wake();
 }
 
-void OverlayGuests::drop(const std::string& container, model::NetworkId network) {
+void OverlayAddresses::drop(const std::string& container, model::NetworkId network) {
   if (wanted_.erase({container, network}) > 0) wake();
 }
 
-void OverlayGuests::seen(std::vector<model::OverlayGuest> stored) {
+void OverlayAddresses::seen(std::vector<model::OverlayGuest> stored) {
   if (stored == stored_ && outcome_) return;
   stored_ = std::move(stored);
   wake();
 }
 
-asio::awaitable<void> OverlayGuests::ask() {
+asio::awaitable<void> OverlayAddresses::ask() {
   wake();
   const uint64_t wakes = wakes_;
   while (wakes_served_ < wakes) co_await served_.changed();
@@ -69,16 +70,16 @@ asio::awaitable<void> OverlayGuests::ask() {
     co_await served_.changed_within(deadline - base::mono_time());
 }
 
-asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest guest) {
+asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayGuest endpoint) {
   // The leader would refuse the whole list for either.
-  SKEP_CO_TRY(model::validate_guest_names(guest.names));
-  const Key key(guest.container, guest.network);
+  SKEP_CO_TRY(model::validate_guest_names(endpoint.names));
+  const Key key(endpoint.container, endpoint.network);
   if (!wanted_.contains(key) && wanted_.size() >= model::kGuestsMax) {
     co_return fail(ErrorKind::exhausted, "this node's containers already have " +
                                              std::to_string(model::kGuestsMax) +
                                              " addresses on overlays, which is the limit");
   }
-  keep(guest);
+  keep(endpoint);
   model::OverlayGuest& wanted = wanted_.at(key);  // it may be renamed meanwhile
   const auto refused = [&] { return outcome_ && !granted_address(answered_, wanted); };
   claimed_.insert(key);
@@ -93,27 +94,28 @@ asio::awaitable<Result<model::Cidr>> OverlayGuests::claim(model::OverlayGuest gu
     co_return address;
   }
   if (!outcome_) co_return fail(outcome_.error());
-  if (!find_guest(answered_, wanted))
+  if (!find_endpoint(answered_, wanted))
     co_return fail(ErrorKind::not_found, "it was removed, or isn't attachable");
-  if (!guest.asked)
+  if (!endpoint.asked)
     co_return fail(ErrorKind::exhausted, "no address is left for this node; use a larger subnet");
-  co_return fail(ErrorKind::conflict, "address " + guest.asked.str() + " is not free");
+  co_return fail(ErrorKind::conflict, "address " + endpoint.asked.str() + " is not free");
 }
 
-asio::awaitable<Status> OverlayGuests::send() {
+asio::awaitable<Status> OverlayAddresses::send() {
   const auto lacks = [this](const auto& one) { return !granted_address(stored_, one.second); };
   if (stored_.size() == wanted_.size() && std::ranges::none_of(wanted_, lacks)) co_return Status();
   std::vector<model::OverlayGuest> all;
-  for (const auto& [key, guest] : wanted_) all.push_back(guest);
+  for (const auto& [key, endpoint] : wanted_) all.push_back(endpoint);
   SKEP_CO_TRY_ASSIGN(stored_, co_await options_.set_guests(all));
-  const auto is_lost = [this](const model::OverlayGuest& guest) {
-    return !granted_address(stored_, guest) && !claimed_.contains({guest.container, guest.network});
+  const auto is_lost = [this](const model::OverlayGuest& endpoint) {
+    return !granted_address(stored_, endpoint) &&
+           !claimed_.contains({endpoint.container, endpoint.network});
   };
   if (std::ranges::any_of(all, is_lost)) lost_();
   co_return Status();
 }
 
-asio::awaitable<void> OverlayGuests::run() {
+asio::awaitable<void> OverlayAddresses::run() {
   while (true) {
     const uint64_t wakes = wakes_;
     outcome_ = co_await send();
