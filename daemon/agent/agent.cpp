@@ -96,7 +96,7 @@ class Sweeper {
           base::log_warning("agent",
                             "a container is hidden because its record is damaged; to remove the "
                             "container, delete " +
-                                node_.db->plain_copy_path(container.id));
+                                node_.db->standalone_copy_path(container.id));
           orphans.insert(container.id);
           continue;
         }
@@ -135,11 +135,11 @@ class Sweeper {
 
  private:
   // Whether the container belongs to no task and no user, and may be removed.
-  // Nothing can describe a plain container whose row and copy are both damaged, but it has a user's files.
+  // Nothing can describe a standalone container whose row and copy are both damaged, but it has a user's files.
   bool is_orphan(const std::string& id) const {
     std::error_code unreadable;
     return !node_.owned.contains(id) &&
-           !std::filesystem::exists(node_.db->plain_copy_path(id), unreadable) && !unreadable;
+           !std::filesystem::exists(node_.db->standalone_copy_path(id), unreadable) && !unreadable;
   }
 
   // Calls `remove` for each entry of `folder` that is named by a container without an owner.
@@ -180,7 +180,7 @@ class NodeAgent final : public Agent {
     async::CoroutineGroup& background = node_.background;
     background.start(restore_volumes(holders_of(node_.owned)));
     tasks_.begin();
-    plain_.begin();
+    standalone_.begin();
     copies_.begin();
     background.start(follow_health());
     background.start(follow_events());
@@ -266,7 +266,7 @@ class NodeAgent final : public Agent {
   }
   NodeResources resources() override {
     return {*containers_, node_.images, node_.volumes, node_.networks,
-            node_.events, plain_,       *access_,      copies_};
+            node_.events, standalone_,  *access_,      copies_};
   }
 
   model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const override {
@@ -294,14 +294,14 @@ class NodeAgent final : public Agent {
   // Gives each stored container its owner, and restores the network drivers and the runtime.
   asio::awaitable<Status> restore_containers() {
     SKEP_CO_TRY_ASSIGN(const std::vector<StoredTask> tasks, node_.db->tasks());
-    SKEP_CO_TRY_ASSIGN(std::vector<StoredPlain> plain, node_.db->plain_containers());
+    SKEP_CO_TRY_ASSIGN(std::vector<StoredStandalone> standalone, node_.db->standalone_containers());
     std::vector<StoredSandbox> sandboxes;
     std::set<std::string> ids;
     for (const StoredTask& task : tasks) {
       sandboxes.push_back(stored_sandbox_of(task));
       ids.insert(container_id_of(task.assigned.task.id));
     }
-    for (const StoredPlain& one : plain) {
+    for (const StoredStandalone& one : standalone) {
       sandboxes.push_back(stored_sandbox_of(one));
       ids.insert(one.record.id);
     }
@@ -309,7 +309,7 @@ class NodeAgent final : public Agent {
     const auto folders = storage::machine_files()->list(node_.options.data_dir + "/containers");
     const bool all_known = !ids.empty() && folders && std::ranges::includes(ids, *folders);
     SKEP_CO_TRY(co_await node_.networks.start(sandboxes, all_known));
-    for (StoredPlain& one : plain) plain_.add(std::move(one));
+    for (StoredStandalone& one : standalone) standalone_.add(std::move(one));
     tasks_.load(tasks, all_known);
     // The same restore is repeated whenever the driver's process restarts.
     drivers::RestoreSource containers = [this] { return known_containers(); };
@@ -430,9 +430,9 @@ class NodeAgent final : public Agent {
   const std::unique_ptr<Containers> containers_ = make_containers(node_);
   ImageCollector collector_{node_.images, std::bind_front(&NodeAgent::has_container_of, this),
                             node_.options};
-  NodePlainContainers plain_{node_};
+  NodePlainContainers standalone_{node_};
   const std::unique_ptr<ContainerAccess> access_ = make_container_access(node_);
-  NodeCopies copies_{node_, plain_};
+  NodeCopies copies_{node_, standalone_};
   TaskSet tasks_;
   Sweeper sweeper_{node_, tasks_, copies_};
   bool out_of_space_ = false;  // data_dir has no room for a new container

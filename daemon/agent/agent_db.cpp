@@ -64,7 +64,7 @@ SKEP_STORED_FIELDS(PlainSpec, restart, restarts_max, auto_remove, stdin_once, ex
 SKEP_STORED_FIELDS(PlainRecord, name, spec, image_id, anonymous_volumes, port_numbers, stage,
                    stopped_by_user, restarts, exit_code, oom_killed, error, created_at, started_at,
                    finished_at)
-SKEP_STORED_FIELDS(StoredPlain, record, container)
+SKEP_STORED_FIELDS(StoredStandalone, record, container)
 SKEP_STORED_FIELDS(StoredNetwork, name, handle, subnet, gateway, created_at, user_defined, internal,
                    attachable, labels, options, ip_range, auxiliary)
 NLOHMANN_JSON_SERIALIZE_ENUM(VolumeStage, {{VolumeStage::intended, "intended"},
@@ -168,15 +168,15 @@ Result<StoredTask> read_task(const Statement& row) {
   return task;
 }
 
-Result<StoredPlain> read_plain(const Statement& row) {
-  StoredPlain plain;
+Result<StoredStandalone> read_standalone(const Statement& row) {
+  StoredStandalone standalone;
   const std::string id(row.bytes(0));
   Result<model::TaskSpec> spec = decoded<proto::TaskSpec>(row.bytes(1));
-  if (!spec || !read_fields(json::parse(row.bytes(2), nullptr, false), plain))
+  if (!spec || !read_fields(json::parse(row.bytes(2), nullptr, false), standalone))
     return fail(ErrorKind::internal, "container " + id + " is damaged");
-  plain.record.id = id;
-  plain.record.spec.task = std::move(*spec);
-  return plain;
+  standalone.record.id = id;
+  standalone.record.spec.task = std::move(*spec);
+  return standalone;
 }
 
 bool is_bridge_row(const StoredNetwork& network) {
@@ -252,7 +252,7 @@ Result<std::unique_ptr<AgentDb>> AgentDb::open_and_repair(const std::string& pat
     SKEP_TRY(files->remove(path + "-wal"));
     SKEP_TRY_ASSIGN(db, open(path));
   }
-  SKEP_TRY((*db)->merge_plain_copies());
+  SKEP_TRY((*db)->merge_standalone_copies());
   SKEP_TRY((*db)->merge_bridge_copies());
   return db;
 }
@@ -262,15 +262,15 @@ Status AgentDb::check_all_rows() {
                   read_all(connection_, "PRAGMA integrity_check(1)", read_first_column));
   if (findings.at(0) != "ok") return fail(ErrorKind::internal, "agent.db: " + findings.at(0));
   SKEP_TRY(tasks());
-  SKEP_TRY(plain_containers());
+  SKEP_TRY(standalone_containers());
   SKEP_TRY(networks());
   SKEP_TRY(volumes());
   return {};
 }
 
 // A copy has the row's JSON, a line feed, and its spec.
-Status AgentDb::merge_plain_copies() {
-  SKEP_TRY_ASSIGN(auto copies, plain_copies_.load());
+Status AgentDb::merge_standalone_copies() {
+  SKEP_TRY_ASSIGN(auto copies, standalone_copies_.load());
   for (const auto& [id, copy] : copies) {
     const size_t end = copy.find('\n');
     SKEP_TRY(write(
@@ -286,7 +286,7 @@ Status AgentDb::merge_plain_copies() {
     if (!has_row) return {};
     const std::string id(row.bytes(0));
     const std::string copy = std::string(row.bytes(2)) + "\n" + std::string(row.bytes(1));
-    if (copies[id] != copy) plain_copies_.put(id, copy);
+    if (copies[id] != copy) standalone_copies_.put(id, copy);
     revision_ = std::max(revision_, row.number(3));
   }
 }
@@ -333,25 +333,25 @@ Status AgentDb::remove(model::TaskId id) {
   return write("DELETE FROM task WHERE id = ?", Text{id.str()});
 }
 
-Result<std::vector<StoredPlain>> AgentDb::plain_containers() {
-  return read_all(connection_, "SELECT id, spec, more FROM plain ORDER BY id", read_plain);
+Result<std::vector<StoredStandalone>> AgentDb::standalone_containers() {
+  return read_all(connection_, "SELECT id, spec, more FROM plain ORDER BY id", read_standalone);
 }
 
-Status AgentDb::put(const StoredPlain& plain) {
-  const std::string spec = encoded<proto::TaskSpec>(plain.record.spec.task);
-  json fields = plain;
+Status AgentDb::put(const StoredStandalone& standalone) {
+  const std::string spec = encoded<proto::TaskSpec>(standalone.record.spec.task);
+  json fields = standalone;
   fields["revision"] = ++revision_;
   const std::string more = row_text(fields);
-  SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{plain.record.id}, spec,
+  SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{standalone.record.id}, spec,
                  Text{more}));
   // If such a copy stayed behind on a full disk, it would have the container removed.
-  if (plain.record.stage != PlainStage::creating)
-    plain_copies_.put(plain.record.id, more + "\n" + spec);
+  if (standalone.record.stage != PlainStage::creating)
+    standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};
 }
 
-Status AgentDb::remove_plain(const std::string& id) {
-  SKEP_TRY(plain_copies_.remove(id));
+Status AgentDb::remove_standalone(const std::string& id) {
+  SKEP_TRY(standalone_copies_.remove(id));
   return write("DELETE FROM plain WHERE id = ?", Text{id});
 }
 

@@ -1,4 +1,4 @@
-// The state that must survive an agent restart: this node's tasks, plain containers, networks and
+// The state that must survive an agent restart: this node's tasks, standalone containers, networks and
 // volumes, their progress, and their driver handles.
 //
 // Each has one row. It is written before a driver creates anything, so that no resource goes
@@ -7,7 +7,7 @@
 // A power loss can lose the latest rows. The managers send the tasks again; call checkpoint() to
 // make any other row durable.
 //
-// The file may be lost. The managers know the tasks, and the drivers the volumes. Plain containers
+// The file may be lost. The managers know the tasks, and the drivers the volumes. Standalone containers
 // and bridges have second copies in the folder `records` beside it (decision 0092).
 //
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
@@ -66,7 +66,7 @@ struct StoredTask {
   StoredContainer container;
 };
 
-struct StoredPlain {
+struct StoredStandalone {
   PlainRecord record;
   StoredContainer container{};
 };
@@ -152,11 +152,13 @@ class AgentDb {
   Status put_status(model::TaskId id, const model::TaskStatus& status);
   Status remove(model::TaskId id);
 
-  Result<std::vector<StoredPlain>> plain_containers();
-  Status put(const StoredPlain& plain);
-  Status remove_plain(const std::string& id);
-  // The file that holds the copy of a plain container's row, if there is such a container.
-  std::string plain_copy_path(const std::string& id) const { return plain_copies_.path(id); }
+  Result<std::vector<StoredStandalone>> standalone_containers();
+  Status put(const StoredStandalone& standalone);
+  Status remove_standalone(const std::string& id);
+  // The file that holds the copy of a standalone container's row, if there is such a container.
+  std::string standalone_copy_path(const std::string& id) const {
+    return standalone_copies_.path(id);
+  }
 
   Result<std::vector<StoredNetwork>> networks();
   Status put(const StoredNetwork& network);
@@ -178,7 +180,7 @@ class AgentDb {
   AgentDb(storage::Connection connection, std::string path)
       : connection_(std::move(connection)), path_(std::move(path)) {}
   Status check_all_rows();
-  Status merge_plain_copies();
+  Status merge_standalone_copies();
   Status merge_bridge_copies();
   template <class... Values>
   Status write(std::string_view sql, const Values&... values);
@@ -186,9 +188,10 @@ class AgentDb {
 
   storage::Connection connection_;
   std::string path_;
-  RowCopies plain_copies_{storage::folder_of(path_) + "/records/containers"};
+  RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
   RowCopies bridge_copies_{storage::folder_of(path_) + "/records/networks"};
-  uint64_t revision_ = 0;  // the highest of any plain container; tells whether row or copy is newer
+  uint64_t revision_ =
+      0;  // the highest of any standalone container; tells whether row or copy is newer
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file
 };

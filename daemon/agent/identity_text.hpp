@@ -20,7 +20,7 @@ std::string sha256_hex(std::string_view text);
 std::string container_id_of(model::TaskId task);
 
 // Names a container's network namespace with its endpoints and ports (see sandbox.hpp). It has
-// the bits of a task's id, or the first half of a plain container's.
+// the bits of a task's id, or the first half of a standalone container's.
 using SandboxId = model::Id<struct SandboxTag>;
 
 // 64 hex digits from the operating system's random source. Errors: internal if that is unavailable.

@@ -50,7 +50,7 @@ struct AgentOptions {
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
-  // See AgentSession::set_guests(). Called only if a plain container is, or was, on an overlay.
+  // See AgentSession::set_guests(). Called only if a standalone container is, or was, on an overlay.
   using Guests = std::vector<model::OverlayGuest>;
   std::function<asio::awaitable<Result<Guests>>(Guests)> set_guests;
   // See AgentSession::report_volume(). Called only for assigned volumes.

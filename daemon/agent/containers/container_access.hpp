@@ -1,6 +1,6 @@
 // The ways into a container of this node, other than exec: its main process's streams, and its files.
 //
-// They are the same for a task's container and a plain one. Ids are full ones. Runs on the loop.
+// They are the same for a task's container and a standalone one. Ids are full ones. Runs on the loop.
 // Errors: those of containers.hpp; unimplemented if the runtime driver lacks the interface.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

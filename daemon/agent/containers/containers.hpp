@@ -37,7 +37,7 @@ struct ContainerNetwork {
   int prefix_length = 0;
   std::string gateway;
   std::string mac;
-  // The rest is set for plain containers only.
+  // The rest is set for standalone containers only.
   std::vector<std::string> aliases{};
   std::vector<std::string> dns_names{};
   model::Ipv4 fixed_address{};

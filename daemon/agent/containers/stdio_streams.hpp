@@ -1,6 +1,6 @@
 // The clients that are attached to the main processes of this node's containers.
 //
-// `docker run` attaches before the start, when a plain container has no process yet. Such a client
+// `docker run` attaches before the start, when a standalone container has no process yet. Such a client
 // waits here, and the controller has it connected after the runtime has created the process and
 // before it starts. Each client has its own socket to the runtime, and nothing is buffered here.
 //

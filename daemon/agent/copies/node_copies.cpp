@@ -253,7 +253,7 @@ asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
 }
 
 asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
-  const Result<PlainContainer*> owner = plain_.owner(id);
+  const Result<PlainContainer*> owner = standalone_.owner(id);
   if (!owner) co_return Status();
   const std::string name = (*owner)->record().name;
   asio::awaitable<Result<bool>> change = stopped ? (*owner)->stop({}) : (*owner)->start();

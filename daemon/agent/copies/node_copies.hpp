@@ -30,7 +30,8 @@ struct CopyRecord {
 
 class NodeCopies final : public VolumeCopies {
  public:
-  NodeCopies(NodeContext& node, PlainContainers& plain) : node_(node), plain_(plain) {}
+  NodeCopies(NodeContext& node, PlainContainers& standalone)
+      : node_(node), standalone_(standalone) {}
 
   // Reserves the volumes of interrupted copies. Call once, before any container is started.
   Status load();
@@ -73,7 +74,7 @@ class NodeCopies final : public VolumeCopies {
   void forget(std::string volume);
 
   NodeContext& node_;
-  PlainContainers& plain_;
+  PlainContainers& standalone_;
   const std::string folder_ = node_.options.data_dir + "/copies/";
   const std::string run_folder_ = node_.options.run_dir + "/copies/";  // used on a full disk
   std::map<std::string, CopyRecord> records_;                          // by volume

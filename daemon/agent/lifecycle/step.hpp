@@ -24,7 +24,7 @@
 namespace skep::agent {
 
 // Decides when a container is prepared, started and removed, and stores its state. That is a
-// task, or a plain container.
+// task, or a standalone container.
 class ContainerOwner {
  public:
   enum class Intent : uint8_t {

@@ -53,9 +53,9 @@ void NodeNetworks::take_nothing() {
   cluster.alone = true;
   sandboxes.overlay_addresses().seen({});
   sandboxes.ports().serve_alone();
-  // Plain containers may still be on the old cluster's overlays.
+  // Standalone containers may still be on the old cluster's overlays.
   for (const auto& [id, sandbox] : sandboxes.all()) {
-    if (sandbox.plain) sandboxes.reattach();
+    if (sandbox.standalone) sandboxes.reattach();
   }
 }
 
@@ -79,10 +79,10 @@ asio::awaitable<Result<std::string>> NodeNetworks::create_bridge(model::NetworkS
 
 asio::awaitable<Status> NodeNetworks::remove_bridge(std::string id) {
   for (const auto& [key, sandbox] : sandboxes.all()) {
-    if (!sandbox.plain || std::ranges::count(sandbox.client.zones, id) == 0) continue;
+    if (!sandbox.standalone || std::ranges::count(sandbox.client.zones, id) == 0) continue;
     co_return fail(ErrorKind::conflict, "network " + sandboxes.network_name(id) +
                                             " has active endpoints: container " +
-                                            sandbox.plain->name + " is on it");
+                                            sandbox.standalone->name + " is on it");
   }
   SKEP_CO_TRY(co_await user_bridges.remove(id));
   if (sandboxes.has_resolver()) cluster.plane().resolver().remove_zone(id);

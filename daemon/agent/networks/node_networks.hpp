@@ -30,7 +30,7 @@ class NodeNetworks final : public Networks {
 
   // As `docker inspect` shows a task's networks.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
-  // The same for a plain container. It has no `endpoints` unless it runs.
+  // The same for a standalone container. It has no `endpoints` unless it runs.
   std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;
 
   LocalNetwork bridge;

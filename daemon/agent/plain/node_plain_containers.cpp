@@ -15,7 +15,7 @@
 namespace skep::agent {
 namespace {
 
-constexpr size_t kPlainNameBytesMax = 255;
+constexpr size_t kStandaloneNameBytesMax = 255;
 
 // Unlike a task's anonymous volumes, these outlive the container unless the user says otherwise.
 void name_anonymous_volumes(const PlainRequest& request, ImageConfig image, PlainRecord* record) {
@@ -54,7 +54,7 @@ Status publish_exposed_ports(const ImageConfig& image, PlainSpec* spec) {
 
 }  // namespace
 
-PlainContainer& NodePlainContainers::add(StoredPlain stored) {
+PlainContainer& NodePlainContainers::add(StoredStandalone stored) {
   const auto flush = [this] {
     flush_due_ = true;
     flush_asked_.notify();
@@ -64,7 +64,7 @@ PlainContainer& NodePlainContainers::add(StoredPlain stored) {
   return *added;
 }
 
-// No manager remembers a plain container, so its row must soon be safe from a power loss.
+// No manager remembers a standalone container, so its row must soon be safe from a power loss.
 asio::awaitable<void> NodePlainContainers::flush_when_asked() {
   while (true) {
     while (!std::exchange(flush_due_, false)) co_await flush_asked_.changed();
@@ -96,7 +96,7 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   const Result<Image> image = co_await node_.images.find(reference);
   // A runtime may keep no images. Its create then finds the image by its own means.
   if (!image && image.error().kind != ErrorKind::unimplemented) co_return fail(image.error());
-  StoredPlain stored;
+  StoredStandalone stored;
   PlainRecord& record = stored.record;
   SKEP_CO_TRY_ASSIGN(record.id, random_hex_id());
   if (request.name.empty()) request.name = "container_" + record.id.substr(0, 12);
@@ -147,10 +147,10 @@ Result<std::string> NodePlainContainers::free_name(std::string name) const {
   if (name.starts_with('/')) name.erase(0, 1);
   const auto is_word = [](char c) { return std::isalnum(static_cast<unsigned char>(c)) != 0; };
   const auto is_allowed = [&](char c) { return is_word(c) || c == '_' || c == '.' || c == '-'; };
-  if (name.empty() || name.size() > kPlainNameBytesMax || !is_word(name.front()) ||
+  if (name.empty() || name.size() > kStandaloneNameBytesMax || !is_word(name.front()) ||
       !std::ranges::all_of(name, is_allowed)) {
     return fail(ErrorKind::invalid,
-                "Invalid container name (" + name.substr(0, kPlainNameBytesMax) +
+                "Invalid container name (" + name.substr(0, kStandaloneNameBytesMax) +
                     "), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed, and at most 255 of them");
   }
   std::string holder;

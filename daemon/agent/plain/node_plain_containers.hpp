@@ -20,7 +20,7 @@ class NodePlainContainers final : public PlainContainers {
   // `node` must outlive this object.
   explicit NodePlainContainers(NodeContext& node) : node_(node) {}
   // Gives a container its owner, which does nothing yet. Add the stored ones before begin().
-  PlainContainer& add(StoredPlain stored);
+  PlainContainer& add(StoredStandalone stored);
   // Call once, after the drivers' state is restored.
   void begin();
 

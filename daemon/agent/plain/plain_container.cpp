@@ -27,10 +27,10 @@ SandboxId sandbox_id(const PlainRecord& record) {
 Sandbox sandbox_of(const PlainRecord& record) {
   return {.id = sandbox_id(record),
           .spec = std::make_shared<const model::TaskSpec>(record.spec.task),
-          .plain = Sandbox::Names{record.id, record.name}};
+          .standalone = Sandbox::Names{record.id, record.name}};
 }
 
-ContainerConfig plain_config(const PlainRecord& record) {
+ContainerConfig standalone_config(const PlainRecord& record) {
   return {record.id,
           record.name,
           sandbox_id(record),
@@ -49,7 +49,7 @@ std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
 }
 
 // A container keeps its ports from its start until it stays stopped.
-void keep_or_free_ports(Sandboxes& sandboxes, const StoredPlain& stored) {
+void keep_or_free_ports(Sandboxes& sandboxes, const StoredStandalone& stored) {
   const PlainStage stage = stored.record.stage;
   if (stage == PlainStage::running || stage == PlainStage::restarting) {
     sandboxes.ports().keep(sandbox_of(stored.record));
@@ -77,7 +77,7 @@ int64_t exit_code_for(const Error& failed_start) {
 
 }  // namespace
 
-StoredSandbox stored_sandbox_of(const StoredPlain& stored) {
+StoredSandbox stored_sandbox_of(const StoredStandalone& stored) {
   const PlainStage stage = stored.record.stage;
   const bool may_run = stage == PlainStage::starting || stage == PlainStage::running;
   const Endpoints& endpoints = stored.container.endpoints;
@@ -86,11 +86,11 @@ StoredSandbox stored_sandbox_of(const StoredPlain& stored) {
 }
 
 PlainContainer::PlainContainer(NodeContext& node, std::function<void()> flush_db,
-                               StoredPlain stored)
+                               StoredStandalone stored)
     : node_(node),
       flush_db_(std::move(flush_db)),
       stored_(std::move(stored)),
-      container_(node_, *this, stored_.container, plain_config(stored_.record)) {}
+      container_(node_, *this, stored_.container, standalone_config(stored_.record)) {}
 
 asio::awaitable<Status> PlainContainer::create() {
   const Lock lock = co_await locks_.hold(record().id);
@@ -237,7 +237,7 @@ asio::awaitable<Status> PlainContainer::set_paused(bool paused) {
 
 asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)> edit) {
   SKEP_CO_TRY_ASSIGN(const Lock lock, co_await take_lock());
-  StoredPlain wanted = stored_;
+  StoredStandalone wanted = stored_;
   PlainSpec& spec = wanted.record.spec;
   SKEP_CO_TRY(edit(spec));
   if (record().stage == PlainStage::restarting && !wants_restart(wanted.record))
@@ -310,7 +310,7 @@ void PlainContainer::note_endpoints() {
 
 // In place, because they are mounted. Its name servers change only together with its own address.
 Status PlainContainer::write_network_files() {
-  const ContainerConfig config = plain_config(record());
+  const ContainerConfig config = standalone_config(record());
   const Endpoints& endpoints = stored_.container.endpoints;
   const ContainerFiles files{container_files_folder(node_.options, config.id)};
   const std::string hostname = container_hostname(config);
@@ -342,9 +342,9 @@ asio::awaitable<Status> PlainContainer::settle() {
   }
   if (gone_ || has_process()) co_return Status();
   if (record().stage != PlainStage::removing) co_return co_await release();
-  container_.reconfigure(plain_config(record()));
+  container_.reconfigure(standalone_config(record()));
   SKEP_CO_TRY(co_await container_.undo(Undo::remove));
-  SKEP_CO_TRY(node_.db->remove_plain(record().id));
+  SKEP_CO_TRY(node_.db->remove_standalone(record().id));
   gone_ = true;
   co_return Status();
 }
@@ -366,7 +366,7 @@ asio::awaitable<Status> PlainContainer::launch() {
   PlainRecord& own = stored_.record;
   own.stage = PlainStage::starting;  // stored when the preparation begins
   released_ = false;
-  container_.reconfigure(plain_config(own));
+  container_.reconfigure(standalone_config(own));
   const Status begun = co_await begin_process();
   own.error = begun ? "" : begun.error().message;
   own.exit_code = begun ? 0 : exit_code_for(begun.error());

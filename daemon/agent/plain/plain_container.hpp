@@ -1,4 +1,4 @@
-// The owner of one plain container: it does what users ask, and restarts it by its rule.
+// The owner of one standalone container: it does what users ask, and restarts it by its rule.
 //
 //   creating -> idle -> starting -> running -> idle | restarting -> starting ...;  any -> removing
 //
@@ -27,7 +27,7 @@
 namespace skep::agent {
 
 // What the container had of the networks when it was stored.
-StoredSandbox stored_sandbox_of(const StoredPlain& stored);
+StoredSandbox stored_sandbox_of(const StoredStandalone& stored);
 
 class PlainContainer final : private ContainerOwner {
  public:
@@ -41,7 +41,7 @@ class PlainContainer final : private ContainerOwner {
   };
 
   // `flush_db` has the rows written to the disk soon, and doesn't wait.
-  PlainContainer(NodeContext& node, std::function<void()> flush_db, StoredPlain stored);
+  PlainContainer(NodeContext& node, std::function<void()> flush_db, StoredStandalone stored);
 
   // Call one of these two first, and then run(). After a failed create(), run() removes what is left.
   asio::awaitable<Status> create();
@@ -110,7 +110,7 @@ class PlainContainer final : private ContainerOwner {
   NodeContext& node_;
   std::function<void()> flush_db_;
   async::NameLocks locks_{node_.loop};  // one name: the container's id
-  StoredPlain stored_;
+  StoredStandalone stored_;
   ContainerController container_;
   bool released_ = true;    // since its last start
   bool discarded_ = false;  // a user waits for its removal

@@ -1,4 +1,4 @@
-// The plain containers of this node, as the Engine API needs them. They are listed, inspected and
+// The standalone containers of this node, as the Engine API needs them. They are listed, inspected and
 // waited for like all others, through Containers. Everything runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once

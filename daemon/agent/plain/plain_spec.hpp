@@ -1,4 +1,4 @@
-// What a user asks of a plain container, which is one that belongs to no service, and what the node
+// What a user asks of a standalone container, which is one that belongs to no service, and what the node
 // stores about it.
 //
 // The container itself is described by a TaskSpec, so that the steps can't tell it from a task's.
@@ -60,7 +60,7 @@ enum class PlainStage : uint8_t {
   removing,
 };
 
-// A plain container, apart from its preparation.
+// A standalone container, apart from its preparation.
 struct PlainRecord {
   std::string id;  // 64 hex
   std::string name;

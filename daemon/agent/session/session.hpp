@@ -133,7 +133,7 @@ class AgentSession {
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Replaces this node's plain containers on overlays, and returns them as the leader has stored
+  // Replaces this node's standalone containers on overlays, and returns them as the leader has stored
   // them. Errors: those of call(), and of planner::set_guests().
   asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
       std::vector<model::OverlayGuest> guests);

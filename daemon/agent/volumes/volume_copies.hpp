@@ -27,7 +27,7 @@ enum class VolumeUsers : uint8_t {
   refuse_plain,  // tasks may run
   refuse,
   pause,
-  stop,  // plain containers; a running task is refused
+  stop,  // standalone containers; a running task is refused
 };
 
 struct VolumeCopy {

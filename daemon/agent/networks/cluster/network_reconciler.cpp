@@ -307,7 +307,7 @@ asio::awaitable<void> NetworkReconciler::reserve_ports() {
     all = context_.host_ports.to_reserve();
     all.merge(wanted_ports(table_));
   }
-  // Also if this network goes: a plain container's ports pass to the next ingress network.
+  // Also if this network goes: a standalone container's ports pass to the next ingress network.
   all.merge(context_.host_ports.kept());
   const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
   model::Labels ports = context_.reserved.to_store();

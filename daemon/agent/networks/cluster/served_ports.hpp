@@ -1,6 +1,6 @@
 // A copy of the services that the balancer has in its scope `ingress`, for the next skepd.
 //
-// A new skepd can only replace the balancer's whole state. With this copy it can open a plain
+// A new skepd can only replace the balancer's whole state. With this copy it can open a standalone
 // container's port before a manager answers, and keep the services' ports. Each service is a file in
 // the run folder, so the copy ends with the kernel's state, at a reboot. The folder is complete or missing.
 // SPDX-License-Identifier: Apache-2.0

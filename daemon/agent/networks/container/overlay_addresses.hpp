@@ -1,4 +1,4 @@
-// The addresses of this node's plain containers on overlays, which the leader allocates.
+// The addresses of this node's standalone containers on overlays, which the leader allocates.
 //
 // Level-triggered: the node sends its whole list whenever that differs from the one in its row. So a
 // lost answer, a crash or a new leader leaks no address. The leader empties the row when the node is

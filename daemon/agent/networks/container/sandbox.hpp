@@ -6,7 +6,7 @@
 // only has its eth0 too, so that a port can be published at any time. That endpoint is confined: it
 // passes replies and nothing else.
 //
-// The managers give a task its addresses and names. For a plain container the node does, and its
+// The managers give a task its addresses and names. For a standalone container the node does, and its
 // networks may change while it runs. Unless it is on the network "bridge", its first endpoint is hidden
 // from users and sealed. Without any network it keeps that address, but has no interface.
 // docs/decisions/0056 has the reasons.
@@ -34,12 +34,12 @@ struct Sandbox {
   std::shared_ptr<const model::TaskSpec> spec;  // its networks, ports and DNS settings; never null
   std::vector<model::NetworkAddress> addresses{};  // on overlays, if the managers have chosen them
   std::string stack{};                             // whose names win a clash in DNS
-  std::optional<Names> plain{};                    // set for a plain container
+  std::optional<Names> standalone{};               // set for a standalone container
 
   bool on_host() const { return model::joins(*spec, model::kHostNetwork); }
   // A blank one if the spec doesn't name that network.
   model::NetworkAttachment attachment_to(const std::string& network) const;
-  // Its DNS names on that network. Requires: it is a plain container's.
+  // Its DNS names on that network. Requires: it is a standalone container's.
   std::vector<std::string> names_on(const std::string& network) const;
 };
 

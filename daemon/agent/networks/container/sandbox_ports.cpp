@@ -12,7 +12,7 @@ namespace skep::agent {
 namespace {
 
 // In the node's description. A task that needs one of the others fails here, and is restarted.
-constexpr size_t kPlainPortsListedMax = 256;
+constexpr size_t kStandalonePortsListedMax = 256;
 
 // A node outside a cluster serves ports as a cluster of one, under these ids.
 constexpr model::NodeId kLoneNode{{1, 1}};
@@ -45,7 +45,7 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
   HostPorts::List wanted = sandbox.spec->host_ports;
   if (sandbox.on_host()) co_return wanted;  // the process opens them itself
   SKEP_CO_TRY(cluster_.plane().usable());
-  if (sandbox.plain) cluster_.use_stored_directory();
+  if (sandbox.standalone) cluster_.use_stored_directory();
   std::set<model::Port> candidates = HostPorts::candidates(wanted);
   for (const auto& [place, range] : ranges) {
     for (unsigned number = range.first; number <= range.second; ++number)
@@ -74,12 +74,12 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
 
 asio::awaitable<Status> SandboxPorts::check_ports(SandboxId id, ports::Taken taken) {
   const HostPorts::List ports = sandboxes_.at(id).spec->host_ports;
-  const bool plain = sandboxes_.at(id).plain.has_value();
+  const bool standalone = sandboxes_.at(id).standalone.has_value();
   for (const model::PortConfig& port : ports) {
     const SandboxId owner = table_.owner_of(port.on_node());
-    const bool refused =
-        sandboxes_.contains(owner) && owner != id && (plain || sandboxes_.at(owner).plain);
-    if (!plain && !port.address && !refused) continue;
+    const bool refused = sandboxes_.contains(owner) && owner != id &&
+                         (standalone || sandboxes_.at(owner).standalone);
+    if (!standalone && !port.address && !refused) continue;
     // Clients look for Docker's words, and then try another port.
     const auto refusal = [&port](const std::string& why) {
       return fail(ErrorKind::conflict,
@@ -87,11 +87,11 @@ asio::awaitable<Status> SandboxPorts::check_ports(SandboxId id, ports::Taken tak
     };
     if (port.on_node() == kEncryptedTunnelPort)
       co_return refusal("port is already allocated to encrypted networks: publish another one");
-    if (plain && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
+    if (standalone && port.published != 0 && cluster_.ingress_ports().contains(port.on_node())) {
       co_return refusal("port is already allocated: a service publishes it");
     }
     if (refused) {
-      const std::optional<Sandbox::Names>& other = sandboxes_.at(owner).plain;
+      const std::optional<Sandbox::Names>& other = sandboxes_.at(owner).standalone;
       co_return refusal("port is already allocated to " +
                         (other ? "container " + other->name : "task " + owner.str()));
     }
@@ -132,7 +132,7 @@ Status SandboxPorts::choose_in_ranges(const PortRanges& ranges, std::set<model::
 void SandboxPorts::describe(model::NodeDescription& node) const {
   std::set<model::Port> owned;
   for (const auto& [id, sandbox] : sandboxes_) {
-    if (!sandbox.plain) continue;
+    if (!sandbox.standalone) continue;
     for (const model::PortConfig& port : table_.ports_of(id)) owned.insert(port.on_node());
   }
   std::set<model::Port> in_use = cluster_.reserved().closed(cluster_.plane().own_address());
@@ -142,7 +142,8 @@ void SandboxPorts::describe(model::NodeDescription& node) const {
     // Numbers that the node chose change often, and each change is a write on every manager.
     const bool chosen =
         port.number >= model::kHostPortChosenMin && port.number <= model::kHostPortChosenMax;
-    if (!chosen && node.plain_ports.size() < kPlainPortsListedMax) node.plain_ports.push_back(port);
+    if (!chosen && node.plain_ports.size() < kStandalonePortsListedMax)
+      node.plain_ports.push_back(port);
   }
   node.ports_in_use.assign(in_use.begin(), in_use.end());
 }
@@ -156,12 +157,12 @@ void SandboxPorts::keep(const Sandbox& sandbox) {
   }
   if (kept.empty()) return;
   if (table_.keep(sandbox.id, std::move(kept))) cluster_.wake_ingress();
-  if (sandbox.plain && plain_keepers_.insert(sandbox.id).second) serve_alone();
+  if (sandbox.standalone && standalone_keepers_.insert(sandbox.id).second) serve_alone();
 }
 
 void SandboxPorts::free(SandboxId id) {
   if (table_.keep(id, {})) cluster_.wake_ingress();
-  if (plain_keepers_.erase(id) > 0) serve_alone();
+  if (standalone_keepers_.erase(id) > 0) serve_alone();
 }
 
 void SandboxPorts::expect(SandboxId id) {
@@ -190,9 +191,9 @@ void SandboxPorts::changed(SandboxId id) {
 
 model::NetworkId SandboxPorts::lone_network() const {
   const bool has_ports = std::ranges::any_of(sandboxes_, [](const auto& one) {
-    return one.second.plain && !one.second.spec->host_ports.empty();
+    return one.second.standalone && !one.second.spec->host_ports.empty();
   });
-  return has_ports || !plain_keepers_.empty() ? kLoneIngress : model::NetworkId();
+  return has_ports || !standalone_keepers_.empty() ? kLoneIngress : model::NetworkId();
 }
 
 void SandboxPorts::serve_alone() {

@@ -1,7 +1,7 @@
 // Opens and closes the host-mode ports of this node's sandboxes.
 //
 // host_ports.hpp records who has which port, and the ingress network serves them. A node outside a
-// cluster has no such network, so this class makes one up while a plain container has ports.
+// cluster has no such network, so this class makes one up while a standalone container has ports.
 // Only open() waits for the balancer. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -50,7 +50,7 @@ class SandboxPorts {
   HostPorts& table_ = cluster_.host_ports();
   const std::map<SandboxId, SandboxState>& sandboxes_;
   async::NameLocks& locks_;
-  std::set<SandboxId> plain_keepers_;  // the plain containers that keep ports
+  std::set<SandboxId> standalone_keepers_;  // the standalone containers that keep ports
 };
 
 }  // namespace skep::agent

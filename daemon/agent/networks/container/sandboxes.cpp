@@ -27,7 +27,7 @@ StoredEndpoint planned_on(const std::string& network, SandboxId id) {
 // Tasks on different overlays must not reach each other through the bridge, unless they
 // ask for that network.
 drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
-  if (sandbox.plain) {
+  if (sandbox.standalone) {
     const bool apart = !model::is_on_bridge(*sandbox.spec);
     return {.netns = model::joins(*sandbox.spec, model::kNoNetwork) ? "" : sandbox.client.netns,
             .interface = sandbox.interfaces.front().name,
@@ -44,7 +44,7 @@ drivers::JoinRequest bridge_join(const SandboxState& sandbox) {
 
 model::OverlayGuest address_request(const SandboxState& sandbox, const StoredEndpoint& endpoint) {
   const model::Ipv4 held = endpoint.cidr().address;
-  return {sandbox.plain->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
+  return {sandbox.standalone->id, endpoint.overlay().value(), sandbox.names_on(endpoint.network),
           held ? held : sandbox.attachment_to(endpoint.network).address};
 }
 
@@ -57,9 +57,9 @@ model::NetworkAttachment Sandbox::attachment_to(const std::string& network) cons
 
 std::vector<std::string> Sandbox::names_on(const std::string& network) const {
   std::vector<std::string> more = attachment_to(network).aliases;
-  more.push_back(plain->id.substr(0, kShortContainerId));
+  more.push_back(standalone->id.substr(0, kShortContainerId));
   more.push_back(spec->container.hostname);
-  std::vector<std::string> names = {plain->name};
+  std::vector<std::string> names = {standalone->name};
   for (const std::string& name : more) {
     if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
   }
@@ -104,7 +104,7 @@ asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost)
                                   " could not be adopted: " + adopted.error().message);
     }
   }
-  // Plain containers don't wait for this.
+  // Standalone containers don't wait for this.
   const LocalNetwork::KnownEndpoints known = endpoints_at(Driver::bridge);
   for (const StoredEndpoint& endpoint : known.endpoints) {
     if (std::ranges::count(kept, endpoint.endpoint) == 0) kept.push_back(endpoint.endpoint);
@@ -124,19 +124,19 @@ Endpoints Sandboxes::reserve(const Sandbox& sandbox) {
     endpoints.back().address = one.address.str();
     endpoints.back().mac = mac_of(one.address.address);
   }
-  if (sandbox.plain) {
+  if (sandbox.standalone) {
     for (const std::string& network : model::user_networks_of(*sandbox.spec))
       endpoints.push_back(planned_on(network, id));
   }
   add(sandbox, endpoints);
-  if (sandbox.plain && !sandbox.spec->host_ports.empty()) ports_.serve_alone();
+  if (sandbox.standalone && !sandbox.spec->host_ports.empty()) ports_.serve_alone();
   return endpoints;
 }
 
 void Sandboxes::add(const Sandbox& wanted, Endpoints endpoints) {
   SandboxState& sandbox = sandboxes_[wanted.id] = {wanted, std::move(endpoints)};
   describe(sandbox);
-  if (sandbox.plain) announce(sandbox);
+  if (sandbox.standalone) announce(sandbox);
 }
 
 void Sandboxes::describe(SandboxState& sandbox) {
@@ -151,7 +151,7 @@ void Sandboxes::describe(SandboxState& sandbox) {
     if (endpoint.overlay() && has_resolver())
       cluster_.network(*endpoint.overlay()).add_user(sandbox.id);
   }
-  if (!sandbox.plain) {
+  if (!sandbox.standalone) {
     sandbox.interfaces = model::task_interfaces(spec.networks);
     // An address that the spec doesn't explain still gets an interface.
     while (sandbox.interfaces.size() < sandbox.endpoints.size())
@@ -234,7 +234,7 @@ asio::awaitable<Status> Sandboxes::attach_networks(SandboxState& sandbox) {
       SKEP_CO_TRY(co_await join_user_bridge(sandbox, number));
       continue;
     }
-    if (sandbox.plain) SKEP_CO_TRY(co_await claim_address(sandbox, number));
+    if (sandbox.standalone) SKEP_CO_TRY(co_await claim_address(sandbox, number));
     SKEP_CO_TRY(co_await cluster_.network(endpoint.overlay().value()).ready());
     SKEP_CO_TRY_ASSIGN(endpoint, co_await create_endpoint(plane.overlay(), endpoint));
     const drivers::JoinRequest join{.network = endpoint.network,
@@ -269,9 +269,9 @@ asio::awaitable<Status> Sandboxes::release(SandboxId id) {
   SKEP_CO_TRY(co_await namespaces_.remove(id.str()));
   std::error_code missing;
   std::filesystem::remove(resolver_mark(id), missing);
-  const bool had_plain_ports = sandbox.plain && !sandbox.spec->host_ports.empty();
+  const bool had_standalone_ports = sandbox.standalone && !sandbox.spec->host_ports.empty();
   sandboxes_.erase(id);
-  if (had_plain_ports) ports_.serve_alone();
+  if (had_standalone_ports) ports_.serve_alone();
   co_return Status();
 }
 
@@ -294,10 +294,10 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
     SKEP_CO_TRY(
         co_await remove_endpoint(cluster_.plane().overlay(), endpoint, sandbox.client.netns));
     cluster_.network(*overlay).remove_user(id);
-    if (sandbox.plain) overlay_addresses_.drop(sandbox.plain->id, *overlay);
+    if (sandbox.standalone) overlay_addresses_.drop(sandbox.standalone->id, *overlay);
   }
   sandbox.endpoints.erase(sandbox.endpoints.begin() + static_cast<std::ptrdiff_t>(number));
-  if (sandbox.plain) describe(sandbox);
+  if (sandbox.standalone) describe(sandbox);
   co_return Status();
 }
 
@@ -365,7 +365,7 @@ asio::awaitable<Status> Sandboxes::swap_balancer() {
 
 asio::awaitable<Status> Sandboxes::attach_all_again() {
   return each_attached([this](SandboxState& sandbox) {
-    return sandbox.plain ? attach_plain_again(sandbox) : attach_networks(sandbox);
+    return sandbox.standalone ? attach_standalone_again(sandbox) : attach_networks(sandbox);
   });
 }
 
@@ -427,18 +427,18 @@ LocalNetwork::KnownEndpoints Sandboxes::endpoints_at(Driver driver) const {
   return {std::move(all), all_known_};
 }
 
-// --- plain containers
+// --- standalone containers
 
 Status Sandboxes::rename(SandboxId id, const std::string& name) {
   if (!knows(id)) return {};
   SandboxState& sandbox = sandboxes_.at(id);
   Sandbox renamed = sandbox;
-  renamed.plain.value().name = name;
+  renamed.standalone.value().name = name;
   for (const std::string& network : sandbox.client.zones) {
     if (model::NetworkId::parse(network))
       SKEP_TRY(model::validate_guest_names(renamed.names_on(network)));
   }
-  sandbox.plain = renamed.plain;
+  sandbox.standalone = renamed.standalone;
   announce(sandbox);
   return {};
 }
@@ -507,7 +507,7 @@ asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t n
 }
 
 // While this node counted as down, its addresses may have gone to others, and networks away.
-asio::awaitable<Status> Sandboxes::attach_plain_again(SandboxState& sandbox) {
+asio::awaitable<Status> Sandboxes::attach_standalone_again(SandboxState& sandbox) {
   const SandboxId id = sandbox.id;
   const Endpoints before = sandbox.endpoints;
   for (size_t number = before.size() - 1; number > 0; --number) {
@@ -517,7 +517,7 @@ asio::awaitable<Status> Sandboxes::attach_plain_again(SandboxState& sandbox) {
     if (kept) continue;
     const ErrorKind kind = kept.error().kind;
     if (kind != ErrorKind::conflict && kind != ErrorKind::not_found) co_return kept;
-    base::log_warning("agent", "container " + sandbox.plain->name + " loses its address on " +
+    base::log_warning("agent", "container " + sandbox.standalone->name + " loses its address on " +
                                    kept.error().message);
     SKEP_CO_TRY(co_await drop_endpoint(id, number));
     if (kind == ErrorKind::not_found || sandbox.attachment_to(network).address) continue;
@@ -525,7 +525,8 @@ asio::awaitable<Status> Sandboxes::attach_plain_again(SandboxState& sandbox) {
     describe(sandbox);
   }
   const Status attached = co_await attach_networks(sandbox);
-  if (sandbox.endpoints != before && on_endpoints_changed) on_endpoints_changed(sandbox.plain->id);
+  if (sandbox.endpoints != before && on_endpoints_changed)
+    on_endpoints_changed(sandbox.standalone->id);
   co_return attached;
 }
 
@@ -536,7 +537,7 @@ asio::awaitable<Result<Endpoints>> Sandboxes::change_networks(SandboxId id, mode
   const auto wanted = std::make_shared<const model::TaskSpec>(std::move(spec));
   const Status changed = co_await reshape(id, wanted);
   if (changed) co_return sandbox.endpoints;
-  warn_on_error(co_await reshape(id, before), sandbox.plain->name);
+  warn_on_error(co_await reshape(id, before), sandbox.standalone->name);
   co_return fail(changed.error());
 }
 

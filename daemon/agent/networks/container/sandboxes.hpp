@@ -63,12 +63,12 @@ class Sandboxes {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   asio::awaitable<Status> release(SandboxId id);
 
-  // Gives an attached plain container the networks of `spec`. Returns its endpoints. Errors: as
+  // Gives an attached standalone container the networks of `spec`. Returns its endpoints. Errors: as
   // attach(); it then has the networks that it had.
   asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
-  // Changes a plain container's name in DNS, if it has a reservation. Errors: invalid.
+  // Changes a standalone container's name in DNS, if it has a reservation. Errors: invalid.
   Status rename(SandboxId id, const std::string& name);
-  // Gets the id of a plain container whose endpoints have changed without a request. May be empty.
+  // Gets the id of a standalone container whose endpoints have changed without a request. May be empty.
   std::function<void(const std::string&)> on_endpoints_changed;
 
   // The reserved sandboxes.
@@ -109,14 +109,14 @@ class Sandboxes {
   using Step = std::function<asio::awaitable<Status>(SandboxState&)>;
   asio::awaitable<Status> each_attached(Step step);
 
-  // The rest is for plain containers.
+  // The rest is for standalone containers.
 
   // Tells the resolver and the leader the names and addresses that it has.
   void announce(const SandboxState& sandbox);
   void name_on_bridge(const SandboxState& sandbox, const StoredEndpoint& endpoint);
   asio::awaitable<Status> join_user_bridge(SandboxState& sandbox, size_t number);
   asio::awaitable<Status> claim_address(SandboxState& sandbox, size_t number);
-  asio::awaitable<Status> attach_plain_again(SandboxState& sandbox);
+  asio::awaitable<Status> attach_standalone_again(SandboxState& sandbox);
   asio::awaitable<Status> reshape(SandboxId id, std::shared_ptr<const model::TaskSpec> wanted);
 
   const AgentOptions& options_;
