@@ -135,7 +135,8 @@ class Sweeper {
 
  private:
   // Whether the container belongs to no task and no user, and may be removed.
-  // Nothing can describe a standalone container whose row and copy are both damaged, but it has a user's files.
+  // Nothing can describe a standalone container whose row and copy are both damaged, but it has a
+  // user's files.
   bool is_orphan(const std::string& id) const {
     std::error_code unreadable;
     return !node_.owned.contains(id) &&
@@ -337,8 +338,9 @@ class NodeAgent final : public Agent {
     return plan;
   }
 
-  // Adds the actual state to the stored one: an existing container stays a user of its volumes even if the
-  // database was lost. In that case only the runtime knows about it, so we wait for the runtime.
+  // Adds the actual state to the stored one: an existing container stays a user of its volumes even
+  // if the database was lost. In that case only the runtime knows about it, so we wait for the
+  // runtime.
   asio::awaitable<void> restore_volumes(VolumeHolders holders) {
     const bool lost =
         tasks_.adoption_pending() && node_.volumes.driver_set().inventory_incomplete();

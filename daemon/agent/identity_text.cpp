@@ -1,4 +1,4 @@
-// Digests and random bytes come from OpenSSL.
+// Derives and draws ids. Digests and random bytes come from OpenSSL.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/identity_text.hpp"
 

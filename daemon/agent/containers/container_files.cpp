@@ -1,4 +1,4 @@
-// The files are plain text, each written in a single write.
+// Writes a container's files in /etc. The files are plain text, each written in a single write.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_files.hpp"
 

@@ -1,3 +1,4 @@
+// The table of containers and their events.
 // A map by id; lookups by name are scans, because a node has hundreds of containers, not millions.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_table.hpp"

@@ -1,3 +1,4 @@
+// Builds the log settings of a runtime request.
 // Patterns are matched by RE2, which has Go's syntax and takes linear time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_request.hpp"

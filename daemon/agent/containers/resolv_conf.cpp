@@ -1,3 +1,4 @@
+// Derives a container's resolv.conf from the node's.
 // The file is parsed as libc does it: the last `search` or `domain` counts, and options add up.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/resolv_conf.hpp"

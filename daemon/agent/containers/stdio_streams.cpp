@@ -1,3 +1,4 @@
+// Connects clients to the standard streams of containers' main processes.
 // A link is one client's socket and FIFO. skep/runtime.h has their protocol.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/stdio_streams.hpp"

@@ -1,4 +1,4 @@
-// A copy's steps come first, then its users, then its end.
+// Backs up and restores volumes. A copy's steps come first, then its users, then its end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/copies/node_copies.hpp"
 

@@ -1,3 +1,4 @@
+// Runs one container's steps and follows its process.
 // The owner's calls come first, then the two activities in the background: watch() and describe().
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/lifecycle/container_controller.hpp"

@@ -1,8 +1,9 @@
 // Implements ContainerAccess.
 //
 // A running container's files are what its process sees. A stopped one has no mounts, so a copy
-// borrows its volumes, under a holder's id of its own: the container's own use of them is never touched. A task
-// that has ended may have handed a disk over to another node, so such a volume stays unmounted.
+// borrows its volumes, under a holder's id of its own: the container's own use of them is never
+// touched. A task that has ended may have handed a disk over to another node, so such a volume stays
+// unmounted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"

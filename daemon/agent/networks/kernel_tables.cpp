@@ -1,3 +1,4 @@
+// Parses the kernel's tables of sockets and routes.
 // The kernel prints an address as 32-bit words of network order, read in the machine's order.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/kernel_tables.hpp"

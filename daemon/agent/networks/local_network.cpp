@@ -1,3 +1,4 @@
+// Creates, restores and sweeps the node's bridge and its endpoints.
 // Setup order is always network, endpoint, interface. Teardown is the reverse.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/local_network.hpp"

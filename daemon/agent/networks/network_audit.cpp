@@ -1,3 +1,4 @@
+// The checks and repairs of the network audit.
 // Networks and the balancer may be removed during any wait, so they are looked up again after each
 // one.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,3 +1,4 @@
+// The state machine of one standalone container.
 // The requests come first, then the work that they share.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/plain/plain_container.hpp"

@@ -1,5 +1,5 @@
-// What a user asks of a standalone container, which is one that belongs to no service, and what the node
-// stores about it.
+// What a user asks of a standalone container, which is one that belongs to no service, and what the
+// node stores about it.
 //
 // The container itself is described by a TaskSpec, so that the steps can't tell it from a task's.
 // The rest is what a service would otherwise decide: when it is restarted, and when removed.

@@ -1,3 +1,4 @@
+// Applies the items of the assignment stream.
 // Tasks are updated in a copy that is swapped in at the end, since a node has only tens of them.
 // Endpoints are far more numerous and pass through as deltas.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,3 +1,4 @@
+// Dials managers for tunnels.
 // The manager's messages are the items of a Tunnel stream, and the node's are one-way calls.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/tunnel_dialer.hpp"

@@ -1,3 +1,4 @@
+// Derives a task's container, sandbox and files from its assignment.
 // The rewrites run in the order of their table. The first error ends them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/tasks/task_container.hpp"

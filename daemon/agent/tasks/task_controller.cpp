@@ -1,3 +1,4 @@
+// The state machine of one task.
 // step() makes the decisions. Each *_step does one state's work and makes at most one transition.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/tasks/task_controller.hpp"

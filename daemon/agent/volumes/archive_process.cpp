@@ -1,3 +1,4 @@
+// Starts skep-archive and exchanges messages with it.
 // The program's messages hold file names, which containers choose. So they are made printable.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/archive_process.hpp"

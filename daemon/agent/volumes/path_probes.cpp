@@ -1,3 +1,4 @@
+// The processes that check users' paths.
 // Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, kShared, or an errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"

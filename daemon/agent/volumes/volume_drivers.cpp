@@ -22,7 +22,8 @@ constexpr std::chrono::seconds kReadyWait{10};
 constexpr int64_t kPageVolumes = 256;
 constexpr size_t kPagesMax = 4096;  // a million volumes; guards against an endless listing
 
-// Waits until `flag`, a member of `driver`, is set. Errors: unavailable, at once if the driver has failed.
+// Waits until `flag`, a member of `driver`, is set. Errors: unavailable, at once if the driver has
+// failed.
 asio::awaitable<Status> await_flag(VolumeDrivers::Driver& driver, const bool& flag,
                                    base::MonoTime limit) {
   while (!flag) {

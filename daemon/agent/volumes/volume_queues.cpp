@@ -1,3 +1,4 @@
+// The coroutine that works off one cluster volume's steps.
 // A queue holds no steps. It looks at the row again after every wait.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/volume_queues.hpp"

@@ -1,3 +1,4 @@
+// Passes each call to the balancers that are in force, and releases a previous one.
 // A previous balancer's errors are only logged: they may be the reason for the swap.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/balancers.hpp"

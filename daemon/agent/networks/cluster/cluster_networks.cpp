@@ -1,3 +1,4 @@
+// Distributes the managers' feed to the networks, and restores their drivers.
 // A driver requests its restore plan on every start, which is how we detect a restart.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/cluster_networks.hpp"

@@ -1,3 +1,4 @@
+// Prepares the overlay driver and the balancer, and sends them the cluster's nodes.
 // Networks reconcile concurrently, so prepare() takes a lock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/data_plane.hpp"

@@ -1,3 +1,4 @@
+// Allocates host-mode ports, and describes them to the balancer.
 // The search for a number begins at a place that the sandbox's id decides, so numbers are seldom reused
 // at once and no cursor has to be stored.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,5 @@
-// The host-mode ports of this node's sandboxes: which sandbox has which number, and what the balancer gets.
+// The host-mode ports of this node's sandboxes: which sandbox has which number, and what the balancer
+// gets.
 //
 // A host-mode port is a published port that only this node serves, with a backend on this node. So
 // the balancer needs no call of its own for it (docs/decisions/0041). A sandbox has its ports from just
@@ -31,7 +32,8 @@ class HostPorts {
   // The ports that claim() might give for `wanted`.
   static std::set<model::Port> candidates(const List& wanted);
 
-  // The sandbox will claim ports. That keeps the balancer ready while they pass from one sandbox to the next.
+  // The sandbox will claim ports. That keeps the balancer ready while they pass from one sandbox to
+  // the next.
   void expect(SandboxId sandbox) { sandboxes_.try_emplace(sandbox); }
   // Gives the ports to the sandbox at `address`, and returns them with their numbers; the same ones if
   // it has them already. Processes of the node hold `listening`, and ingress ports have `published`.

@@ -1,3 +1,4 @@
+// The rounds that bring the drivers in line with one cluster network.
 // The row in agent.db is written before a driver creates anything, and removed last. The options
 // of the ingress network's row are the reserved ports.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,3 +1,4 @@
+// Sends the published ports to the sockets that reserve them.
 // Most rounds of the ingress network change backends only, and must not wait for another thread.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/reserved_ports.hpp"

@@ -1,3 +1,4 @@
+// The rounds of probes through each tunnel, and the messages about their faults.
 // The directory may change during any call of the driver; a survey ignores nodes that have gone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/tunnel_probes.hpp"

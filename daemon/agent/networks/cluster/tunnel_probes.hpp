@@ -1,11 +1,12 @@
 // Probes the other nodes through this node's tunnels, and passes on what the probes find.
 //
 // The rules are in core/probes/survey.hpp. The clear and the encrypted tunnel each have a survey, a
-// probe namespace in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed while some
-// network of the cluster uses it and the cluster has another node, even if this node has no task.
+// probe namespace in the overlay driver, and a coroutine that runs their rounds. A tunnel is probed
+// while some network of the cluster uses it and the cluster has another node, even if this node has
+// no task.
 //
-// After a restart the directory is unknown until a manager answers. The probe namespaces then keep answering,
-// with this node's lost tasks, but nothing is probed. Runs on the loop.
+// After a restart the directory is unknown until a manager answers. The probe namespaces then keep
+// answering, with this node's lost tasks, but nothing is probed. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,3 +1,4 @@
+// Asks the leader for the overlay addresses of standalone containers.
 // One call to the leader at a time carries all changes since the last one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/overlay_addresses.hpp"

@@ -1,4 +1,5 @@
-// A sandbox's setup, in the order network, endpoint, interface, balancer, names. Teardown is the reverse.
+// A sandbox's setup, in the order network, endpoint, interface, balancer, names. Teardown is the
+// reverse.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/sandboxes.hpp"
 

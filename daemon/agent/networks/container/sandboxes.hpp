@@ -36,7 +36,8 @@ class Sandboxes {
   void load(const std::vector<StoredSandbox>& stored, bool all_known);
   // Adopts those of the `lost` sandboxes that exist, and has all unknown resources removed.
   asio::awaitable<void> adopt_existing(std::vector<StoredSandbox> lost);
-  // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires: has_resolver().
+  // Attaches all sandboxes again after each reattach(), until it is cancelled. Requires:
+  // has_resolver().
   asio::awaitable<void> keep_attached();
   void reattach();
   // Removes the namespaces and bridge endpoints that belong to no sandbox.

@@ -1,3 +1,4 @@
+// Creates and removes user-defined bridges.
 // The choice of a subnet comes first, then the networks' life.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/user_bridges.hpp"
