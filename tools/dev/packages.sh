@@ -42,7 +42,7 @@ volumes that nodes share: rclone fuse3
 unit_test_packages='
 DNS as a client reads it: libldns-dev
 the examples of drivers in C: libcjson-dev
-the guard of the contract with drivers: abigail-tools binutils
+the guard of the contract with drivers: binutils
 links and images that unit tests make: iproute2 busybox-static
 '
 node_test_packages="
