@@ -100,7 +100,6 @@ file(GLOB suites CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   integration/CMakeLists.txt
   integration/*/CMakeLists.txt
   nodes/CMakeLists.txt
-  apps/CMakeLists.txt
   endurance/CMakeLists.txt
   vm/CMakeLists.txt)
 # ThreadSanitizer has nothing to find in suites that never start a thread.

@@ -5,10 +5,11 @@ published port: its own link has the full MTU.
 
 SPDX-License-Identifier: Apache-2.0
 """
+import subprocess
+
 import images
 from encrypted import Capture, offer_wireguard, wait_for_encrypted_fabrics, wait_for_repair
-from playground import NODES, PREFIX, wait_until
-from stack import docker, run_in
+from playground import NODES, PREFIX, folder, wait_until
 from traffic import OUTSIDE, address_of, converged, differs, expect, skep, socket_in
 
 STACK = f"""
@@ -47,14 +48,14 @@ def through_the_port():
 offer_wireguard(*NODES)
 for app in ("postgres", "redis"):
     images.push(app)
-docker("stack deploy -c - s", stdin=STACK)
+subprocess.run(f"docker -H unix://{folder(1)}/skep.sock stack deploy -c - s".split(), input=STACK, text=True, check=True)
 for service in ("s_db", "s_cache", "s_client"):
     converged(service, 180)
 (client_task,) = converged("s_client")
 wait_until(60, "the servers", lambda: differs(client_task.shell(
     "timeout 3 redis-cli -h cache ping && pg_isready -q -h db && echo ready").split(), ["PONG", "ready"]))
 with Capture(MARKER) as capture:
-    run_in("s_client", "sh", "-ec", THERE_AND_BACK)
+    skep("exec s_client.1 sh -ec", THERE_AND_BACK)
 expect("markers and fragments", (capture.seen[MARKER], capture.seen["fragments"]), (0, 0))
 
 skep("swarm update --encrypt-networks")

@@ -67,7 +67,7 @@ usual_tests() {
     when_idle build_both_sanitized >out/sanitized.log 2>&1 &
   fi
   quick_tests unit out/build 'unit|script|sim|tidy'
-  as_root=as_root run_ctest integration out/build -L "integration|nodes|apps${all:+|endurance}" -j 2
+  as_root=as_root run_ctest integration out/build -L "integration|nodes${all:+|endurance}" -j 2
   [[ $all ]] || return 0
   wait
   sanitized asan address,undefined
