@@ -3,7 +3,7 @@ skep_script_tests(1200)
 skep_node_tests(1200 "endurance or aftermath" ${SKEP_LONG_NODE_TESTS})
 skep_balancer_tests(full_tables repair)
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
-set_tests_properties(endurance_apps endurance_load endurance_managers endurance_net_repair
+set_tests_properties(endurance_apps endurance_large_decision endurance_load endurance_managers endurance_net_repair
   endurance_networks PROPERTIES RUN_SERIAL ON)
 # Another cluster could stall a skepd, and so raise an alert before its fault.
 set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)

@@ -3,4 +3,4 @@ skep_script_tests(600)
 
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
 set_tests_properties(integration_restart
-  integration_large_decision PROPERTIES RUN_SERIAL ON)
+  PROPERTIES RUN_SERIAL ON)
