@@ -4,7 +4,7 @@ skep_node_tests(1200 "endurance or aftermath" ${SKEP_LONG_NODE_TESTS})
 skep_balancer_tests(full_tables repair)
 # These hold skep to deadlines of a few seconds, so they get the processors to themselves.
 set_tests_properties(endurance_apps endurance_large_decision endurance_load endurance_managers endurance_net_repair
-  endurance_networks PROPERTIES RUN_SERIAL ON)
+  endurance_networks endurance_restarts PROPERTIES RUN_SERIAL ON)
 # Another cluster could stall a skepd, and so raise an alert before its fault.
 set_tests_properties(endurance_monitoring PROPERTIES PROCESSORS 2)
 # These start containers as fast as they can, which would starve another cluster.

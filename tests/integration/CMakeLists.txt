@@ -1,6 +1,2 @@
-# Each script tests one feature on real nodes, seen from outside.
+# The walkthrough, and the tests that are shell scripts. New tests on real nodes go to tests/nodes.
 skep_script_tests(600)
-
-# These hold skep to deadlines of a few seconds, so they get the processors to themselves.
-set_tests_properties(integration_restart
-  PROPERTIES RUN_SERIAL ON)
