@@ -27,24 +27,14 @@ function(skep_isolated_test name timeout_s)
     ENVIRONMENT "SKEP=$<TARGET_FILE:skep>;SKEP_FAULT_DISK=$<TARGET_FILE:skep_fault_disk>")
 endfunction()
 
-# skep_script_tests(timeout_s): each NAME_test.sh in the folder becomes the isolated test FOLDER_NAME. Those that call
-# `shared_playground` become one test, FOLDER_shared.
+# skep_script_tests(timeout_s): each NAME_test.sh in the folder becomes the isolated test FOLDER_NAME.
 function(skep_script_tests timeout_s)
   cmake_path(GET CMAKE_CURRENT_SOURCE_DIR FILENAME folder)
   file(GLOB scripts CONFIGURE_DEPENDS *_test.sh)
-  set(sharing)
   foreach(script ${scripts})
-    file(STRINGS ${script} shares REGEX "^shared_playground")
     string(REGEX REPLACE ".*/(.*)_test\\.sh$" "\\1" name ${script})
-    if(shares)
-      list(APPEND sharing ${script})
-    else()
-      skep_isolated_test(${folder}_${name} ${timeout_s} bash ${script})
-    endif()
+    skep_isolated_test(${folder}_${name} ${timeout_s} bash ${script})
   endforeach()
-  if(sharing)
-    skep_isolated_test(${folder}_shared ${timeout_s} bash ${CMAKE_SOURCE_DIR}/tests/integration/shared.sh ${sharing})
-  endif()
 endfunction()
 
 # skep_node_tests(timeout_s marks files...): each nodes/test_NAME.py becomes the isolated test FOLDER_NAME, which runs

@@ -94,15 +94,6 @@ votes() { at 1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep -x "$S
 # web NODE-ADDRESS-AND-PATH: an HTTP GET from another machine on the nodes' network.
 web() { ip netns exec skep-net curl -sS --max-time 3 "http://$1"; }
 
-# Ends the playground's registry for good.
-stop_registry() {
-  local pid
-  for pid in $(ip netns pids skep-net); do
-    if grep -qsF "$SKEP_PLAYGROUND_DIR/registry/config.yml" "/proc/$pid/cmdline"; then kill -KILL "$pid" && return; fi
-  done
-  fail "the registry isn't running"
-}
-
 # After a failure, copies the nodes' logs to SKEP_KEEP_LOGS, if set. Copy errors are printed but don't change the test's
 # result.
 keep_logs() {
@@ -124,12 +115,6 @@ playground_up() {
 
 has_ceph() { (hash ceph-mon ceph-osd rbd-fuse && : <>/dev/fuse && [[ -c /dev/loop-control ]]) 2>/dev/null; }
 no_ceph="Ceph's volumes need ceph-mon, ceph-osd, rbd-fuse, /dev/fuse and loop devices"
-
-# For a test that needs one node, breaks nothing and ignores other tests' services. ctest runs all of these in one
-# playground (shared.sh). Run by hand, the test makes its own.
-shared_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground_up --nodes 1 >/dev/null; }
-# For such a test that sets a trap of its own.
-leave_playground() { [[ -n ${SKEP_PLAYGROUND_IS_UP:-} ]] || playground down >&2; }
 
 # node_tests NAME...: runs tests/nodes/test_NAME.py, with its long tests.
 node_tests() {

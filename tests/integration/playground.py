@@ -12,7 +12,6 @@ import json
 import os
 import socket
 import subprocess
-import sys
 import time
 
 SKEP = os.environ.get("SKEP", "out/bin/skep")
@@ -164,9 +163,3 @@ class Reality:
         if not left and self.kind("bundle"):
             print(f"left to containerd: {len(self.kind('bundle'))} bundles without a task")
         return f"left behind: {left}" if left else ""
-
-
-# `playground.py empty` checks all nodes for container leftovers.
-if __name__ == "__main__" and sys.argv[1:] == ["empty"]:
-    complaints = [f"node {node}: {left}" for node in NODES if (left := Reality(node).complaint_if_not_empty())]
-    sys.exit("\n".join(complaints) or 0)
