@@ -4,6 +4,8 @@ SPDX-License-Identifier: Apache-2.0
 """
 import json
 
+import pytest
+
 import images
 from harness import BUSYBOX, eventually
 
@@ -146,6 +148,7 @@ def test_the_advice_on_changing_the_label_for_anonymous_volumes_keeps_the_data(c
     assert files_after(advice.split("`")[1].removeprefix("docker "), "-d") == "kept"
 
 
+@pytest.mark.endurance
 def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster, tmp_path):
     manager, worker = new_cluster(2)
     lost = ["restored", "emptied", "moved", "abandoned"]
@@ -180,6 +183,7 @@ def test_a_replaced_machine_runs_only_the_replicas_whose_data_it_has(new_cluster
         assert ("is new" in task["Status"].get("Err", "")) == (name == "abandoned")
 
 
+@pytest.mark.endurance
 def test_on_a_replaced_machine_a_new_sharer_waits_for_the_volume_and_follows_it(new_cluster):
     manager, worker = new_cluster(2)
     manager.docker("node update --availability pause", manager.name)

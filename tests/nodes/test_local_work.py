@@ -6,6 +6,8 @@ import os
 import re
 import threading
 
+import pytest
+
 from harness import BUSYBOX, HTTPD, eventually
 from traffic import get
 
@@ -45,6 +47,7 @@ def test_published_containers_serve_after_a_reboot_without_a_manager(new_cluster
     assert not client.failures
 
 
+@pytest.mark.endurance
 def test_an_overlay_driver_that_fails_at_the_start_holds_up_only_overlays(new_cluster):
     node = new_cluster(1)[1]
     node.docker("network create -d overlay net")

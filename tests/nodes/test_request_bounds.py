@@ -182,6 +182,7 @@ def test_what_a_node_keeps_of_an_exec_is_bounded(node):
     assert "256 KiB" in refusal(node, "POST", f"/containers/{container}/exec", {"Cmd": ["x" * 300_000]})
 
 
+@pytest.mark.endurance
 def test_a_service_with_thousands_of_ports_takes_neither_the_source_ports_nor_the_balancer(new_cluster):
     node = new_cluster(1)[1]
     node.shell("echo 40000 43999 >/proc/sys/net/ipv4/ip_local_port_range")
@@ -223,6 +224,7 @@ def load_images(node, folder, configs, content):
     node.docker("load -i", folder / "images.tar")
 
 
+@pytest.mark.endurance
 def test_an_image_with_a_huge_configuration_does_not_run(new_cluster, tmp_path):
     node = new_cluster(1)[1]
     load_images(node, tmp_path, {"labelled:1": {"Labels": {"a": "x" * 300_000}}}, {})
@@ -277,6 +279,7 @@ def test_the_search_for_secrets_in_the_output_of_a_probe_is_bounded(node):
     node.docker("service rm probed")
 
 
+@pytest.mark.endurance
 def test_images_with_huge_configurations_are_listed_with_their_labels(new_cluster, tmp_path):
     node = new_cluster(1)[1]
     configs = {f"huge:{number}": {"Labels": {"huge": str(number)}, "Env": [""] * 290_000} for number in range(8)}

@@ -2,9 +2,12 @@
 
 SPDX-License-Identifier: Apache-2.0
 """
+import pytest
+
 from harness import HTTPD, eventually
 
 
+@pytest.mark.endurance
 def test_a_node_sends_no_connections_to_tasks_that_it_cannot_reach(cluster):
     manager = cluster[1]
     manager.docker(f"service create -d --name web --mode global -p 8080:80 {HTTPD}")

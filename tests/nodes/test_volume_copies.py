@@ -5,6 +5,8 @@ SPDX-License-Identifier: Apache-2.0
 import signal
 import subprocess
 
+import pytest
+
 from harness import BUSYBOX, HTTPD, SKEP, eventually
 
 
@@ -26,6 +28,7 @@ def test_a_plain_container_does_not_get_the_old_data_of_a_moved_volume(cluster):
     assert cluster[2].docker("start -a earlier") == "newer"
 
 
+@pytest.mark.endurance
 def test_a_backup_whose_client_is_suspended_gives_up_its_stop(cluster):
     manager = cluster[1]
     manager.docker(f"run --rm -v held:/data {BUSYBOX} dd if=/dev/urandom of=/data/file bs=1M count=16")
