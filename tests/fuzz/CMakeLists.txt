@@ -19,7 +19,7 @@ function(skep_fuzzer name file)
   # A library may define the same functions again. The fuzzer's own come first.
   target_link_options(fuzz_${name} PRIVATE -fsanitize=fuzzer,address,undefined -Wl,--allow-multiple-definition)
   target_include_directories(fuzz_${name} PRIVATE ${CMAKE_SOURCE_DIR})
-  target_link_libraries(fuzz_${name} PRIVATE ${ARG_LINK})
+  target_link_libraries(fuzz_${name} PRIVATE ${ARG_LINK} skep_os)
 endfunction()
 
 # The node protocol.

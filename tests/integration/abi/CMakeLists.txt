@@ -59,7 +59,7 @@ endfunction()
 next_sources_of(skep_plugin_host_lib library_sources)
 skep_library(skep_next_host_lib
   SOURCES ${library_sources}
-  LINK skep_model Boost::headers Threads::Threads
+  LINK skep_os skep_model Boost::headers Threads::Threads
   PRIVATE_LINK OpenSSL::Crypto fmt::fmt ${CMAKE_DL_LIBS})
 target_include_directories(skep_next_host_lib BEFORE PUBLIC ${next}/include)
 add_dependencies(skep_next_host_lib skep_next_minor)
