@@ -417,7 +417,11 @@ Status AgentDb::put_volume_driver(const std::string& name) {
   return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name});
 }
 
-// A file has the SHA-256 of its name and the row, a line feed, and the row.
+// A copy's first line; the row follows. A copy in another format counts as damaged, and isn't misread.
+static std::string checksum_line(const std::string& id, const std::string& row) {
+  return sha256_hex(std::to_string(kDbFormat) + id + row) + "\n";
+}
+
 Result<std::map<std::string, std::string>> RowCopies::load() const {
   SKEP_TRY(base::make_folder(folder_, base::FolderMode::closed));
   SKEP_TRY_ASSIGN(const std::vector<std::string> ids, files_->list(folder_));
@@ -425,13 +429,13 @@ Result<std::map<std::string, std::string>> RowCopies::load() const {
   for (const std::string& id : ids) {
     const std::string text = os::read_or_empty(path(id));
     const std::string row = text.substr(text.find('\n') + 1);
-    if (text.starts_with(sha256_hex(id + row) + "\n")) rows[id] = row;
+    if (text.starts_with(checksum_line(id, row))) rows[id] = row;
   }
   return rows;
 }
 
 void RowCopies::put(const std::string& id, const std::string& row) const {
-  const os::Result<> written = os::replace_file(path(id), sha256_hex(id + row) + "\n" + row,
+  const os::Result<> written = os::replace_file(path(id), checksum_line(id, row) + row,
                                                 {.sync = false, .draft = path("new")});
   if (!written)
     base::log_warning("agent",
