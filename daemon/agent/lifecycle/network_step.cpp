@@ -56,7 +56,7 @@ class NetworkStep final : public ContainerStep {
   }
 
   asio::awaitable<Status> undo(Undo extent) override {
-    if (extent < Undo::release || container_.stored.endpoints.empty()) co_return Status();
+    if (extent < Undo::disconnect || container_.stored.endpoints.empty()) co_return Status();
     co_await await_sent();
     SKEP_CO_TRY(co_await container_.node.sandboxes.release(container_.config.sandbox));
     container_.stored.endpoints.clear();

@@ -85,7 +85,7 @@ class SecretsStep final : public ContainerStep {
   }
 
   asio::awaitable<Status> undo(Undo extent) override {
-    if (extent < Undo::release || !has_files()) co_return Status();
+    if (extent < Undo::disconnect || !has_files()) co_return Status();
     std::function<Status()> remove = [in = folder()] { return remove_secret_files(in); };
     co_return co_await container_.node.disk.run(std::move(remove));
   }

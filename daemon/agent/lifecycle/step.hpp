@@ -63,9 +63,10 @@ struct StepContext {
 
 // How much to undo. Each extent includes the ones before it. The process never runs by then.
 enum class Undo : uint8_t {
-  hand_over,  // what a successor may wait for; the owner reports the stop after this
-  release,    // all that only a running container needs; it can still be inspected
-  remove,     // everything
+  hand_over,   // what a successor may wait for; the owner reports the stop after this
+  disconnect,  // its networks and secrets
+  release,     // all that only a running container needs; it can still be inspected
+  remove,      // everything
 };
 
 class ContainerStep {

@@ -526,6 +526,9 @@ asio::awaitable<void> TaskController::shut_down_step() {
   if (stored_.status.unhealthy) {
     advance(TaskState::failed, stored_.status.message, stored_.status.error);
   } else {
+    // Ending the runtime's helper processes would compete with the start of the replacement.
+    constexpr std::chrono::seconds kReleaseDelay{3};
+    release_at_ = base::mono_time() + kReleaseDelay;
     advance(TaskState::shutdown, "shutdown", "");
   }
 }
@@ -533,7 +536,8 @@ asio::awaitable<void> TaskController::shut_down_step() {
 // The task has been reported as ended, so neither its replacement nor an update waits for this.
 asio::awaitable<void> TaskController::ended_step() {
   const TaskState desired = stored_.assigned.task.desired;
-  Status done = co_await container_.undo(Undo::release);
+  const bool releases = base::mono_time() >= release_at_;
+  Status done = co_await container_.undo(releases ? Undo::release : Undo::disconnect);
   // Users couldn't tell what uses the volumes of a container that they can't see.
   const bool rejected = stored_.status.state == TaskState::rejected;
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
@@ -542,8 +546,10 @@ asio::awaitable<void> TaskController::ended_step() {
   }
   if (!done) warn(done.error());
   if (!listed_ || desired != stored_.assigned.task.desired) co_return;
-  if (done) {
+  if (done && releases) {
     co_await container_.changed().changed();
+  } else if (done) {
+    co_await container_.changed().changed_within(release_at_ - base::mono_time());
   } else {
     co_await pause();
   }

@@ -117,7 +117,8 @@ class TaskController final : private ContainerOwner {
   Status usable_;  // of its spec
   ContainerController container_;
   bool listed_ = true;
-  bool erased_ = false;  // nothing is left on the node
+  base::MonoTime release_at_{};  // until then, a stopped container is only disconnected
+  bool erased_ = false;          // nothing is left on the node
   bool awaits_volumes_ = false;
   bool drained_ = false;
   std::string retried_error_;  // what report_retry() last reported in the present state
