@@ -38,7 +38,7 @@ def wait_for_session(hostname):
     node1.skep(f"service create -d --name probe --stop-signal KILL --constraint node.hostname=={hostname} {HTTPD}")
     converged("probe")
     node1.skep("service rm probe")
-    eventually(lambda: len(node1.task_states()), 9)
+    eventually(lambda: (len(node1.task_states()), sum(len(node.processes()) for node in ALL)), (9, 9))
 
 
 @pytest.fixture(scope="module", autouse=True)
