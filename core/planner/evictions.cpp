@@ -189,7 +189,8 @@ class Evictions final : public Module {
     const model::VolumeClaim& claim = *change.after;
     if (const auto user = view.service_by_name(claim.service))
       due_.merge(wake(user->id, claim.slot));
-    // On a replaced machine, a sharer or a renamed service may wait because of another slot's claim.
+    // On a replaced machine, a service that shares a volume or was renamed may wait because of
+    // another slot's claim.
     const auto former = change.before ? scheduler::node_of(view, *change.before) : nullptr;
     if (!former || former->id == change.before->node || former == scheduler::node_of(view, claim))
       return;

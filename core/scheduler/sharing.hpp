@@ -37,7 +37,7 @@ class SharedVolumes {
   // Walks all services and claims.
   explicit SharedVolumes(const store::View& view);
 
-  // Each returns whether the change may let a waiting sharer run.
+  // Each returns whether the change may unblock a task that waits for a shared volume.
   bool on_service(const store::View& view, const store::Replaced<model::Service>& change);
   bool on_claim(const store::Replaced<model::VolumeClaim>& change);
   bool on_task(const store::Replaced<model::Task>& change) const;

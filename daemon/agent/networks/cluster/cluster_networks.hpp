@@ -80,7 +80,7 @@ class ClusterNetworks {
   std::set<model::Port> ingress_ports() const;
   // Waits while a large change of those is being applied. Errors: unavailable, after 10 s.
   asio::awaitable<Status> await_ingress_ports();
-  // Whoever changes these tells the ingress network.
+  // A caller that changes these must notify the ingress network.
   HostPorts& host_ports() { return host_ports_; }
   // Null until its topic has arrived.
   NetworkReconciler* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
