@@ -11,8 +11,8 @@
 #include <cstdio>
 #include <ctime>
 
-#include "core/model/duration.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {

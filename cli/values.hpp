@@ -1,4 +1,4 @@
-// Parses and formats human-readable durations, CPUs, ages and times. core/model/size.hpp parses
+// Parses and formats human-readable durations, CPUs, ages and times. core/model/units.hpp parses
 // sizes.
 //
 // The parsers accept what the Docker CLI accepts ("1m30s", "0.5"), and the formatters print what it

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "core/model/duration.hpp"
+#include "core/model/units.hpp"
 
 namespace skep::compose {
 

@@ -7,7 +7,6 @@
 #include "compose/translator.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/port_addresses.hpp"
 
 namespace skep::compose {
 namespace {

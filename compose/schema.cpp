@@ -16,8 +16,7 @@
 #include "compose/load.hpp"
 #include "compose/short_forms.hpp"
 #include "compose/yaml.hpp"
-#include "core/model/duration.hpp"
-#include "core/model/size.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::compose {

@@ -9,10 +9,8 @@
 
 #include "compose/schema.hpp"
 #include "compose/translator.hpp"
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/base64.hpp"
 #include "core/model/local_volumes.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::compose {

@@ -14,7 +14,7 @@
 
 #include "cli/grammar/command_record.hpp"
 #include "cli/values.hpp"
-#include "core/model/size.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {

@@ -13,7 +13,7 @@
 
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
-#include "core/model/import_label.hpp"
+#include "core/model/stack.hpp"
 
 namespace skep::cli {
 

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/expiry.hpp"
 
-#include "core/model/renewal_label.hpp"
+#include "core/model/validate.hpp"
 
 namespace skep::identity {
 namespace {

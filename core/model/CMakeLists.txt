@@ -1,6 +1,6 @@
-skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constraint.cpp duration.cpp files.cpp ids.cpp image_reference.cpp mounts.cpp
-  modes.cpp networks.cpp objects.cpp printable.cpp result.cpp signal.cpp size.cpp time_text.cpp validate.cpp
-  port_addresses.cpp words.cpp
+skep_library(skep_model SOURCES address.cpp attachments.cpp base64.cpp constraint.cpp units.cpp files.cpp ids.cpp image_reference.cpp mounts.cpp
+  modes.cpp networks.cpp objects.cpp printable.cpp result.cpp time_text.cpp validate.cpp
+  words.cpp
   templates/template.cpp templates/value.cpp templates/functions.cpp templates/syntax.cpp task_templates.cpp
   local_volumes.cpp volume_steps.cpp log_drivers.cpp
   allowed_clients.cpp generic_resources.cpp host_grants.cpp

@@ -56,6 +56,14 @@ using NetworkId = Id<struct NetworkTag>;
 // Identifies a client request. The client generates it, so a retry can be told from a new request.
 using RequestId = Id<struct RequestTag>;
 
+// The source of new ids. It is injected so that the simulator can replay them.
+class IdSource {
+ public:
+  virtual ~IdSource() = default;
+  // 128 random bits, never all zero.
+  virtual IdBits next() = 0;
+};
+
 }  // namespace skep::model
 
 template <class Tag>

@@ -6,10 +6,8 @@
 #include <cctype>
 #include <cstdio>
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"

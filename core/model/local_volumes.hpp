@@ -51,4 +51,47 @@ VolumeClaimId claim_id(const Task& task, std::string_view volume);
 // The sentence that tells the operator of the claim's last move. Requires: it has moved.
 std::string move_warning(const VolumeClaim& claim);
 
+// Local volumes as a Compose file for one machine expects them: one folder, for all that mount it.
+//
+// core/scheduler/sharing.hpp keeps their users together. Pure; any thread.
+
+// Volume label: the folder of a Compose project that the volume stands in for.
+inline constexpr const char* kStackFolderLabel = "skep.stack.folder";
+
+// Whether the service has the label `skep.volumes=share`, which implies `pin`.
+bool shares_volumes(const ServiceSpec& spec);
+
+// The mounted volumes that may be local and whose name is no template. Ignores the label.
+std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
+
+// Anonymous volumes that pass from a task to the next one of its slot, as they do under Compose.
+//
+// A mount without a source, or a VOLUME line of an image, normally gets a volume that is removed with
+// its task. In a service that *keeps* them, the node names each after the slot and the path, such as
+// "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is a local volume like any other
+// (local_volumes.hpp). Only the node reads the image, so it reports these names in the task's status.
+// Pure; any thread.
+//
+// The rules: docs/semantics.md#anonymous-volumes
+
+// Beside those of a task's mounts, the managers follow this many volumes that its image declares.
+inline constexpr size_t kImageVolumesMax = 16;
+
+// Service label: "keep", or "remove", which is the default.
+inline constexpr std::string_view kAnonymousVolumesLabel = "skep.anonymous-volumes";
+
+// Whether a service with these labels keeps its anonymous volumes.
+bool keeps_anonymous_volumes(const Labels& service_labels);
+
+// What the names of the kept volumes begin with, for all tasks in the slot of `task`.
+std::string anonymous_volume_prefix(const Task& task);
+
+// The name of the kept volume at the path `target`. Volumes have these names: never change this.
+std::string anonymous_volume_name(const std::string& prefix, const std::string& target);
+
+// Those of `names` that can be kept volumes of this task, which has `spec`. One can't if the spec
+// mounts something else at that volume's path.
+std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
+                                                 std::vector<std::string> names);
+
 }  // namespace skep::model

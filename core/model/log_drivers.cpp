@@ -5,9 +5,8 @@
 #include <algorithm>
 #include <chrono>
 
-#include "core/model/duration.hpp"
-#include "core/model/size.hpp"
 #include "core/model/templates/template.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::model {

@@ -94,4 +94,17 @@ bool has_addresses_for(const Task& task, const TaskSpec& spec);
 // Null if none of `addresses` is on that network.
 const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, NetworkId network);
 
+// Ties a service's host-mode ports to one address of their node, which Docker's API can't express.
+//
+//   skep.publish.address=127.0.0.1:5432/tcp,10.0.0.5:53/udp
+//
+// The number is the published one; 0 stands for the ports that their node numbers. An entry that matches
+// no host-mode port is an error, so a changed port never opens on all addresses. Pure; any thread.
+//
+// The rules: docs/networks.md#ports-on-one-address
+inline constexpr std::string_view kAddressLabel = "skep.publish.address";
+
+// The ports of host_ports_of(), with their addresses. Errors: invalid.
+Result<std::vector<PortConfig>> addressed_host_ports(const ServiceSpec& spec);
+
 }  // namespace skep::model

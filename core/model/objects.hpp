@@ -27,12 +27,10 @@
 #include "core/model/ids.hpp"
 #include "core/model/label_settings.hpp"
 #include "core/model/mount_spec.hpp"
-#include "core/model/overlay_guest.hpp"
 #include "core/model/principal.hpp"
-#include "core/model/privileges.hpp"
 #include "core/model/rollout.hpp"
+#include "core/model/spec_parts.hpp"
 #include "core/model/time.hpp"
-#include "core/model/tunnel_state.hpp"
 
 namespace skep::model {
 
@@ -227,6 +225,17 @@ struct EnginePlugin {
   bool operator==(const EnginePlugin&) const = default;
 };
 
+// What a node says about one of its tunnels to the other nodes (decisions/0064).
+//
+// A node has two: the clear one, for overlays and published ports, and the encrypted one. It speaks
+// only of itself, so a node that lies can't make another one unfit.
+// The numbers are stored in rows: append only.
+enum class TunnelState : uint32_t {
+  unprobed,  // it answers no probes, so its silence means nothing
+  probed,
+  cut_off,  // it reaches the managers, but no node through this tunnel
+};
+
 // What a node reports about itself.
 struct NodeDescription {
   std::string hostname;
@@ -279,6 +288,21 @@ struct NodeTrust {
   bool operator==(const NodeTrust&) const = default;
 };
 
+// A plain container's place in an attachable overlay.
+//
+// Its node asks for it, the leader gives it an address, and it is stored in the node's row. The
+// managers know nothing else about such a container (docs/decisions/0056).
+struct OverlayGuest {
+  std::string container;  // id
+  NetworkId network;
+  std::vector<std::string> names;  // in DNS; at least one
+  Ipv4 asked = {};                 // the address that it needs; none: any
+  // Set by the leader. It draws the id, so that a node can't replace another's entry in the feed.
+  TaskId id = {};
+  Cidr address = {};  // none: `asked` is taken, or the network is full
+  bool operator==(const OverlayGuest&) const = default;
+};
+
 struct Node {
   NodeId id;
   Meta meta;
@@ -301,53 +325,19 @@ struct Node {
   bool operator==(const Node&) const = default;
 };
 
+// A node that was removed. Its certificate is rejected until it would have expired anyway.
+//
+// Each has a row of its own, since a cluster of short-lived machines removes thousands.
+using RemovedNodeId = Id<struct RemovedNodeTag>;
+
+struct RemovedNode {
+  RemovedNodeId id;  // has the bits of the node's id
+  Meta meta;
+  WallTime until;
+  bool operator==(const RemovedNode&) const = default;
+};
+
 // --- service
-
-struct Ulimit {
-  std::string name;
-  int64_t soft = 0;
-  int64_t hard = 0;
-  bool operator==(const Ulimit&) const = default;
-};
-
-struct DnsConfig {
-  std::vector<std::string> nameservers;
-  std::vector<std::string> search;
-  std::vector<std::string> options;
-  bool operator==(const DnsConfig&) const = default;
-};
-
-// A config or a secret that a container sees as a file. Its data is never part of a spec, because
-// nodes store specs on their disks.
-struct FileReference {
-  std::string id;      // of the config or secret, as text
-  std::string name;    // its name
-  std::string target;  // the file; a relative path starts at /run/secrets, or at / for a config
-  std::string uid;     // the owner, as a number; empty: 0
-  std::string gid;     // likewise
-  uint32_t mode = 0;   // permission bits
-  bool operator==(const FileReference&) const = default;
-};
-
-// A command that tells whether a container works. A field that is empty or zero takes the image's
-// value, or else Docker's default.
-struct HealthCheck {
-  std::vector<std::string> test;  // {"NONE"}, {"CMD", ARGUMENTS...} or {"CMD-SHELL", COMMAND}
-  Nanoseconds interval{0};
-  Nanoseconds timeout{0};
-  Nanoseconds start_period{0};    // failures this soon after the start don't count
-  Nanoseconds start_interval{0};  // the interval during the start period
-  int64_t retries = 0;            // this many failures in a row make it unhealthy
-  bool operator==(const HealthCheck&) const = default;
-};
-
-// A device of the node that a container may use.
-struct Device {
-  std::string source;       // on the node; a folder stands for the devices in it
-  std::string target;       // in the container
-  std::string permissions;  // some of "rwm": read, write, mknod
-  bool operator==(const Device&) const = default;
-};
 
 struct ContainerSpec {
   std::string image;
@@ -394,28 +384,12 @@ struct ContainerSpec {
   bool operator==(const ContainerSpec&) const = default;
 };
 
-enum class RestartCondition : uint8_t { none, on_failure, any };
-
-struct RestartPolicy {
-  RestartCondition condition = RestartCondition::any;
-  std::optional<Nanoseconds> delay;  // absent: 5 s
-  uint64_t max_attempts = 0;         // 0: unlimited
-  Nanoseconds window{0};             // 0: unbounded
-  bool operator==(const RestartPolicy&) const = default;
-};
-
 struct Placement {
   std::vector<std::string> constraints;  // "key==value", "key!=value"
   std::vector<std::string> spread_over;  // label keys, outermost first
   uint64_t max_replicas_per_node = 0;    // 0: no limit
   std::vector<Platform> platforms;       // of the image; empty: any
   bool operator==(const Placement&) const = default;
-};
-
-struct LogDriver {
-  std::string name;
-  std::map<std::string, std::string> options;
-  bool operator==(const LogDriver&) const = default;
 };
 
 // A network that a service's tasks join.

@@ -7,12 +7,10 @@
 #include <cctype>
 
 #include "core/model/allowed_clients.hpp"
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/port_addresses.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/validate.hpp"
 

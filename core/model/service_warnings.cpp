@@ -4,14 +4,13 @@
 
 #include <algorithm>
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/restart_attempts.hpp"
+#include "core/model/spec_parts.hpp"
 #include "core/model/validate.hpp"
 
 namespace skep::model {

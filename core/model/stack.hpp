@@ -20,6 +20,12 @@ inline constexpr const char* kStackFileLabel = "skep.stack.file";
 // Service label: whether its Compose file was written for one "machine" or for a "swarm".
 inline constexpr const char* kWrittenForLabel = "skep.written-for";
 
+// The mark of a service that `skep import` has created, and whose move from a swarm isn't finished.
+//
+// cli/import/plan.hpp describes its value. The daemon only refuses to deploy over such a service.
+// This name is also the label of a copied volume, and the name of the config that lists the swarm's machines.
+inline constexpr const char* kImportName = "swarm-import";
+
 // The stack that an object with these labels belongs to; empty if it has none.
 inline std::string stack_name(const Labels& labels) {
   const auto found = labels.find(kStackLabel);

@@ -6,14 +6,13 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <optional>
 #include <string>
 #include <tuple>
 
 #include "core/model/allowed_clients.hpp"
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/attachments.hpp"
 #include "core/model/constraint.hpp"
-#include "core/model/duration.hpp"
 #include "core/model/encryption.hpp"
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
@@ -23,13 +22,11 @@
 #include "core/model/modes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/port_addresses.hpp"
 #include "core/model/printable.hpp"
-#include "core/model/renewal_label.hpp"
-#include "core/model/signal.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"
 #include "core/model/templates/template.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::model {
@@ -606,6 +603,40 @@ Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {
     return refuse("Templating.Name", "the one known driver is \"golang\"");
   }
   return {};
+}
+
+namespace {
+
+constexpr int kSignalMax = 64;
+constexpr int kRealtimeOffsetMax = 30;  // from SIGRTMIN, 34 for programs, to SIGRTMAX
+constexpr std::array<std::string_view, 34> kSignalNames = {
+    "HUP",  "INT",  "QUIT", "ILL",    "TRAP", "ABRT",  "IOT",   "BUS",  "FPE",
+    "KILL", "USR1", "SEGV", "USR2",   "PIPE", "ALRM",  "TERM",  "CHLD", "CLD",
+    "CONT", "STOP", "TSTP", "TTIN",   "TTOU", "URG",   "XCPU",  "XFSZ", "PROF",
+    "IO",   "POLL", "PWR",  "STKFLT", "SYS",  "WINCH", "VTALRM"};
+
+// "RTMIN", "RTMIN+3", "RTMAX-1".
+bool is_realtime(std::string_view name) {
+  const bool from_min = name.starts_with("RTMIN");
+  if (!from_min && !name.starts_with("RTMAX")) return false;
+  name.remove_prefix(5);
+  if (name.empty()) return true;
+  if (name.front() != (from_min ? '+' : '-')) return false;
+  const std::optional<int> offset = parse_number<int>(name.substr(1));
+  return offset && *offset >= 0 && *offset <= kRealtimeOffsetMax;
+}
+
+}  // namespace
+
+bool is_signal(std::string_view text) {
+  if (const std::optional<int> number = parse_number<int>(text))
+    return *number >= 1 && *number <= kSignalMax;
+  std::string name(text);
+  std::ranges::transform(name, name.begin(), [](char c) {
+    return c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c;
+  });
+  if (name.starts_with("SIG")) name.erase(0, 3);
+  return std::ranges::find(kSignalNames, name) != kSignalNames.end() || is_realtime(name);
 }
 
 }  // namespace skep::model

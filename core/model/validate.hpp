@@ -29,6 +29,10 @@ inline constexpr std::string_view kApiLabel = "skep.api";
 // The labels by which a container is known as a task's.
 inline constexpr std::string_view kTaskLabelPrefix = "com.docker.swarm.";
 
+// The node label with which an administrator approves the renewal of a certificate that expired
+// over a year ago (core/identity/expiry.hpp). Its only value is "true".
+inline constexpr char kRenewalLabel[] = "skep.renew";
+
 // Letters and digits, with '-', '_' and '.' inside, up to 63 characters. Errors start with `field`.
 Status validate_name(std::string_view field, std::string_view name);
 
@@ -60,5 +64,8 @@ Status validate_node_spec(const NodeSpec& spec);
 Status validate_cluster_spec(const ClusterSpec& spec);
 // A name of 1 to 64 letters, digits, '.', '-' and '_' that begins and ends with a letter or digit.
 Status validate_file_spec(const FileKind& kind, const FileSpec& spec);
+
+// Whether `text` names a Linux signal: "SIGTERM", "term", "15", "SIGRTMIN+3".
+bool is_signal(std::string_view text);
 
 }  // namespace skep::model

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "core/model/modes.hpp"
-#include "core/model/restart_attempts.hpp"
+#include "core/model/spec_parts.hpp"
 #include "core/orchestrator/versions.hpp"
 
 namespace skep::orchestrator {

@@ -17,7 +17,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/store/draft.hpp"
 
 namespace skep::orchestrator {

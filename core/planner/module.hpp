@@ -14,7 +14,7 @@
 #include <optional>
 #include <string_view>
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/planner/turn.hpp"
 #include "core/store/draft.hpp"
 

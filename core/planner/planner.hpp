@@ -15,7 +15,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/model/result.hpp"
 #include "core/planner/module.hpp"
 

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/model/result.hpp"
 #include "core/store/draft.hpp"
 

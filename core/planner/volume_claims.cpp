@@ -16,7 +16,6 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/planner/module.hpp"

@@ -7,7 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/model/result.hpp"
 #include "core/store/draft.hpp"
 

@@ -9,9 +9,9 @@
 #include <optional>
 #include <utility>
 
+#include "core/model/local_volumes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/printable.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/scheduler/filters.hpp"
 #include "core/scheduler/homes.hpp"
 #include "core/scheduler/sharing.hpp"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "core/model/shared_volumes.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/store/volumes.hpp"
 
 namespace skep::scheduler {

@@ -20,7 +20,6 @@
 
 #include "core/model/cluster_volume.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/removed_node.hpp"
 #include "core/model/stack.hpp"
 
 namespace skep::proto {

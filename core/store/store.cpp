@@ -7,8 +7,8 @@
 
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/result.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/store/clock_step.hpp"
 
 namespace skep::store {

@@ -2,7 +2,6 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/volumes.hpp"
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/volume_steps.hpp"

@@ -34,10 +34,9 @@
 #include <set>
 #include <sstream>
 
-#include "core/model/anonymous_volumes.hpp"
-#include "core/model/duration.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
+#include "core/model/units.hpp"
 #include "core/planner/rollout_requests.hpp"
 #include "tests/script/status_command.hpp"
 #include "tests/script/transcript.hpp"

@@ -18,7 +18,6 @@
 #include "core/model/cluster_volume.hpp"
 #include "core/model/files.hpp"
 #include "core/model/objects.hpp"
-#include "core/model/removed_node.hpp"
 #include "core/model/result.hpp"
 #include "core/model/stack.hpp"
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/model/anonymous_volumes.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/agent/containers/container_files.hpp"

@@ -7,7 +7,7 @@
 #include <set>
 
 #include "core/model/mounts.hpp"
-#include "core/model/signal.hpp"
+#include "core/model/validate.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::agent {

@@ -18,8 +18,8 @@
 #include <set>
 
 #include "core/health/health.hpp"
-#include "core/model/duration.hpp"
 #include "core/model/files.hpp"
+#include "core/model/units.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"

@@ -5,10 +5,10 @@
 
 #include <algorithm>
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/files.hpp"
 #include "core/model/generic_resources.hpp"
 #include "core/model/host_grants.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/task_templates.hpp"

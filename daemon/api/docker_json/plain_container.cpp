@@ -9,7 +9,7 @@
 #include "core/model/attachments.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/networks.hpp"
-#include "core/model/size.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 #include "daemon/api/docker_json/tables.hpp"
 

@@ -12,7 +12,6 @@
 #include "core/model/networks.hpp"
 #include "core/model/roles.hpp"
 #include "core/model/service_warnings.hpp"
-#include "core/model/signal.hpp"
 #include "core/model/validate.hpp"
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/plain/plain_container.hpp"

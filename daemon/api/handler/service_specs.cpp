@@ -6,14 +6,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/model/anonymous_volumes.hpp"
 #include "core/model/docker_paths.hpp"
 #include "core/model/host_grants.hpp"
 #include "core/model/image_reference.hpp"
+#include "core/model/local_volumes.hpp"
 #include "core/model/log_drivers.hpp"
 #include "core/model/roles.hpp"
 #include "core/model/service_warnings.hpp"
-#include "core/model/shared_volumes.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/words.hpp"
 #include "core/update/match.hpp"

@@ -4,8 +4,8 @@
 
 #include <optional>
 
-#include "core/model/duration.hpp"
 #include "core/model/time_text.hpp"
+#include "core/model/units.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::api {

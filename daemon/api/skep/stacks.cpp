@@ -9,10 +9,9 @@
 
 #include "core/model/files.hpp"
 #include "core/model/image_reference.hpp"
-#include "core/model/import_label.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/roles.hpp"
-#include "core/model/shared_volumes.hpp"
+#include "core/model/stack.hpp"
 #include "core/model/time_text.hpp"
 #include "core/planner/stack_requests.hpp"
 #include "core/store/view.hpp"

@@ -35,7 +35,7 @@
 #include <optional>
 #include <vector>
 
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/planner/planner.hpp"
 #include "core/store/split.hpp"
 #include "core/store/store.hpp"

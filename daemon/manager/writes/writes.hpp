@@ -13,7 +13,7 @@
 #include <variant>
 
 #include "core/model/files.hpp"
-#include "core/model/id_source.hpp"
+#include "core/model/ids.hpp"
 #include "core/model/objects.hpp"
 #include "core/model/result.hpp"
 #include "core/planner/image_requests.hpp"

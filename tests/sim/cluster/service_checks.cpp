@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "core/model/duration.hpp"
-#include "core/model/shared_volumes.hpp"
+#include "core/model/local_volumes.hpp"
+#include "core/model/units.hpp"
 #include "core/model/validate.hpp"
 #include "tests/sim/cluster/tasks.hpp"
 

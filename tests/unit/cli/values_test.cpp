@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "core/model/size.hpp"
+#include "core/model/units.hpp"
 
 using namespace skep::cli;
 

@@ -1,11 +1,12 @@
-// A duration is a sequence of number and unit pairs.
+// Parses and prints durations, which are pairs of a number and a unit, and parses sizes.
 // SPDX-License-Identifier: Apache-2.0
-#include "core/model/duration.hpp"
+#include "core/model/units.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cmath>
 #include <cstdio>
+#include <string>
 
 #include "core/model/words.hpp"
 
@@ -91,6 +92,27 @@ std::string format_duration(Nanoseconds length) {
   if (minutes >= 60) text += std::to_string(minutes / 60) + "h";
   if (minutes > 0) text += std::to_string(minutes % 60) + "m";
   return text + in_units_of(kSecond, "s", left);
+}
+
+Result<int64_t> parse_size(std::string_view text) {
+  const size_t digits = std::min(text.find_first_not_of("0123456789."), text.size());
+  const double value = parse_number<double>(text.substr(0, digits)).value_or(-1);
+  if (value < 0) {
+    return fail(ErrorKind::invalid, "not a size (a size looks like \"512m\" or \"1g\")");
+  }
+  std::string_view rest = text.substr(digits);
+  while (rest.starts_with(' ')) rest.remove_prefix(1);
+  const std::string suffix = lower_case(rest);
+  constexpr std::string_view kSizeUnits = "bkmgtp";
+  const size_t unit = suffix.empty() ? 0 : kSizeUnits.find(suffix.front());
+  const std::string_view tail = std::string_view(suffix).substr(suffix.empty() ? 0 : 1);
+  const bool known_tail = tail.empty() || (unit != 0 && (tail == "b" || tail == "ib"));
+  if (unit == std::string_view::npos || !known_tail) {
+    return fail(ErrorKind::invalid, "invalid suffix: '" + std::string(rest) + "'");
+  }
+  const double bytes = value * std::pow(1024.0, static_cast<double>(unit));
+  if (bytes > 9.2e18) return fail(ErrorKind::invalid, "too large a size");
+  return static_cast<int64_t>(bytes);
 }
 
 }  // namespace skep::model
