@@ -1,4 +1,5 @@
-// Reads the store's totals and the managers' rows, and no service.
+// Checks requests against the cluster's capacity. It reads only the store's totals and the
+// managers' rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/capacity.hpp"
 
@@ -48,7 +49,7 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                                         " too many tasks would share local volumes; use fewer "
                                         "replicas, or the label skep.volumes=pin");
   }
-  // One turn compares a node that has changed with all of them.
+  // The planner compares a changed node with all global services in one batch.
   constexpr uint64_t kGlobalServicesMax = 4096;
   if (asked.global_services > std::max(kGlobalServicesMax, view.totals().global_services)) {
     return fail(ErrorKind::invalid,

@@ -13,13 +13,14 @@
 namespace skep::allocator {
 
 inline constexpr uint64_t kSlotsMax = 2'000'000;
-// For a slot's task, five more as its history, and the indexes.
+// A manager's memory for a slot's task, five more as its history, and the indexes.
 inline constexpr uint64_t kManagerBytesPerSlot = 8 << 10;
-// To place a task that shares volumes, the leader may read all of these in one turn.
+// The most mounts of shared local volumes. To place a task that has such a mount, the leader may
+// read all of them in one batch.
 inline constexpr uint64_t kSharedMountsMax = 50'000;
 
-// Checks the change of one service; `before` is null for a new one. A change that adds no slots always
-// passes. Errors: invalid, with the limit.
+// Checks the change of one service; `before` is null for a new one. A change that adds no slots
+// always passes. Errors: invalid, with the limit.
 Status check_capacity(const store::View& view, const model::ServiceSpec* before,
                       const model::ServiceSpec& after);
 
@@ -29,7 +30,7 @@ enum class Storing : uint8_t { more, replacement };
 
 // Fails if Totals::stored_bytes is over its limit. Errors: invalid, with the limit.
 Status check_stored_bytes(const store::View& view, Storing storing);
-// The same for a service's update. One that lowers its replicas or its weight always passes.
+// The same for a service's update. An update that lowers the replicas or the weight always passes.
 Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,
                           const model::ServiceSpec& after);
 

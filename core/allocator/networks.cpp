@@ -1,4 +1,5 @@
-// Subnets in the pools are numbered by their address without the host bits.
+// Allocates subnets, VXLAN ids and host addresses. Subnets in the pools are numbered by their
+// address without the host bits.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/networks.hpp"
 

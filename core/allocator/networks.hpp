@@ -30,12 +30,12 @@ void allocate_ingress(store::Draft& draft, model::Network& ingress);
 // All of the network's addresses that tasks and virtual IPs may use.
 NumberPool host_addresses(const model::Network& network);
 
-// The next address to allocate, with its subnet's prefix length. It comes from the first subnet that
-// has a free one, and within it follows `last`. Requires: `free` is a part of host_addresses(), and
-// not empty.
+// The next address to allocate, with its subnet's prefix length. It comes from the first subnet
+// that has a free one, and within it follows `last`. Requires: `free` is a part of
+// host_addresses(), and not empty.
 model::Cidr next_host(const model::Network& network, const NumberPool& free, model::Ipv4 last);
 
-// Null if it was removed.
+// The cluster's ingress network; null if it was removed.
 store::Row<model::Network> ingress_network(const store::View& view);
 
 }  // namespace skep::allocator

@@ -1,4 +1,5 @@
-// Ranges are keyed by their last number, so lower_bound() finds the one that may hold a number.
+// Implements NumberPool. Ranges are keyed by their last number, so lower_bound() finds the range
+// that may contain a number.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/number_pool.hpp"
 

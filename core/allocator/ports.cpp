@@ -1,4 +1,5 @@
-// Three passes: requested numbers, numbers kept from before, and newly chosen numbers.
+// Allocates a service's ports in three passes: requested numbers, numbers kept from before, and
+// newly chosen numbers.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/ports.hpp"
 
@@ -20,7 +21,7 @@ struct PortOwner {
   model::ServiceId service;  // none: the cluster itself
   model::PublishMode mode = model::PublishMode::ingress;
 };
-// Answers who has a port, beside the service `self`. `view` must outlive it.
+// Finds the owner of a port, ignoring the service `self`. `view` must outlive this object.
 class PortOwners {
  public:
   PortOwners(const store::View& view, model::ServiceId self) : view_(view), self_(self) {
@@ -42,7 +43,7 @@ class PortOwners {
     known_.try_emplace(port.on_node(), PortOwner{self_, port.mode});
   }
 
-  // Who keeps `self` from having this port. Host-mode ports don't exclude each other.
+  // The owner that keeps `self` from having this port. Host-mode ports don't exclude each other.
   std::optional<PortOwner> rival(const PortConfig& wanted) {
     const Port port = wanted.on_node();
     const bool of_host = wanted.mode == model::PublishMode::host;
@@ -59,7 +60,8 @@ class PortOwners {
   }
 
  private:
-  // A node must not be able to block any other number for the whole cluster.
+  // Whether the port is in the range from which nodes choose. Reports of other numbers are ignored,
+  // or a node could block them for the whole cluster.
   static bool is_chosen_by_nodes(const PortConfig& port) {
     return port.published >= model::kHostPortChosenMin &&
            port.published <= model::kHostPortChosenMax;
@@ -98,7 +100,8 @@ tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner o
                   (port.protocol == PortProtocol::tcp ? "managers" : "tunnels"));
 }
 
-// `asked` holds the ports of the service's current spec.
+// Gives ports without a number the number that was chosen for them before. `asked` holds the ports
+// of the service's current spec.
 void keep_numbers(const model::Service& service, const PortList& asked, PortList& ports,
                   PortOwners& owners) {
   using Key = std::tuple<std::string, PortProtocol, uint16_t>;
@@ -137,8 +140,9 @@ Status choose_numbers(store::Draft& draft, PortList& ports, PortOwners& owners) 
   return {};
 }
 
-// Nodes take the source ports of their own connections from 32768 on, and a balancer's table is
-// finite. Older specs count too, because their tasks keep their ports.
+// Limits the published ports of all services together. Nodes take the source ports of their own
+// connections from 32768 on, and a balancer's table is finite. Older specs count too, because their
+// tasks keep their ports.
 Status leaves_enough_ports(const store::View& view, const model::ServiceSpec& spec) {
   constexpr uint16_t kEphemeralMin = 32'768;
   constexpr size_t kEphemeralPortsMax = 8192, kAllPortsMax = 24'576, kFewPorts = 16;

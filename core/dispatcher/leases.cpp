@@ -1,5 +1,5 @@
-// Leases by node and by expiry. They are checked ten times per heartbeat, so a check reads only
-// those of silent nodes.
+// The nodes' leases, indexed by node and by expiry. They are checked ten times per heartbeat, so a
+// check reads only the leases of silent nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 
@@ -73,7 +73,8 @@ bool Leases::most_are_silent(Instant time, std::chrono::nanoseconds silence) con
   return count >= 2 && 2 * count > expires_.size();
 }
 
-// Heartbeats are spread over one period, so leases that were cut off together end within one too.
+// Heartbeats are spread over one period, so leases that were cut off together end within one period
+// too.
 std::vector<model::NodeId> Leases::extend_if_most_are_silent(Instant time) {
   if (!most_are_silent(time, timing_.lease() - timing_.beat)) return {};
   std::vector<model::NodeId> silent;

@@ -5,11 +5,11 @@
 // nothing about connections.
 //
 // The leader doesn't blame nodes for its own trouble:
-//   - It calls this class at least ten times per heartbeat. A longer gap is lag (a paused machine, a
-//     busy event loop), during which it read no heartbeats. Leases don't run down during lag.
+//   - It calls this class at least ten times per heartbeat. A longer gap is lag (a paused machine,
+//     a busy event loop), during which it read no heartbeats. Leases don't run down during lag.
 //   - If most nodes fall silent together, its own link is the likelier cause. Their leases are
-//     extended, once. If nearly all stay silent, that is reported as a *wide outage*. If most return
-//     before their leases end, the others still get the time to reconnect.
+//     extended, once. If nearly all stay silent, that is reported as a *wide outage*. If most
+//     return before their leases end, the others still get the time to reconnect.
 //   - While a crowd of nodes opens sessions, a silent one may be waiting for its turn. No lease
 //     expires until the crowd has passed. A cluster without a spread (timing.hpp) has no crowds.
 //
@@ -43,7 +43,7 @@ inline constexpr int kBeatsToReconnect = 2;
 // A wide outage takes at least this many nodes, and more than this share of all.
 inline constexpr size_t kWideOutageNodesMin = 10;
 inline constexpr size_t kWideOutagePercent = 75;
-// How long its tasks wait for their nodes. Machines can boot in that time.
+// How long the tasks wait, in a wide outage, for their nodes. Machines can boot in that time.
 inline constexpr std::chrono::minutes kWideOutageGrace{5};
 // Sessions that begin closer together than this, on average, are a crowd.
 inline constexpr std::chrono::milliseconds kCrowdGap{50};
@@ -54,7 +54,7 @@ inline constexpr int kSpreadsPerPauseMax = 3;
 inline constexpr int kSpreadsAfterCrowd = kSpreadsPerPauseMax + 1;
 // The longest that crowds delay an expiry, so that nodes that keep reconnecting can't hide a death.
 inline constexpr int kSpreadsOverdueMax = 20;
-// In one check. If more are due, so is the next check.
+// The most leases that expire in one check. If more are due, the next check is due at once.
 inline constexpr size_t kExpiriesMax = 128;
 
 // The result of one check. Both lists are in id order.
@@ -70,12 +70,13 @@ class Leases {
   // longer period has the time to learn the new one.
   void set_timing(Timing timing) { timing_ = timing; }
 
-  // Call around each request for a session, during which the node sends no heartbeat. Its lease lasts
-  // until all its requests are answered, and then for at least the normal length. A longer lease is
-  // kept, because the answer may not reach the node.
+  // Call around each request for a session, during which the node sends no heartbeat. Its lease
+  // lasts until all its requests are answered, and then for at least the normal length. A longer
+  // lease is kept, because the answer may not reach the node.
   void suspend(model::NodeId node, Instant now);
   void resume(model::NodeId node, Instant now);
-  // Counts towards a crowd. resume() calls it; call it also for a connection that was turned away.
+  // Counts a node's connection towards a crowd. resume() calls it; call it also for a connection
+  // that was turned away.
   void note_arrival(Instant now);
   // Restarts the lease at `now`. It lasts for `keep` if that is longer than a normal lease (for a
   // daemon that announces downtime for an upgrade).
@@ -89,15 +90,15 @@ class Leases {
 
  private:
   struct Suspension {
-    int calls = 0;     // of suspend(), without their resume()
-    Instant expiry{};  // before the first
+    int calls = 0;     // calls of suspend() that still lack their resume()
+    Instant expiry{};  // the lease's end before the first of these calls
   };
 
   // Measures lag, and returns `now` without all lag so far. Expiry times are on that scale.
   Instant attentive_time(Instant now);
   // When the earliest lease ends, or later because of a crowd. Requires: there is a lease.
   Instant end_after_crowd() const;
-  // The same, or later because its node may be reconnecting.
+  // Like end_after_crowd(), or later because the lease's node may be reconnecting.
   Instant next_expiry() const;
   // Whether most nodes, and at least two, have sent no heartbeat for this long.
   bool most_are_silent(Instant time, std::chrono::nanoseconds silence) const;
@@ -112,8 +113,8 @@ class Leases {
   std::map<model::NodeId, Suspension> suspended_;
   std::map<model::NodeId, Instant> expires_;
   std::set<std::pair<Instant, model::NodeId>> by_expiry_;  // the same leases, earliest first
-  std::set<model::NodeId> extended_;                       // and not heard since
-  bool wide_outage_ = false;                               // of those nodes
+  std::set<model::NodeId> extended_;  // nodes with an extended lease, not heard from since
+  bool wide_outage_ = false;          // the nodes of extended_ are in a wide outage
 };
 
 }  // namespace skep::dispatcher

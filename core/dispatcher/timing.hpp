@@ -30,22 +30,22 @@ inline constexpr std::chrono::milliseconds kSpreadPerNode{1};
 inline constexpr int kBeatsPerLease = 3;
 // A node gives up on a leader that doesn't answer a heartbeat within one period, or within this.
 inline constexpr std::chrono::milliseconds kBeatDeadlineMin{1'000};
-// It then takes at most this long to dial a manager that knows the next leader.
+// The node then takes at most this long to dial a manager that knows the next leader.
 inline constexpr std::chrono::milliseconds kSearchMax{1'500};
 // In a large cluster, the search takes this many spreads more: one for each dial that fails.
 inline constexpr int kSpreadsPerSearch = 4;
 // The allowance for the handshakes with that manager and with the leader.
 inline constexpr std::chrono::milliseconds kHandshakeAllowance{500};
 
-// The lease of a node whose daemon restarts. It is long enough to upgrade skepd, and short enough to
-// notice a machine that was shut down.
+// The lease of a node whose daemon restarts. It is long enough to upgrade skepd, and short enough
+// to notice a machine that was shut down.
 inline constexpr std::chrono::milliseconds kRestartLease{30'000};
 // The longest lease that a node may ask for.
 inline constexpr std::chrono::nanoseconds kAwayMax = std::chrono::minutes(10);
 // A daemon that stops tries this long to announce its restart.
 inline constexpr std::chrono::milliseconds kAnnounceMax{5'000};
-// If a manager knows no leader for longer than this, such a daemon may have found none. The difference
-// covers the election timeout and the search.
+// If a manager knows no leader for longer than this, a stopping daemon may have failed to announce
+// its restart. The difference from kAnnounceMax covers the election timeout and the search.
 inline constexpr std::chrono::milliseconds kLeaderlessMax{2'000};
 
 struct Timing {
@@ -53,8 +53,8 @@ struct Timing {
   std::chrono::milliseconds spread{};
 
   std::chrono::nanoseconds lease() const { return beat * kBeatsPerLease; }
-  // The least that a new leader grants each node. A node may have had an answer from the old leader
-  // just now: it waits for its next heartbeat, then for the answer, and then searches.
+  // The shortest lease that a new leader grants each node. A node may have had an answer from the
+  // old leader just now: it waits for its next heartbeat, then for the answer, and then searches.
   std::chrono::nanoseconds first_lease() const {
     return beat + std::max<std::chrono::nanoseconds>(beat, kBeatDeadlineMin) + kSearchMax +
            spread * kSpreadsPerSearch + kHandshakeAllowance;

@@ -19,7 +19,8 @@ namespace skep::endpoints {
 using Topic = model::NetworkId;
 inline constexpr Topic kDirectory{};
 
-// 192.0.2.0/24, for a stand-in. Drivers expect a subnet, but no node configures that of `ingress`.
+// 192.0.2.0/24, for the placeholder of a removed ingress network. Drivers expect a subnet, but no
+// node configures that of `ingress`.
 inline constexpr model::Cidr kUnusedSubnet{{0xc0000200}, 24};
 
 struct NodeEntry {
@@ -28,8 +29,8 @@ struct NodeEntry {
   model::Ipv4 inner_address = {};  // in encrypted networks; none: it never had a key
   // These two are in the directory only.
   std::string public_key = {};
-  uint64_t key_generation = 0;  // the cluster's; the node makes a new key when it changes
-  // It isn't down, and answers probes through that tunnel. In the directory only.
+  uint64_t key_generation = 0;  // from the cluster's spec; the node makes a new key when it changes
+  // The node isn't down, and answers probes through that tunnel. In the directory only.
   bool probed_clear = false;
   bool probed_encrypted = false;
   std::string name = {};  // its host name, if it is probed
@@ -40,7 +41,7 @@ struct NodeEntry {
 struct NetworkEntry : model::Network {
   uint16_t tunnel_port = 0;  // UDP
   bool encrypted = false;    // by its own option or the cluster's setting
-  // It takes the place of a removed ingress network, and is never shown.
+  // Whether this entry takes the place of a removed ingress network, and is never shown.
   bool stands_in() const { return spec.driver.empty(); }
   bool operator==(const NetworkEntry&) const = default;
 };
@@ -55,24 +56,24 @@ struct ServiceEntry {
   bool operator==(const ServiceEntry&) const = default;
 };
 
-// Exists from a task's placement until it has ended and its node has removed its interfaces. While
-// that node is down, only a service's last backends have one.
+// A task's entry. It exists from a task's placement until it has ended and its node has removed its
+// interfaces. While that node is down, only a service's last backends have an entry.
 struct TaskEntry {
   model::TaskId id;
-  model::ServiceId service;  // its entry may be gone
+  model::ServiceId service;  // the service's entry may be gone
   std::string name;          // of its container
   NodeEntry node;
   model::Ipv4 address;  // on this network; in `ingress`, on its node's bridge
   bool serves = false;  // it takes new connections
-  // It was started, has no health check, and isn't known to listen yet. It stands in while no task of
-  // its service serves.
+  // The task was started, has no health check, and isn't known to listen yet. It gets connections
+  // while no task of its service serves.
   bool starting = false;
   std::string hostname = {};  // from its spec, expanded; not in `ingress`
   // An update has changed the service, and this task is from before it. These are the service's
   // names on this network in the task's spec, if the present spec lacks them.
   std::vector<std::string> former_names = {};
-  // The ports in the spec of such a task, if they differ from the service's. In `ingress` only. A
-  // port whose number the allocator chose has `published` 0.
+  // The ports in the spec of a task from before an update, if they differ from the service's. In
+  // `ingress` only. A port whose number the allocator chose has `published` 0.
   std::optional<std::vector<model::PortConfig>> own_ports = {};
   bool operator==(const TaskEntry&) const = default;
 };

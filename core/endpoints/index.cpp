@@ -1,4 +1,5 @@
-// Derives each touched row's entries again. A service's entries depend on its tasks', so they come last.
+// Keeps the endpoint entries up to date, by deriving those of each changed row again. A service's
+// entries depend on its tasks, so they come last.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/index.hpp"
 
@@ -22,7 +23,8 @@ bool has_balancer(const store::Row<model::Node>& node) {
   return node && model::has_balancer(*node);
 }
 
-// Whether the node was set up without an overlay driver. One that has failed shows as trouble.
+// Whether the node was set up without an overlay driver. A node whose driver has failed reports an
+// error instead.
 bool lacks_overlay_driver(const model::NodeDescription& node) {
   bool has_network = false;
   for (const model::EnginePlugin& one : node.plugins) {
@@ -48,7 +50,8 @@ const std::vector<model::PortConfig>& ports_of(const model::ServiceSpec& spec) {
   return spec.endpoint ? spec.endpoint->ports : none;
 }
 
-// A change of ports alone applies to the running tasks. One that comes with a new template doesn't.
+// The ports that a task of the spec `own` keeps; nullopt if it serves the service's present ports.
+// A change of ports alone applies to running tasks, but not if it comes with a new template.
 std::optional<std::vector<model::PortConfig>> own_ports(const model::ServiceSpec& own,
                                                         const model::ServiceSpec& present) {
   if (ports_of(own) == ports_of(present) || !update::replaces_tasks(own.task, present.task))
@@ -79,7 +82,8 @@ std::vector<std::string> former_names(const model::ServiceSpec& own,
   return names;
 }
 
-// As the node gives it to the container. The node rejects a task for which this fails.
+// The task's host name, as the node gives it to the container. The node rejects a task for which
+// the template fails.
 std::string hostname_of(const model::Task& task, const model::ServiceSpec& spec,
                         const model::Node& node) {
   const std::string& wanted = spec.task.container.hostname;
@@ -113,7 +117,7 @@ bool changes_encryption(const store::RowChange& change) {
 
 bool adds_or_removes_ingress(const store::RowChange& change) {
   if (const auto* cluster = std::get_if<store::Replaced<model::Cluster>>(&change))
-    return !cluster->before;  // the stand-in
+    return !cluster->before;  // a new cluster may need the placeholder
   const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
   if (!network || (network->before && network->after)) return false;
   return (network->after ? network->after : network->before)->ingress;
@@ -126,7 +130,8 @@ bool affects_tasks(const store::Replaced<model::Node>& change) {
          has_balancer(before) != has_balancer(after) || !same_for_templates(before, after);
 }
 
-// The present spec shows in a task's entries only if its own has other ports or networks.
+// The present spec shows in a task's entries only if the task's own spec has other ports or
+// networks.
 bool affects_tasks(const store::Replaced<model::Service>& change, const store::View& view) {
   const auto& [before, after] = change;
   if (!before) return false;
@@ -284,8 +289,9 @@ void Index::refresh_tasks() {
   }
 }
 
-// Withdrawing a service's last backends would only turn a short loss of a link into refused
-// connections and failed name lookups.
+// Decides whether the service's backends on down nodes keep their entries. Withdrawing a service's
+// last backends would only turn a short loss of a link into refused connections and failed name
+// lookups.
 void Index::settle(model::ServiceId service) {
   Tally& tally = tallies_.at(service);
   const bool serve = !tally.silent.empty() && tally.backends <= tally.silent.size();
@@ -300,13 +306,13 @@ void Index::withdraw(const model::Task& task) {
 }
 
 void Index::refresh_directory() {
-  find_ingress();  // for its stand-in
+  find_ingress();  // refreshes the placeholder of a removed ingress network
   view_.each_network([this](const auto& network) { refresh(network->id); });
   view_.each_node([this](const auto& node) { due_nodes_.try_emplace(node->id); });
 }
 
-// A guest is listed as a task without a service, which nodes of any version understand. It never
-// `serves`, so it can't take a name away from a service that does.
+// A standalone container's overlay endpoint is listed as a task without a service, which nodes of
+// any version understand. It never `serves`, so it can't take a name away from a service that does.
 void Index::refresh_guests(const store::Row<model::Node>& before,
                            const store::Row<model::Node>& after) {
   std::map<model::IdBits, Entries> all;
@@ -326,7 +332,8 @@ void Index::refresh_guests(const store::Row<model::Node>& before,
   for (auto& [key, entries] : all) replace(key, std::move(entries));
 }
 
-// Nodes serve host-mode ports through this topic too, so one exists without an ingress network.
+// Nodes serve host-mode ports through the ingress topic too, so a placeholder exists without an
+// ingress network.
 void Index::find_ingress() {
   const Topic before = std::exchange(ingress_, {});
   for (const auto& network : view_.tagged<model::Network>(store::kIngressTag))
@@ -344,7 +351,8 @@ void Index::find_ingress() {
 }
 
 // A node that is down stays listed: its tunnels must work the moment it is back. Nothing keeps the
-// containers of a node without an overlay driver out of the tunnels, so the others must not trust it.
+// containers of a node without an overlay driver out of the tunnels, so the others must not trust
+// it.
 Index::Entries Index::entries_of(const model::Node& node) const {
   const model::Ipv4 address = tunnel_address(node);
   if (!address || lacks_overlay_driver(node.description)) return {};

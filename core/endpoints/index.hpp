@@ -4,8 +4,8 @@
 // same rows. So every manager arrives at the same entries. The index keeps no entries. A change may
 // therefore repeat an entry, or remove one that doesn't exist.
 //
-// A transaction's cost is linear in the rows it touched. Some work is larger: the rows that exist at
-// the start, and the tasks of a changed node or service. It is done in steps of kStepRows.
+// A transaction's cost is linear in the rows it touched. Some work is larger: the rows that exist
+// at the start, and the tasks of a changed node or service. It is done in steps of kStepRows.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,9 +45,10 @@ class Index {
   // What the entries of a service and of its tasks need to know about the other tasks.
   struct Tally {
     size_t backends = 0;
-    std::set<model::TaskId> silent;  // backends on a node that is down, during their grace
-    bool silent_serve = false;       // they are the last backends, and so keep their entries
-    // These keep a service in `ingress` that publishes nothing any more.
+    std::set<model::TaskId> silent;  // backends on a node that is down, during their grace period
+    bool silent_serve = false;  // the silent tasks are the last backends, and so keep their entries
+    // Old tasks with ports of their own. They keep their service in `ingress` even if it publishes
+    // nothing any more.
     std::set<model::TaskId> with_own_ports;
   };
 
@@ -73,15 +74,17 @@ class Index {
   Topic ingress_;
   bool stands_in_ = false;  // ingress_ has no row
   bool loaded_ = false;
-  // Not for tasks: their rows say which topics they may be in.
+  // The topics in which each row has an entry. Tasks aren't listed: their rows say which topics
+  // they may be in.
   std::map<model::IdBits, std::vector<Topic>> topics_of_;
   std::map<model::ServiceId, Tally> tallies_;
 
   // The remaining work.
   std::set<model::ServiceId> due_services_;
-  std::map<model::NodeId, bool> due_nodes_;                // true: its tasks too
-  std::optional<model::TaskId> unread_ = model::TaskId();  // from here on, no task is counted
-  std::map<model::ServiceId, std::optional<model::Slot>> walks_;  // with the last slot read
+  std::map<model::NodeId, bool> due_nodes_;                // true: also refresh the node's tasks
+  std::optional<model::TaskId> unread_ = model::TaskId();  // the first task that isn't counted yet
+  // Services whose tasks are being refreshed, each with the last slot read.
+  std::map<model::ServiceId, std::optional<model::Slot>> walks_;
 
   // Gathered during one follow().
   std::vector<store::Row<model::Task>> tasks_;

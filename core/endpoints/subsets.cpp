@@ -1,4 +1,5 @@
-// Tasks are ranked in groups, so a few serving tasks are found at once among many that don't serve.
+// Chooses a node's subset of each service's backends. Tasks are ranked in groups, so a few serving
+// tasks are found at once among many that don't serve.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/subsets.hpp"
 
@@ -76,7 +77,7 @@ bool Subsets::place(const Table& table, const TaskEntry& task) {
   return task.node.id == self_ || rank <= service.rank_max || service.subset.contains(task.id);
 }
 
-// Idle tasks are listed too: one that is stopping may have connections from before a restart.
+// Idle tasks are listed too: a task that is stopping may have connections from before a restart.
 void Subsets::choose(const Table& table, Service& service) const {
   Subset next;
   for (const auto& [rank, id] : service.ranked[own]) next.try_emplace(id);

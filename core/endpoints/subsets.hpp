@@ -1,8 +1,8 @@
 // Chooses the backends that one node's balancer gets of each service of a network (decision 0080).
 //
-// A service within the limit has all of its tasks. Of a larger one, the node takes its own tasks and
-// the serving ones with the lowest ranks. A rank is a hash of node and task. So each task is chosen
-// by about as many nodes as any other, and one task's change replaces at most one backend.
+// A service within the limit has all of its tasks. Of a larger one, the node takes its own tasks
+// and the serving ones with the lowest ranks. A rank is a hash of node and task. So each task is
+// chosen by about as many nodes as any other, and one task's change replaces at most one backend.
 //
 // A task that may have connections and is displaced by a better rank stays as a draining backend.
 // That is the only memory here: the rest follows from the table, and is the same after a restart.
@@ -16,8 +16,9 @@
 
 namespace skep::endpoints {
 
-// The limit for a service begins at the first, and is halved until the network has no more backends
-// than the second, or the limit is the third. Own and draining backends come on top.
+// A service's limit starts at kSubsetMax. It is halved until the network has at most
+// kNetworkBackendsMax backends, but not below kSubsetMin. The node's own tasks and draining
+// backends don't count.
 inline constexpr size_t kSubsetMax = 1'024;
 inline constexpr size_t kNetworkBackendsMax = 32'768;
 inline constexpr size_t kSubsetMin = 8;
@@ -29,7 +30,7 @@ struct SubsetMember {
 };
 using Subset = std::map<model::TaskId, SubsetMember>;
 
-// The place of `other` in an order that is unrelated to that of any other node.
+// A hash that ranks `other` for the node `self`. The orders of different nodes are unrelated.
 uint64_t rank_for(model::NodeId self, model::IdBits other);
 
 class Subsets {
@@ -39,7 +40,7 @@ class Subsets {
   // Brings the subsets up to date, and returns the services whose backends may differ now. A task
   // that is outside of its subset before and after causes no work.
   std::set<model::ServiceId> settle(const Table& table);
-  // As of the last settle(). Empty for a service without tasks.
+  // The service's subset as of the last settle(). Empty for a service without tasks.
   const Subset& of(model::ServiceId service) const;
 
  private:

@@ -1,4 +1,4 @@
-// A changed entry leaves the sums with its old value, and joins them with the new one.
+// Applies changes to a node's copy of a topic, and keeps the sums for each service up to date.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/endpoints/table.hpp"
 
@@ -7,7 +7,7 @@
 namespace skep::endpoints {
 namespace {
 
-// Returns whether the key has come or gone.
+// Adds `sign` to the key's count. Returns whether that added or removed the key.
 template <class Key>
 bool change_count(std::map<Key, int>& counts, const Key& key, int sign) {
   const int count = counts[key] += sign;

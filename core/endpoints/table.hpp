@@ -19,7 +19,7 @@ namespace skep::endpoints {
 struct ServiceTasks {
   std::set<model::TaskId> ids;
   int serving = 0;
-  // Each with the number of tasks that have it.
+  // Each name and port, with the number of tasks that have it.
   std::map<std::string, int> former_names;  // of the serving tasks
   std::map<model::PortConfig, int> own_ports;
 };
@@ -63,7 +63,7 @@ class Table {
 
   template <class Kind>
   void remove(Map<Kind>& entries, const Change& change, std::vector<Entry>& touched);
-  // Returns whether that changed the table.
+  // Adds or replaces an entry. Returns whether the table has changed.
   template <class Kind>
   bool upsert(const Kind& entry);
   // Adds an entry to the sums if `sign` is 1, and takes it out if that is -1.

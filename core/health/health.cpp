@@ -1,4 +1,5 @@
-// The defaults and the order of inheritance are Docker's.
+// Merges health checks and evaluates their results. The defaults and the order of inheritance are
+// Docker's.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/health/health.hpp"
 

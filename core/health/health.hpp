@@ -2,9 +2,9 @@
 //
 //   starting -- a probe passes --> healthy -- `retries` probes fail in a row --> unhealthy
 //
-// `starting` also becomes `unhealthy`, but there a probe that began in the start period doesn't count.
-// The first probe that passes ends the start period. One that passes always means `healthy`: what
-// follows from `unhealthy` is for the container's owner to decide. Pure.
+// `starting` also becomes `unhealthy`, but there a probe that began in the start period doesn't
+// count. The first probe that passes ends the start period. A probe that passes always means
+// `healthy`: what follows from `unhealthy` is for the container's owner to decide. Pure.
 //
 // The rules: docs/semantics.md#health-checks
 // SPDX-License-Identifier: Apache-2.0
@@ -40,13 +40,13 @@ struct Probe {
 
 struct State {
   Condition condition = Condition::starting;
-  int64_t failures = 0;      // in a row, of those that count
+  int64_t failures = 0;      // counted failures in a row
   std::vector<Probe> log{};  // the last probes, oldest first
 };
 
 // The check that a container gets, with a command and every default filled in. What `own` leaves
-// empty or zero comes from `image`, which need not be valid. nullopt: it is disabled, or there is no
-// command.
+// empty or zero comes from `image`, which need not be valid. nullopt: it is disabled, or there is
+// no command.
 std::optional<model::HealthCheck> effective_check(const std::optional<model::HealthCheck>& own,
                                                   const std::optional<model::HealthCheck>& image);
 

@@ -1,4 +1,5 @@
-// An approval is a label of the node, so every client can give it, and only the role `admin`.
+// The rules for renewing an expired certificate. An approval is a label of the node, so it works
+// with any client and needs the role `admin`.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/expiry.hpp"
 

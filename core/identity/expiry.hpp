@@ -16,9 +16,10 @@
 
 namespace skep::identity {
 
-// Whether a later certificate has replaced the one with this key and end. It then counts as expired,
-// and is never renewed. One that ends after all that the row knows is newer than the row, which may
-// come from a snapshot or a lagging log. A row without a key accepts any.
+// Whether a later certificate has replaced the one with this key and expiry. A replaced certificate
+// then counts as expired, and is never renewed. A certificate that expires after all that the row
+// knows is newer than the row, which may come from a snapshot or a lagging log. A row without a key
+// accepts any certificate.
 bool is_replaced(const model::Node& node, const std::string& key_digest,
                  model::WallTime expires_at);
 

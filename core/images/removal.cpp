@@ -10,7 +10,8 @@
 namespace skep::images {
 namespace {
 
-// Covers the time from a pull to its container.
+// An image that was asked for this recently is kept. This covers the time from a pull to the
+// creation of its container.
 constexpr std::chrono::minutes kIdleMin{1};
 constexpr size_t kShortIdDigits = 12;  // the shortest id that a spec may have
 

@@ -1,12 +1,13 @@
 // Which images a node removes when its disk fills, and when it is too full for new tasks.
 //
-// Only an image that a pull can bring back is removed: it has a registry's digest, and nobody loaded
-// or named it by hand. It stays while a container has it, for a minute after anyone asked for it, and
-// while a service's present or previous spec names it, so that a rollback needs no registry.
+// Only an image that a pull can bring back is removed: it has a registry's digest, and nobody
+// loaded or named it by hand. It stays while a container has it, for a minute after anyone asked
+// for it, and while a service's present or previous spec names it, so that a rollback needs no
+// registry.
 //
-// Each state is left at a lower mark than it is entered. So a node doesn't remove one image for each
-// that it pulls, and doesn't flap between full and not full. With the default limits, removal begins
-// at 85 % and goes on to 80 %. The node is full below 512 MiB, until 1 GiB is free again.
+// Each state is left at a lower mark than it is entered. So a node doesn't remove one image for
+// each that it pulls, and doesn't flap between full and not full. With the default limits, removal
+// begins at 85 % and goes on to 80 %. The node is full below 512 MiB, until 1 GiB is free again.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,7 +24,8 @@ namespace skep::images {
 struct DiskLimits {
   int64_t remove_above_percent = 85;  // 100: only when the node is full
   int64_t remove_until_percent = 80;
-  int64_t full_below_bytes = int64_t{512} << 20;  // free; 0: never full
+  // Free bytes below which the disk is full; 0: never.
+  int64_t full_below_bytes = int64_t{512} << 20;
 };
 
 enum class Pressure : uint8_t {
@@ -45,7 +47,7 @@ struct StoredImage {
   std::vector<std::string> digests;  // "httpd@sha256:..."
   bool kept = false;                 // loaded or named by hand
   bool has_container = false;
-  // Since it was last pulled or looked up; absent: not since the daemon started.
+  // The time since the image was last pulled or looked up; absent: not since the daemon started.
   std::optional<model::Nanoseconds> idle;
   model::WallTime created_at;
 };

@@ -1,4 +1,5 @@
-// Parses dotted decimal strictly, because other programs read "010" as octal.
+// Parses and prints IPv4 addresses. Leading zeros are refused, because other programs read "010" as
+// octal.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/address.hpp"
 

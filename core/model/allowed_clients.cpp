@@ -1,4 +1,5 @@
-// An address with bits beyond its prefix is refused: its writer may have meant that address alone.
+// Parses the label skep.publish.allow. An address with bits beyond its prefix is refused: its
+// writer may have meant that address alone.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/allowed_clients.hpp"
 
@@ -11,8 +12,8 @@
 namespace skep::model {
 namespace {
 
-constexpr size_t kAllowedRangesMax = 256;        // each node gets all lists of the cluster
-constexpr size_t kIpv6RangeCharsMax = 49;        // longer only with zeros before the prefix
+constexpr size_t kAllowedRangesMax = 256;  // each node gets all lists of the cluster
+constexpr size_t kIpv6RangeCharsMax = 49;  // only a prefix length with leading zeros is longer
 constexpr const char* kNoClient = "0.0.0.0/32";  // no packet may have this source
 
 tl::unexpected<Error> wrong_allow_label(const std::string& why) {

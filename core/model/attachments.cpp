@@ -1,4 +1,5 @@
-// Names and settings become paths in /proc/sys, so each part is checked character by character.
+// Validates network attachments, and names their interfaces. Names and settings become paths in
+// /proc/sys, so each part is checked character by character.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/attachments.hpp"
 
@@ -44,7 +45,7 @@ Status add_interface_sysctl(const std::string& text, TaskInterface& interface) {
 
 Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& interface) {
   if (network.internal) {
-    // Otherwise a confined task could have this one forward its packets, or reflect them to a
+    // Otherwise a confined task could make this task forward its packets, or reflect them to a
     // forged source outside.
     interface.sysctls["ipv4/conf/" + interface.name + "/forwarding"] = "0";
     interface.sysctls["ipv4/conf/" + interface.name + "/rp_filter"] = "1";
@@ -56,7 +57,7 @@ Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& in
   return {};
 }
 
-// Empty if the attachment names none.
+// The interface name in the network attachment's options; empty if they have none.
 std::string chosen_interface_name(const NetworkAttachment& network) {
   const auto name = network.options.find(kInterfaceNameOption);
   return name == network.options.end() ? "" : name->second;
@@ -79,7 +80,7 @@ Status validate_chosen_mac(const std::string& mac) {
 }  // namespace
 
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks) {
-  std::set<std::string> taken = {"lo", "all", "default"};  // the kernel's
+  std::set<std::string> taken = {"lo", "all", "default"};  // names that the kernel uses
   for (const NetworkAttachment& network : networks) {
     for (const auto& [key, value] : network.options) {
       if (!key.starts_with("com.docker.network.endpoint.") && !key.starts_with("skep.")) continue;
@@ -117,7 +118,7 @@ std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>&
     if (is_node_network(network.target)) continue;
     const std::string name = chosen_interface_name(network);
     interfaces.push_back({name.empty() ? next_name() : name});
-    // It can't fail: the spec was validated before it was stored.
+    // This call can't fail: the spec was validated before it was stored.
     static_cast<void>(add_interface_sysctls(network, interfaces.back()));
   }
   return interfaces;
@@ -176,7 +177,7 @@ Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttach
     one.options.erase(kMacOption);
   }
   if (const Status valid = validate_attachments(as_service); !valid) {
-    const std::string& text = valid.error().message;  // without the field of a service
+    const std::string& text = valid.error().message;  // begins with a service's field name
     return fail(valid.error().kind, text.substr(text.find(": ") + 2));
   }
   networks = std::move(next.networks);
@@ -210,7 +211,7 @@ TaskInterface plain_interface(const TaskSpec& plain, const std::string& target) 
     own.name = chosen_interface_name(network);
     if (own.name == "eth0") has_eth0 = false;
     if (network.target != target || own.name.empty()) continue;
-    static_cast<void>(add_interface_sysctls(network, own));  // it was validated when it was added
+    static_cast<void>(add_interface_sysctls(network, own));  // validated by add_plain_network()
     return own;
   }
   return {has_eth0 ? "eth0" : kGatewayInterface};

@@ -5,7 +5,8 @@
 //   com.docker.network.endpoint.ifname    the interface's name
 //   com.docker.network.endpoint.sysctls   "net.ipv4.conf.IFNAME.log_martians=1,..."
 //
-// All others are only stored, as in Docker. One with the same prefix is refused as a typing mistake.
+// All other options are only stored, as in Docker. An unknown option with the same prefix is
+// refused as a typing mistake.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -28,24 +29,25 @@ struct TaskInterface {
 // Errors: invalid; unimplemented for a sysctl that turns IPv6 on.
 Status validate_attachment_options(const std::vector<NetworkAttachment>& networks);
 
-// The interface on the node's bridge, then one for each overlay of the valid `networks`. An interface
-// without a chosen name gets the first of eth0, eth1, ... that is free.
+// The interface on the node's bridge, then one for each overlay of the valid `networks`. An
+// interface without a chosen name gets the first of eth0, eth1, ... that is free.
 std::vector<TaskInterface> task_interfaces(const std::vector<NetworkAttachment>& networks);
 
 // Whether a task is on internal networks only. It may then answer through the node's bridge, but
-// begin nothing there.
+// open no connection there.
 bool is_confined(const TaskSpec& task);
 
-// --- plain containers. Their list of networks is empty for the node's bridge alone, and names "none"
-// for no network. Each overlay and user-defined bridge in it has its interface's name as an option, so
-// that the names stay when another network goes.
+// --- standalone containers. An empty list of networks means the node's bridge alone, and "none"
+// means no network. Each other entry stores its interface's name as an option, so that the names
+// stay the same when another network is removed.
 
-// The interface on the node's bridge while that isn't among the container's networks, or eth0 is taken.
+// The name of a container's interface on the node's bridge, if the bridge isn't in its list of
+// networks or eth0 is taken.
 inline constexpr const char* kGatewayInterface = "gw0";
 
 // The option that holds `--link`: "NAME:ALIAS,NAME:ALIAS". Only this container knows these aliases.
 inline constexpr const char* kLinksOption = "skep.links";
-// Each is "NAME:ALIAS".
+// The container's links on this network, each as "NAME:ALIAS".
 std::vector<std::string> links_of(const NetworkAttachment& network);
 
 // The option that holds `--mac-address`, in lower case.
@@ -56,12 +58,13 @@ std::string chosen_mac(const TaskSpec& plain, const std::string& target);
 // Adds a network, or replaces the settings for it. Errors: invalid; unimplemented for links on the
 // node's bridge. Then `networks` is unchanged.
 Status add_plain_network(std::vector<NetworkAttachment>& networks, NetworkAttachment added);
-// Returns whether the container was on it.
+// Removes the network `target` from the list. Returns whether the container was on that network.
 bool remove_plain_network(std::vector<NetworkAttachment>& networks, const std::string& target);
 bool is_on_bridge(const TaskSpec& plain);
-// The ids of its overlays and user-defined bridges. Also for a task.
+// The ids of the overlays and user-defined bridges of a container or a task.
 std::vector<std::string> user_networks_of(const TaskSpec& plain);
-// Its interface on one of those, or for any other `target` on the node's bridge.
+// The container's interface on the overlay or user-defined bridge `target`. For any other `target`,
+// its interface on the node's bridge.
 TaskInterface plain_interface(const TaskSpec& plain, const std::string& target);
 
 // "80/tcp", "53/udp" or "80". Errors: invalid; unimplemented for SCTP.

@@ -1,4 +1,4 @@
-// Encodes and decodes six bits at a time.
+// Encodes and decodes Base64, six bits at a time.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/base64.hpp"
 

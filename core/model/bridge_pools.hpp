@@ -1,7 +1,8 @@
 // The address ranges for user-defined bridges, unless a node's `bridge_pools` names others.
 //
-// A bridge hides all machines of its subnet from its node, so these leave out ranges that are often in use:
-// dockerd begins at 172.17.0.0, home networks at 192.168.0.0, and Amazon's default network is 172.31.0.0/16.
+// A bridge hides all machines of its subnet from its node, so these leave out ranges that are often
+// in use: dockerd begins at 172.17.0.0, home networks at 192.168.0.0, and Amazon's default network
+// is 172.31.0.0/16.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

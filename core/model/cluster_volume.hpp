@@ -1,9 +1,10 @@
 // A *cluster volume* is storage that any node can reach, and that the managers hand out.
 //
-// It has one *attachment* for each node that uses it or is about to. An attachment's *users* are the
-// tasks on that node. A node mounts the volume for a task only while the task's user is *granted*.
-// A grant ends in three ways: the node gives it back, the storage refuses the node, or the operator
-// says that the node is off. A node's silence ends nothing, and neither does its task's state.
+// It has one *attachment* for each node that uses it or is about to. An attachment's *users* are
+// the tasks on that node. A node mounts the volume for a task only while the task's user is
+// *granted*. A grant ends in three ways: the node gives it back, the storage refuses the node, or
+// the operator says that the node is off. A node's silence ends nothing, and neither does its
+// task's state.
 //
 //   waiting -> attaching -> staging -> attached -> releasing -> detaching -> waiting
 //   any of the middle four -> fencing -> breaking -> fenced -> dropped -> unfencing -> waiting
@@ -53,29 +54,29 @@ struct ClusterVolumeSpec {
   }
 };
 
-// How a driver's call that is due has failed so far.
+// The failures so far of a driver call that is still due.
 struct VolumeTrouble {
-  std::string error{};    // the last one; empty: it hasn't failed
+  std::string error{};    // of the last failure; empty: the call hasn't failed
   uint32_t failures = 0;  // sets the pause before the next try
-  bool given_up = false;  // it is not tried again
+  bool given_up = false;  // the call is not tried again
   bool operator==(const VolumeTrouble&) const = default;
 };
 
 enum class VolumeUse : uint32_t {
   reads,
   writes,
-  observes,  // a hold that reads beside any task
-  owns,      // a hold that tolerates no task
+  observes,  // a volume lease that reads beside any task
+  owns,      // a volume lease that tolerates no task
 };
 
 enum class UserState : uint32_t {
   waiting,
   granted,
-  leaving,  // it has ended, and its node has yet to confirm the unmount
+  leaving,  // the task or lease has ended, and its node has yet to confirm the unmount
 };
 
 struct VolumeUser {
-  TaskId id;  // of a task, or of a hold
+  TaskId id;  // of a task, or of a volume lease
   VolumeUse use = VolumeUse::writes;
   UserState state = UserState::waiting;
   bool operator==(const VolumeUser&) const = default;
@@ -92,7 +93,7 @@ enum class AttachmentState : uint32_t {
   detaching,  // the storage is told so
   fencing,    // the storage is told to refuse the node
   breaking,   // the volume is detached without the node
-  fenced,     // it is free for others; the node must drop its mapping
+  fenced,     // other nodes may use the volume; this node must drop its mapping
   dropped,    // the node has other mappings to drop
   unfencing,  // the node lifts its fence
 };
@@ -103,15 +104,15 @@ inline constexpr std::array<std::string_view, 11> kAttachmentStates = {
 struct VolumeAttachment {
   NodeId node;
   std::string hostname{};  // of `node`, which may have been removed since
-  ClusterDriver driver{};  // the node's, when `attaching` began
+  ClusterDriver driver{};  // the node's driver, as it was when `attaching` began
   AttachmentState state = AttachmentState::waiting;
-  uint64_t epoch = 0;          // the volume's, when this state began
+  uint64_t epoch = 0;          // the volume's epoch when this state began
   std::string context{};       // JSON from the driver's attach, for its stage
-  int64_t capacity_bytes = 0;  // the volume's, when the node last staged it
+  int64_t capacity_bytes = 0;  // the volume's size when the node last staged it
   std::vector<VolumeUser> users{};
-  std::string obstacle{};  // what its waiting users wait for; empty: only its own steps
+  std::string obstacle{};  // why its users wait; empty: only for the attachment's own steps
   VolumeTrouble trouble{};
-  uint32_t refusals = 0;  // how often `staging` met a fence that no row knew
+  uint32_t refusals = 0;  // how often `staging` hit a fence that the managers didn't know
   bool operator==(const VolumeAttachment&) const = default;
 
   // Whether the storage may accept this node's writes.
@@ -141,15 +142,17 @@ struct ClusterVolume {
   StorageState state = StorageState::creating;
   std::string handle{};        // JSON from the driver's create
   int64_t capacity_bytes = 0;  // 0: unknown
-  VolumeTrouble trouble{};     // of create, expand or remove
-  // The node that talks to the storage for the managers. None: it has no work, or no node can do it.
+  VolumeTrouble trouble{};     // failures of create, expand or remove
+  // The node that talks to the storage for the managers. None: no call is due, or no node can make
+  // it.
   NodeId controller{};
   // Grows with each transition of an attachment, so that the storage can refuse a late call. It is
   // at least the time in microseconds, and so still grows after the cluster was restored.
   uint64_t epoch = 0;
   std::vector<VolumeAttachment> attachments{};
   std::vector<VolumeSnapshot> snapshots{};
-  // The mounts that got it from its group, as "SERVICE.SLOT:TARGET". They get it again.
+  // The mounts that were given this volume from its group, as "SERVICE.SLOT:TARGET". Their next
+  // tasks get the same volume.
   std::vector<std::string> owners{};
   bool operator==(const ClusterVolume&) const = default;
 };
@@ -165,16 +168,16 @@ struct VolumeChange {
   enum class Kind : uint32_t { create, update, remove, release, snapshot, remove_snapshot };
   Kind kind = Kind::create;
   VolumeId volume{};         // all but create
-  uint64_t version = 0;      // update: the one that the client saw
+  uint64_t version = 0;      // for update: the version that the client read
   ClusterVolumeSpec spec{};  // create and update
-  std::string snapshot{};    // its name
+  std::string snapshot{};    // the snapshot's name
   bool force = false;        // remove
 };
 
 using VolumeHoldId = Id<struct VolumeHoldTag>;
 
-// Reserves volumes of any kind for a backup, a restore or a move. It is a lease: if its client
-// dies, the tasks come back by themselves.
+// A volume lease: it reserves volumes of any kind for a backup, a restore or a move. If its client
+// dies, the lease expires and the tasks come back by themselves.
 struct VolumeHold {
   VolumeHoldId id;
   Meta meta{};
@@ -184,7 +187,7 @@ struct VolumeHold {
   bool stops_users = false;
   bool writes = false;
   WallTime expires_at{};
-  VolumeId cluster_volume{};  // set by the leader, if that is what `volumes` names
+  VolumeId cluster_volume{};  // set by the leader if `volumes` names a cluster volume
   bool operator==(const VolumeHold&) const = default;
 
   bool excludes_tasks() const { return stops_users || writes; }
@@ -214,7 +217,7 @@ enum class VolumeAction : uint32_t {
 struct VolumeStep {
   VolumeId volume;
   VolumeAction action = VolumeAction::create;
-  NodeId node{};               // of the attachment, if it is about one
+  NodeId node{};               // the attachment's node, if the step is about an attachment
   uint64_t epoch = 0;          // of that attachment, or the time of the snapshot
   int64_t capacity_bytes = 0;  // create, expand and stage
   TaskId user{};               // confirm_unmount
@@ -224,8 +227,8 @@ struct VolumeStep {
 
 enum class StepOutcome : uint32_t {
   done,
-  failed,   // it may work later
-  invalid,  // it never will
+  failed,   // a retry may succeed
+  invalid,  // no retry can succeed
   refused,  // stage: the node is fenced
 };
 
@@ -234,7 +237,7 @@ struct VolumeReport {
   StepOutcome outcome = StepOutcome::done;
   std::string text{};          // the error; else the JSON that create or attach returned
   int64_t capacity_bytes = 0;  // from create and expand; 0: unknown
-  bool staged_late = false;    // discard: a stage may have taken the disk from its next node
+  bool staged_late = false;  // for discard: a late stage may have taken the disk from the next node
 };
 
 }  // namespace skep::model

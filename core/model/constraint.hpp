@@ -35,7 +35,7 @@ Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>
 bool matches(const Constraint& constraint, const Node& node);
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node);
 
-// Whether the two differ in anything that a constraint can read.
+// Whether two versions of a node differ in anything that a constraint can read.
 bool constraint_values_differ(const Node& before, const Node& after);
 
 // Whether `text` is an IPv4 or IPv6 address, or a range that has no bits beyond its prefix.

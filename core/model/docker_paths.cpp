@@ -1,4 +1,5 @@
-// Paths are compared after cleaning, and without following links.
+// Maps binds of Docker's paths to skep's. Paths are compared after cleaning, and without following
+// links.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/docker_paths.hpp"
 
@@ -74,7 +75,7 @@ std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {
     }
     for (const Counterpart& one : kCounterparts) {
       if (!is_within(one.dockers, path)) continue;
-      // In front, so that a mount of the user's at the same target wins.
+      // Insert at the front, so that a user's mount at the same target wins.
       Mount& part = *mounts.insert(mounts.begin(), mount);
       part.source = paths.*one.ours;
       part.target += one.dockers.substr(path.size());

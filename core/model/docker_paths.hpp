@@ -38,8 +38,9 @@ std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths);
 // `mounts` are from node_mounts(), and the result points into them.
 const Mount* bind_around_socket(const std::vector<Mount>& mounts, const NodePaths& paths);
 
-// What replaces that bind if the node has no docker.sock: a tmpfs, and in it a bind of each of the
-// folder's entries `names`. The socket's mount point can then be made without writing to the node.
+// The mounts that replace the result of bind_around_socket() if the node has no docker.sock: a
+// tmpfs, and in it a bind of each of the folder's entries `names`. The socket's mount point can
+// then be made without writing to the node.
 std::vector<Mount> split_bind(const Mount& folder, const std::vector<std::string>& names);
 
 // One sentence about a bind that doesn't get what it would from Docker; empty if there is none.

@@ -9,7 +9,8 @@
 
 namespace skep::model {
 
-// UDP. Swarm gossips on it, so firewalls made for Swarm pass it.
+// The UDP port of the encrypted tunnel. Swarm gossips on this port, so firewalls made for Swarm let
+// it through.
 inline constexpr uint16_t kEncryptionPort = 7946;
 // 241.0.0.0/16. It is reserved (RFC 1112), so no machine or network has these addresses.
 inline constexpr Cidr kInnerSubnet{{0xf1000000}, 16};
@@ -23,7 +24,7 @@ inline bool is_encrypted(const NetworkSpec& network, const ClusterSpec& cluster)
   return asks_for_encryption(network) || cluster.encrypt_networks.value_or(false);
 }
 
-// Whether the node reports a key, and the other nodes are told that one.
+// Whether the node reports a key, and the leader has accepted that key.
 inline bool can_encrypt(const Node& node) {
   return !node.public_key.empty() && node.description.public_key == node.public_key;
 }

@@ -37,7 +37,7 @@ struct NewSetting {
 
 // The highest level that this binary supports, and a new cluster's initial level.
 extern const FeatureLevel kNewestFeatureLevel;
-// All such values above the base level. New fields are marked in codec/tables.cpp instead.
+// All values of NewSetting above the base level. New fields are marked in codec/tables.cpp instead.
 extern const std::span<const NewSetting> kNewSettings;
 
 // The first version of skep that reads the level. The text is static.

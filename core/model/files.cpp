@@ -25,7 +25,8 @@ std::string flaw_of(const FileKind& kind, const FileReference& reference) {
   return "";
 }
 
-// What is mounted below such a bind appears on the node, and outlives the container there.
+// The targets of the binds with shared propagation. Anything mounted below them appears on the
+// node, and outlives the container there.
 std::vector<std::string> shared_bind_prefixes(const ContainerSpec& container) {
   std::vector<std::string> prefixes;
   for (const Mount& mount : container.mounts) {
@@ -50,7 +51,7 @@ std::optional<uint32_t> owner_number(std::string_view text) {
 }
 
 Status validate_file_references(const ContainerSpec& container) {
-  std::map<std::string, std::string> targets;  // each with what is mounted there
+  std::map<std::string, std::string> targets;  // each target with what is mounted there
   for (const Mount& mount : container.mounts) targets[clean_path(mount.target)] = "a mount";
   const std::vector<std::string> shared = shared_bind_prefixes(container);
   for (const FileKind* kind : kFileKinds) {

@@ -30,7 +30,7 @@ inline constexpr FileKind kConfigs = {"config",    "Configs", "/",
 inline constexpr FileKind kSecrets = {"secret",   "Secrets", "/run/secrets",
                                       500 * 1024, true,      &ContainerSpec::secrets};
 
-// All kinds, as X(row type, noun) and as values. A new one is also added to kKindOf.
+// All kinds, as X(row type, name) and as values. A new kind is also added to kKindOf.
 #define SKEP_FILE_KINDS(X) X(Config, "config") X(Secret, "secret")
 inline constexpr const FileKind* kFileKinds[] = {&kConfigs, &kSecrets};
 

@@ -1,4 +1,5 @@
-// A named unit is an amount of 1, so one rule serves both forms.
+// Parses, validates and allocates generic resources. A named unit counts as an amount of 1, so the
+// same code handles names and numbers.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/generic_resources.hpp"
 
@@ -49,7 +50,7 @@ Result<GenericResources> parse_node_resources(const std::vector<std::string>& wo
 }
 
 Status validate_generic_reservations(const GenericResources& wanted) {
-  constexpr size_t kKindsMax = 64;  // each is compared with every node's
+  constexpr size_t kKindsMax = 64;  // each kind is compared with those of every node
   if (wanted.size() > kKindsMax) return fail(ErrorKind::invalid, "more than 64 kinds");
   for (const GenericResource& one : wanted) {
     const auto bad = [&](const char* why) {

@@ -21,7 +21,7 @@ namespace skep::model {
 
 using GenericResources = std::vector<GenericResource>;
 
-// Reads a node's "KIND=VALUE" words. As in Docker, a number is a count if it is its kind's only
+// Reads a node's "KIND=VALUE" entries. As in Docker, a number is a count if it is its kind's only
 // value, and a name otherwise. Errors: invalid.
 Result<GenericResources> parse_node_resources(const std::vector<std::string>& words);
 

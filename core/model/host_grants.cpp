@@ -1,4 +1,5 @@
-// A device is written as for `docker run --device`: SOURCE[:TARGET][:PERMISSIONS].
+// Parses the labels that give a service access to its host. A device is written as for `docker run
+// --device`: SOURCE[:TARGET][:PERMISSIONS].
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/host_grants.hpp"
 

@@ -1,8 +1,8 @@
-// The settings of a service that Docker's spec has no field for. Users write them as `skep.*` labels,
-// which Docker's clients keep.
+// The settings of a service that Docker's spec has no field for. Users write them as `skep.*`
+// labels, which Docker's clients keep.
 //
-// They are parsed once, when a spec is accepted or decoded (parse_label_settings() in validate.hpp).
-// Only the labels are stored.
+// They are parsed once, when a spec is accepted or decoded (parse_label_settings() in
+// validate.hpp). Only the labels are stored.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -34,13 +34,13 @@ inline constexpr const char* kDependsOnLabel = "skep.depends-on";
 inline constexpr std::string_view kVolumesLabel = "skep.volumes";
 
 enum class VolumePolicy : uint8_t {
-  pin,   // it waits
-  move,  // it starts elsewhere, without its data
+  pin,   // the slot waits for that node
+  move,  // the slot starts elsewhere, without its data
 };
 
 struct Dependency {
   enum class Condition : uint32_t { started, healthy, completed };
-  std::string service;  // its name; it need not exist
+  std::string service;  // the other service's name; that service need not exist
   Condition condition = Condition::started;
   bool operator==(const Dependency&) const = default;
 };

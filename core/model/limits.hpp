@@ -8,7 +8,8 @@
 
 namespace skep::model {
 
-// Some steps of a Compose file's translation are quadratic in this.
+// The most services in a stack. Some steps of a Compose file's translation take quadratic time in
+// this number.
 inline constexpr size_t kStackServicesMax = 256;
 // How many nodes one request may ask. Each costs its manager a TLS handshake.
 inline constexpr size_t kNodesAskedMax = 1000;

@@ -1,4 +1,5 @@
-// A template belongs to the slot if two made-up tasks on two made-up nodes get the same name from it.
+// Finds and names the local volumes of a slot. A templated name belongs to the slot if it expands
+// to the same text for two made-up tasks on two made-up nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/local_volumes.hpp"
 
@@ -15,7 +16,7 @@
 namespace skep::model {
 namespace {
 
-// Every machine has its own, and they hold no service's data.
+// Paths that exist on every machine, and hold no service's data.
 constexpr std::string_view kSystemPaths[] = {
     "/dev/",         "/proc/",           "/sys/",           "/run/",         "/var/run/",
     "/lib/modules/", "/var/lib/docker/", "/etc/localtime/", "/etc/timezone/"};
@@ -26,7 +27,8 @@ uint64_t fnv1a(std::string_view text) {
   return hash;
 }
 
-// Empty if the slot's tasks differ in it. The host name's small budget suits the leader.
+// Expands a volume's name; empty if it differs between the slot's tasks. Uses expand_hostname() for
+// its small budget, because this runs on the leader.
 std::string slot_volume_name(const std::string& source, const Task& task, const Labels& labels) {
   if (!templates::is_template(source)) return source;
   const auto expanded = [&](uint64_t bits) {
@@ -119,13 +121,14 @@ bool keeps_anonymous_volumes(const Labels& service_labels) {
   return label != service_labels.end() && label->second == "keep";
 }
 
-// A global service's slot is its node's id, which changes when the machine joins again.
+// Uses only the slot's number: a global service's slot is its node's id, which changes when the
+// machine joins again.
 std::string anonymous_volume_prefix(const Task& task) {
   return task.service_name + "." + std::to_string(task.slot.number) + ".anon";
 }
 
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target) {
-  constexpr size_t kPathBytesMax = 28;  // what the longest prefix and the hash leave of a name
+  constexpr size_t kPathBytesMax = 28;  // leaves room for the longest prefix and the hash
   const std::string path = clean_path(target);
   std::string shown = path.substr(0, kPathBytesMax);
   std::ranges::replace_if(

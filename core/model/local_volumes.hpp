@@ -1,8 +1,8 @@
 // Which of a slot's volumes tie it to a node.
 //
 // A volume is *local* if it has a name, and its data is a folder that the local driver made. On any
-// other node the same name is another volume. One whose options name a device (NFS, CIFS, a bind, a
-// tmpfs) isn't local. Pure; any thread.
+// other node the same name is another volume. A volume whose options name a device (NFS, CIFS, a
+// bind, a tmpfs) isn't local. Pure; any thread.
 //
 // The rules: docs/semantics.md#local-volumes
 // SPDX-License-Identifier: Apache-2.0
@@ -17,7 +17,8 @@
 
 namespace skep::model {
 
-// The label's value. Without it, a service of one replica has `pin`, and any other `move`.
+// The value of the label skep.volumes. Without it, a service of one replica has `pin`, and any
+// other `move`.
 VolumePolicy volume_policy(const ServiceSpec& spec);
 
 // Whether a named volume that was created with these settings is local.
@@ -27,8 +28,8 @@ bool may_be_local(const Mount& mount);
 
 // Whether a writable bind of this path may hold a service's data, unlike /run or a socket.
 bool is_data_path(const std::string& path);
-// The paths of such binds, if the service was written for one machine. Each counts as a local volume
-// whose name is its path (docs/decisions/0098).
+// The paths of the writable binds that may hold data, if the service was written for one machine.
+// Each counts as a local volume whose name is its path (docs/decisions/0098).
 std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_labels);
 inline bool names_a_bind(std::string_view volume) {
   return volume.starts_with('/');
@@ -39,9 +40,10 @@ inline bool names_a_bind(std::string_view volume) {
 std::string mount_text(const std::string& text, const Task& task, const ServiceSpec& spec,
                        const Node* node);
 
-// The names of such volumes that any task of `spec` in the slot of `task` mounts, with templates
-// expanded. Leaves out a name that depends on the task or the node. Empty in a global mode. Of the kept
-// anonymous volumes it has those that `task` has reported; store::slot_volumes() has all.
+// The names of the local volumes that any task of `spec` in the slot of `task` mounts, with
+// templates expanded. Leaves out a name that depends on the task or the node. Empty in a global
+// mode. Of the kept anonymous volumes it has those that `task` has reported; store::slot_volumes()
+// has all.
 std::vector<std::string> slot_volumes(const Task& task, const ServiceSpec& spec);
 
 // The id of the claim that the slot of `task` has, or would have, on `volume`. All claims of a slot
@@ -66,15 +68,15 @@ std::vector<std::string> shareable_volumes(const ServiceSpec& spec);
 
 // Anonymous volumes that pass from a task to the next one of its slot, as they do under Compose.
 //
-// A mount without a source, or a VOLUME line of an image, normally gets a volume that is removed with
-// its task. In a service that *keeps* them, the node names each after the slot and the path, such as
-// "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is a local volume like any other
-// (local_volumes.hpp). Only the node reads the image, so it reports these names in the task's status.
-// Pure; any thread.
+// A mount without a source, or a VOLUME line of an image, normally gets a volume that is removed
+// with its task. In a service that *keeps* them, the node names each after the slot and the path,
+// such as "shop_db.1.anon-var-lib-mysql-1a2b3c4d". From then on it is a local volume like any other
+// (local_volumes.hpp). Only the node reads the image, so it reports these names in the task's
+// status. Pure; any thread.
 //
 // The rules: docs/semantics.md#anonymous-volumes
 
-// Beside those of a task's mounts, the managers follow this many volumes that its image declares.
+// The most volumes declared by a task's image that the managers track, in addition to its mounts.
 inline constexpr size_t kImageVolumesMax = 16;
 
 // Service label: "keep", or "remove", which is the default.
@@ -86,11 +88,12 @@ bool keeps_anonymous_volumes(const Labels& service_labels);
 // What the names of the kept volumes begin with, for all tasks in the slot of `task`.
 std::string anonymous_volume_prefix(const Task& task);
 
-// The name of the kept volume at the path `target`. Volumes have these names: never change this.
+// The name of the kept volume at the path `target`. Never change the result: existing volumes have
+// these names.
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target);
 
-// Those of `names` that can be kept volumes of this task, which has `spec`. One can't if the spec
-// mounts something else at that volume's path.
+// Filters `names` down to the possible kept volumes of `task`, whose spec is `spec`. A volume is
+// left out if the spec mounts something else at its path.
 std::vector<std::string> anonymous_volumes_among(const Task& task, const ServiceSpec& spec,
                                                  std::vector<std::string> names);
 

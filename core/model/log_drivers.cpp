@@ -1,4 +1,5 @@
-// A driver starts from its defaults, and one table says what each option changes.
+// Parses the options of log drivers. Each driver starts from its defaults, and one table says what
+// each option changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/log_drivers.hpp"
 
@@ -18,9 +19,10 @@ constexpr size_t kSocketPathMax = 107;
 constexpr int64_t kLogBufferDefault = 1 << 20;
 constexpr int64_t kSyslogPort = 514;
 constexpr int64_t kFluentdPort = 24224;
-// Nothing tells the sender of a datagram that a name now has another address.
+// How often the name of a UDP server is looked up again. No error tells a sender of datagrams that
+// the address has changed.
 constexpr int64_t kDatagramLookupMs = 60'000;
-// By number. Those that are blank have no common name.
+// The syslog facilities by number. The blank entries have no common name.
 constexpr std::array<std::string_view, 24> kFacilities = {
     "kern",   "user",   "mail",     "daemon", "auth",   "syslog", "lpr",    "news",
     "uucp",   "cron",   "authpriv", "ftp",    "",       "",       "",       "",
@@ -142,7 +144,7 @@ Status read_syslog_format(OptionText text, LogSettings& settings) {
 
 struct LogOption {
   std::string_view name;
-  std::string_view drivers;  // that have it; empty: all
+  std::string_view drivers;  // the drivers that have this option; empty: all
   Status (*read)(OptionText, LogSettings&);
 };
 
@@ -277,7 +279,7 @@ Result<std::string> expand_log_tag(const std::string& tag, const LogTagFacts& fa
   using templates::Object;
   using templates::Value;
   const std::string digest = facts.image_id.substr(facts.image_id.find(':') + 1);
-  // A tag is tried before the image's labels are known.
+  // A missing label is no error, because a tag is validated before the image's labels are known.
   Object labels{Object::Kind::loose_map, {facts.labels.begin(), facts.labels.end()}};
   Object all;
   all.members = {{"ID", facts.id.substr(0, 12)},

@@ -43,10 +43,10 @@ struct LogAttributes {
 struct LogSettings {
   bool discard = false;
   int64_t max_bytes = 0;  // of one file; 0: the node's default
-  int64_t max_files = 0;  // likewise
+  int64_t max_files = 0;  // 0: the node's default
   bool compress = false;
   bool non_blocking = false;
-  int64_t buffer_bytes = 0;  // what must be able to wait for the disk or the server
+  int64_t buffer_bytes = 0;  // room for lines that wait for the disk or the server
   std::string tag;           // a template; empty: none
   LogAttributes labels, env;
   std::optional<LogServer> server;
@@ -55,7 +55,7 @@ struct LogSettings {
 // Errors: invalid, starting with "Name" or "Options". The tag is tried on a made-up container.
 Result<LogSettings> log_settings(const LogDriver& driver);
 
-// Whether it names a driver or has an option.
+// Whether the setting names a driver or has an option.
 bool is_chosen(const std::optional<LogDriver>& driver);
 // The task's own driver, or else the cluster's default, or else json-file. It has a name.
 LogDriver log_driver_of(const TaskSpec& task);

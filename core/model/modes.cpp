@@ -1,4 +1,4 @@
-// Plain tests of a mode, a node or a task.
+// Predicates on a service's mode, and on which nodes suit a global service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/modes.hpp"
 

@@ -2,7 +2,8 @@
 //
 // The four modes differ in two ways. A *global* mode has a slot for each node instead of numbered
 // slots. In a *job*, a slot is finished once one of its tasks has exited with code 0. Everything
-// else (restarts, history, placement, addresses) is the same for all, and nodes don't know the mode.
+// else (restarts, history, placement, addresses) is the same for all, and nodes don't know the
+// mode.
 //
 // The rules: docs/semantics.md#global-services, docs/semantics.md#jobs
 // SPDX-License-Identifier: Apache-2.0
@@ -23,15 +24,15 @@ std::string_view mode_name(const Mode& mode);
 
 // What a global mode does with a node's slot.
 enum class NodeFit : uint8_t {
-  run,   // it gets tasks
+  run,   // the slot gets tasks
   hold,  // the node is paused or not ready: the slot keeps what it has, and gets nothing new
   stop,  // the node is drained or doesn't meet the constraints
 };
 NodeFit node_fit(const ServiceSpec& spec, const Node& node);
-// Whether the two differ in anything that node_fit() reads.
+// Whether two versions of a node differ in anything that node_fit() reads.
 bool fit_may_differ(const Node& before, const Node& after);
 
-// As in `service ls`.
+// A service's numbers of tasks, as `service ls` shows them.
 struct TaskCounts {
   uint64_t running = 0;
   uint64_t desired = 0;

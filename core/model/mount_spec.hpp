@@ -37,7 +37,7 @@ struct BindOptions {
   bool non_recursive = false;            // leave out the mounts below the source
   bool create_mountpoint = false;        // a missing source is made, as a folder
   bool read_only_non_recursive = false;  // read_only doesn't extend to the mounts below
-  bool read_only_force_recursive = false;  // it must; skep's default is the same
+  bool read_only_force_recursive = false;  // read_only must extend to them, as it does by default
   bool operator==(const BindOptions&) const = default;
 };
 
@@ -56,7 +56,7 @@ struct Mount {
   std::string target;  // absolute
   bool read_only = false;
   std::string consistency;          // kept for round trips; means nothing on Linux
-  std::optional<BindOptions> bind;  // each only for its own type
+  std::optional<BindOptions> bind;  // these three are set only for their own mount type
   std::optional<VolumeOptions> volume;
   std::optional<TmpfsOptions> tmpfs;
   bool operator==(const Mount&) const = default;
@@ -76,7 +76,7 @@ struct TaskVolume {
 
 // What a driver's fence takes from a node. The numbers are stored.
 enum class VolumeFence : uint32_t {
-  none,    // it can't fence
+  none,    // the driver can't fence
   volume,  // that one volume
   node,    // all volumes of the storage
 };
@@ -84,7 +84,7 @@ enum class VolumeFence : uint32_t {
 // One of a node's volume drivers that can have cluster volumes.
 struct ClusterDriver {
   std::string name;            // in the node's configuration
-  std::string id{};            // the plugin's; users may give either
+  std::string id{};            // the plugin's id; users may give it in place of the name
   std::string storage_node{};  // the storage's name for the node; empty: its id
   bool single_node = false;    // each of its volumes is for one node at a time
   VolumeFence fence = VolumeFence::none;

@@ -16,7 +16,7 @@
 namespace skep::model {
 
 inline constexpr size_t kMountsMax = 256;
-inline constexpr size_t kVolumeNameLengthMax = 128;  // the contract's limit for object ids
+inline constexpr size_t kVolumeNameLengthMax = 128;  // the driver contract's limit for object ids
 
 // Docker's name for the volume driver that every node has, and the plugin that implements it.
 inline constexpr std::string_view kLocalVolumeDriver = "local";

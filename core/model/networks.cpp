@@ -1,4 +1,4 @@
-// Subnet rules first, then the rules for a service's networks and ports.
+// Validates subnets, and a service's networks and ports. Also derives the addresses of nodes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/networks.hpp"
 
@@ -109,7 +109,8 @@ Ipv4 advertised_address(const Node& node) {
   return Ipv4::parse(place.substr(0, place.rfind(':'))).value_or(Ipv4());
 }
 
-// A manager with several addresses is seen at another one when it leads.
+// Prefers a manager's advertised address: the address at which it is seen may change when it
+// becomes the leader.
 Ipv4 tunnel_address(const Node& node) {
   if (node.data_path) return node.data_path;
   const Ipv4 advertised = advertised_address(node);

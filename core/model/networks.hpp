@@ -20,7 +20,7 @@ inline constexpr std::string_view kMtuOption = "com.docker.network.driver.mtu";
 inline constexpr std::string_view kVxlanIdOption = "com.docker.network.driver.overlay.vxlanid_list";
 inline constexpr size_t kSubnetsMax = 32;  // per network: each is a route in every task
 
-// The limits for plain containers on overlays. With them a node's row fits one log entry.
+// The limits for standalone containers on overlays. With them a node's row fits one log entry.
 inline constexpr size_t kGuestsMax = 256;           // per node
 inline constexpr size_t kGuestNameBytesMax = 1024;  // all names of one container on one network
 
@@ -32,10 +32,10 @@ inline constexpr uint16_t kHostPortChosenMax = 29999;
 // The networks of a node that a service can name. They have no rows, and these names are their ids.
 inline constexpr const char* kHostNetwork = "host";
 inline constexpr const char* kBridgeNetwork = "bridge";
-// A plain container can also have only its loopback interface.
+// A standalone container can also have only its loopback interface.
 inline constexpr const char* kNoNetwork = "none";
 
-// The address from which the node has connected, and the one that a manager advertises. None if
+// The address from which the node has connected, and the address that a manager advertises. None if
 // there is no such IPv4 address.
 Ipv4 seen_address(const Node& node);
 Ipv4 advertised_address(const Node& node);
@@ -66,10 +66,10 @@ Status validate_endpoint(const EndpointSpec& endpoint);
 // Checks that a service on the host network asks for nothing that needs a namespace of its own.
 Status validate_host_network(const ServiceSpec& spec);
 
-// Checks the names under which a plain container is found on one network.
+// Checks the names under which a standalone container is found on one network.
 Status validate_guest_names(const std::vector<std::string>& names);
 
-// A published port reaches only the tasks on such nodes.
+// Whether the node has a load balancer. A published port reaches only the tasks on nodes that do.
 bool has_balancer(const Node& node);
 
 // Whether `name` is kHostNetwork or kBridgeNetwork.
@@ -98,8 +98,9 @@ const NetworkAddress* address_on(const std::vector<NetworkAddress>& addresses, N
 //
 //   skep.publish.address=127.0.0.1:5432/tcp,10.0.0.5:53/udp
 //
-// The number is the published one; 0 stands for the ports that their node numbers. An entry that matches
-// no host-mode port is an error, so a changed port never opens on all addresses. Pure; any thread.
+// The number is the published one; 0 stands for the ports whose number the node chooses. An entry
+// that matches no host-mode port is an error, so a changed port never opens on all addresses. Pure;
+// any thread.
 //
 // The rules: docs/networks.md#ports-on-one-address
 inline constexpr std::string_view kAddressLabel = "skep.publish.address";

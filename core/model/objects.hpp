@@ -74,7 +74,7 @@ struct PortConfig {
   uint16_t target = 0;     // in the container
   uint16_t published = 0;  // on the nodes; 0 in a spec: the allocator or the task's node chooses
   PublishMode mode = PublishMode::ingress;
-  Ipv4 address = {};  // host mode only: the node's one address that answers; none: all
+  Ipv4 address = {};  // host mode only: the node's address to listen on; none: all
   auto operator<=>(const PortConfig&) const = default;
 
   Port on_node() const { return {published, protocol}; }
@@ -98,7 +98,7 @@ struct ClusterSpec {
   std::string name = "default";
   Labels labels;
   int64_t task_history_limit = 5;                          // per slot; negative keeps all
-  Nanoseconds heartbeat_period = std::chrono::seconds(1);  // the lease is three of them
+  Nanoseconds heartbeat_period = std::chrono::seconds(1);  // a node's lease is three periods
   Nanoseconds node_cert_expiry = std::chrono::hours(24 * 90);
   uint64_t snapshot_interval = 10'000;  // entries
   uint64_t log_entries_for_slow_followers = 500;
@@ -140,7 +140,7 @@ struct User {
   bool operator==(const User&) const = default;
 };
 
-// An image that the managers hold for the nodes (core/planner/image_requests.hpp).
+// An image that the managers store for the nodes (core/planner/image_requests.hpp).
 struct HeldImage {
   std::string name;            // in full, with a tag
   std::string digest;          // of its manifest: "sha256:..."
@@ -227,13 +227,13 @@ struct EnginePlugin {
 
 // What a node says about one of its tunnels to the other nodes (decisions/0064).
 //
-// A node has two: the clear one, for overlays and published ports, and the encrypted one. It speaks
-// only of itself, so a node that lies can't make another one unfit.
+// A node has two tunnels: the clear one, for overlays and published ports, and the encrypted one.
+// It reports only on itself, so a node that lies can't make another node unfit.
 // The numbers are stored in rows: append only.
 enum class TunnelState : uint32_t {
-  unprobed,  // it answers no probes, so its silence means nothing
+  unprobed,  // the node answers no probes, so its silence means nothing
   probed,
-  cut_off,  // it reaches the managers, but no node through this tunnel
+  cut_off,  // the node reaches the managers, but no node through this tunnel
 };
 
 // What a node reports about itself.
@@ -249,13 +249,15 @@ struct NodeDescription {
   bool takes_no_tasks = false;
   FeatureLevel feature_level = FeatureLevel::base;  // highest level its skepd can read
   std::vector<Cidr> routes;  // the machine's, sorted, without the default: new subnets avoid them
-  std::vector<Port> ports_in_use;  // published, but held by a process or plain container; sorted
-  Ipv4 data_path{};                // where it claims that its tunnels end; none: it has no wish
-  std::string public_key{};        // for encrypted networks; empty: it can't encrypt at the moment
+  // Published, but held by a process or standalone container; sorted.
+  std::vector<Port> ports_in_use;
+  Ipv4 data_path{};          // the address that it asks for its tunnels; none: the default
+  std::string public_key{};  // for encrypted networks; empty: it can't encrypt at the moment
   TunnelState clear_tunnel{}, encrypted_tunnel{};
   std::vector<ClusterDriver> cluster_drivers{};  // healthy or not
-  bool low_on_disk = false;         // it gets only the tasks that no other node can take
-  std::vector<Port> plain_ports{};  // of its plain containers, sorted; host-mode tasks avoid them
+  bool low_on_disk = false;  // the node gets only the tasks that no other node can take
+  // Of its standalone containers, sorted; host-mode tasks avoid them.
+  std::vector<Port> plain_ports{};
   bool operator==(const NodeDescription&) const = default;
 };
 
@@ -288,7 +290,7 @@ struct NodeTrust {
   bool operator==(const NodeTrust&) const = default;
 };
 
-// A plain container's place in an attachable overlay.
+// A standalone container's place in an attachable overlay.
 //
 // Its node asks for it, the leader gives it an address, and it is stored in the node's row. The
 // managers know nothing else about such a container (docs/decisions/0056).
@@ -297,7 +299,8 @@ struct OverlayGuest {
   NetworkId network;
   std::vector<std::string> names;  // in DNS; at least one
   Ipv4 asked = {};                 // the address that it needs; none: any
-  // Set by the leader. It draws the id, so that a node can't replace another's entry in the feed.
+  // Set by the leader. The leader chooses the id, so that a node can't replace another node's entry
+  // in the endpoint feed.
   TaskId id = {};
   Cidr address = {};  // none: `asked` is taken, or the network is full
   bool operator==(const OverlayGuest&) const = default;
@@ -315,12 +318,14 @@ struct Node {
   std::optional<ManagerStatus> manager;
   WallTime certificate_expires_at;
   NodeTrust trust;
-  std::vector<OverlayGuest> guests{};  // none while it is down
-  Ipv4 data_path{};                    // that of its description, if the leader has granted it
+  // Its standalone containers on overlays; empty while it is down.
+  std::vector<OverlayGuest> guests{};
+  Ipv4 data_path{};  // description.data_path, if the leader has granted it
   // For encrypted networks (core/planner/node_keys.cpp). Both are unset until it reports a key.
   std::string public_key{};
   Ipv4 inner_address{};
-  // Of the key of its last renewal. `trust` has it too, once the node has stored that certificate.
+  // The digest of the key in the node's last renewed certificate. `trust` has it too, once the node
+  // has stored that certificate.
   std::string issued_key_digest{};
   bool operator==(const Node&) const = default;
 };
@@ -375,11 +380,12 @@ struct ContainerSpec {
   std::vector<Device> devices{};
   bool privileged = false;  // all capabilities and devices, and no confinement
   bool host_pid = false;    // it is in the node's PID namespace
-  // Only a plain container has these three. Zero or empty: not set.
+  // Only a standalone container has these three. Zero or empty: not set.
   int64_t cpu_shares = 0;                // its weight when processors are scarce; 1024 is usual
   std::string cpuset_cpus{};             // the processors that it may use: "0-2,5"
   int64_t memory_reservation_bytes = 0;  // what it should keep when memory is scarce
-  // It may use others' addresses on its overlays and user-defined bridges. Set by a label.
+  // The container may use other containers' addresses on its overlays and user-defined bridges. Set
+  // by a label.
   bool router = false;
   bool operator==(const ContainerSpec&) const = default;
 };
@@ -401,7 +407,7 @@ struct NetworkAttachment {
   // Copied from the network when the spec is stored, and never shown. With it the spec alone says
   // whether a task is confined.
   bool internal = false;
-  Ipv4 address = {};  // plain containers only: the one that the user chose; none: any
+  Ipv4 address = {};  // standalone containers only: the user's choice; none: any
   bool operator==(const NetworkAttachment&) const = default;
 };
 
@@ -413,8 +419,8 @@ struct TaskSpec {
   std::optional<RestartPolicy> restart;  // absent: defaults
   std::optional<Placement> placement;
   std::optional<LogDriver> log_driver;
-  // The cluster's default when this template was stored, if it chose none. Set by the API, never
-  // shown.
+  // The cluster's default log driver when this template was stored, if the template names none. Set
+  // by the API, never shown.
   std::optional<LogDriver> cluster_log_driver{};
   std::vector<NetworkAttachment> networks;
   uint64_t force_update = 0;
@@ -423,11 +429,12 @@ struct TaskSpec {
   // Binds of Docker's socket and data folder get the machine's own, not skep's (docker_paths.hpp).
   // Set by the API, never shown.
   bool binds_host_paths = false;
-  bool reads_api_only = false;  // that socket has the role `read`. Likewise
+  bool reads_api_only = false;  // a bound API socket has the role `read`; also set by the API
   // The service's host-mode ports, which are part of what a task runs. Set by the planner
   // (host_ports_of() in networks.hpp), never shown.
   std::vector<PortConfig> host_ports = {};
-  // Who may reach them (allowed_clients.hpp); empty: everybody. Set with them, never shown.
+  // The clients that may reach `host_ports` (allowed_clients.hpp); empty: all. Set by the planner,
+  // never shown.
   std::vector<std::string> allowed_clients = {};
   bool operator==(const TaskSpec&) const = default;
 };
@@ -498,7 +505,7 @@ struct ServiceSpec {
 struct JobStatus {
   uint64_t iteration = 0;   // the spec version that began it; older tasks belong to earlier runs
   WallTime last_execution;  // when it began, by the leader's clock
-  bool skipped = false;     // it has no tasks: a rollback or an import stored the spec
+  bool skipped = false;     // the run has no tasks: a rollback or an import stored the spec
   bool operator==(const JobStatus&) const = default;
 };
 
@@ -508,7 +515,8 @@ struct Service {
   std::string name;                    // copied from the spec, so name lookups need no spec row
   uint64_t spec_version = 1;           // incremented on each spec change
   uint64_t previous_spec_version = 0;  // what a rollback returns to; 0: none
-  // The last one. Absent if the last spec change replaced no task and had no rollout to continue.
+  // The last rollout. Absent if the last spec change replaced no task and had no rollout to
+  // continue.
   std::optional<Rollout> rollout;
   // Allocated for the spec: a number for each ingress port, and a virtual IP on each overlay unless
   // the mode is dnsrr.
@@ -574,14 +582,14 @@ struct TaskStatus {
   bool binds_files_only = false;
   // The task has a health check, its own or its image's. It gets no traffic while it is starting.
   bool health_checked = false;
-  // Its health check has failed, and its node is stopping it. It gets no new connections.
+  // The task's health check has failed, and its node is stopping it. It gets no new connections.
   bool unhealthy = false;
   // The host-mode ports that lead to the task, each with its number. Void once it has ended.
   std::vector<PortConfig> host_ports = {};
-  // Its volumes and binds that its node found not to be local (local_volumes.hpp). A mount doesn't
-  // show that of a volume which was created beforehand.
+  // The task's volumes and binds that its node found not to be local (local_volumes.hpp). For a
+  // volume that was created beforehand, the mount alone doesn't tell.
   std::vector<std::string> nonlocal_volumes = {};
-  // The names of its local anonymous volumes, if its service keeps them (anonymous_volumes.hpp).
+  // The names of the task's local anonymous volumes, if its service keeps them (local_volumes.hpp).
   std::vector<std::string> anonymous_volumes = {};
   // The error says that no node passes the filters, not that the task waits for something.
   bool fits_no_node = false;
@@ -596,7 +604,7 @@ struct TaskStatus {
 
 // The place in a service that a task fills, and its successors after it: a number or a node.
 struct Slot {
-  // From 1, but from 0 in a job, as Docker's clients expect.
+  // Slots are numbered from 1, but from 0 in a job, as Docker's clients expect.
   Slot(uint64_t slot_number = 0) : number(slot_number) {}
   // In the global modes. The slot's tasks are *pinned*: they can run on this node only.
   Slot(NodeId slot_node) : node(slot_node) {}
@@ -609,25 +617,27 @@ struct Slot {
   std::string str() const { return node ? node.str() : std::to_string(number); }
 };
 
-// Why a task was made. Neither is set for the first task of a new slot. Both are set for a move of a
-// rebalance, and for a restart that a rollout has adopted.
+// Why a task was made. Neither is set for the first task of a new slot. Both are set for a move of
+// a rebalance, and for a restart that a rollout has adopted.
 struct MadeFor {
-  // A rollout created or adopted it, so its failure counts against that rollout.
+  // A rollout created or adopted the task, so its failure counts against that rollout.
   bool rollout = false;
-  // It runs a spec that has started before. So it waits for no dependency, and starts from an image
-  // that the node already has, without asking the registry.
+  // The task runs a spec that has started before. So it waits for no dependency, and starts from an
+  // image that the node already has, without asking the registry.
   bool restart = false;
   bool operator==(const MadeFor&) const = default;
 };
 
-// Why the managers stop a task, or are about to. Each reason can be withdrawn while the others stay.
+// Why the managers stop a task, or are about to. Each reason can be withdrawn while the others
+// stay.
 struct StopsFor {
-  // A rebalance chose it, so it counts as outdated. Withdrawn if the rebalance ends first.
+  // A rebalance chose the task, so it counts as outdated. Withdrawn if the rebalance ends first.
   bool rebalance = false;
-  // It stops once its successor is far enough. It keeps its reservation until it terminates, but
-  // doesn't count towards its node's load. Withdrawn if the service returns to its spec.
+  // The task stops once its successor is far enough. It keeps its reservation until it terminates,
+  // but doesn't count towards its node's load. Withdrawn if the service returns to its spec.
   bool successor = false;
-  // Its node is down. If the node returns before a replacement has taken over, it is wanted again.
+  // The task's node is down. If the node returns before a replacement has taken over, the task is
+  // wanted again.
   bool lost_node = false;
   bool operator==(const StopsFor&) const = default;
 };
@@ -644,8 +654,9 @@ struct Task {
   TaskStatus status;
   // While desired is READY: becomes RUNNING at this time (restart delay). Zero: not waiting.
   WallTime start_at;
-  // ... and not before this task has terminated or is long overdue (its grace period, at least a
-  // minute). None: nothing to wait for. There is no time limit while that task is still wanted.
+  // A READY task also waits until this other task has terminated or is long overdue (its grace
+  // period, at least a minute). There is no time limit while the other task is still wanted. None:
+  // nothing to wait for.
   TaskId start_after;
   MadeFor made_for;
   StopsFor stops_for;
@@ -654,13 +665,14 @@ struct Task {
   std::vector<GenericResource> generic_resources{};  // its share of its node's; set at placement
   std::vector<TaskVolume> volumes{};                 // its cluster volumes; set at placement
   bool gave_up = false;                              // its restart policy allowed no successor
-  // Its local volumes whose current data the managers expect on its node; set at placement.
+  // The task's local volumes whose current data the managers expect on its node; set at placement.
   std::vector<std::string> expected_volumes{};
-  // Its node has only the host name of the one that had them, so the task waits if one is missing.
+  // The task waits if an expected volume is missing. Set if its node has only the same host name as
+  // the node that had the volumes.
   bool awaits_expected_volumes = false;
   bool operator==(const Task&) const = default;
 
-  // Whether the managers want it to run, now or later. A wanted task may already have ended.
+  // Whether the managers want the task to run, now or later. A wanted task may already have ended.
   bool wanted() const { return desired <= TaskState::running; }
   bool ended() const { return status.state > TaskState::running; }
 };
@@ -711,7 +723,7 @@ struct NetworkSpec {
   Ipv4 gateway;           // none: the subnet's first host
   Labels auxiliary = {};  // addresses in the subnet that are never allocated, by name
   std::vector<Subnet> more_subnets = {};  // each is used when those before it are full
-  bool internal = false;                  // it gives its tasks no way out
+  bool internal = false;                  // the network has no route to the outside
   bool operator==(const NetworkSpec&) const = default;
 };
 

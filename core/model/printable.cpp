@@ -1,4 +1,4 @@
-// Decodes UTF-8 one character at a time, because control characters exist outside ASCII too.
+// Escapes unprintable text. It decodes UTF-8, because control characters exist outside ASCII too.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/printable.hpp"
 
@@ -19,7 +19,7 @@ bool is_printable(uint32_t code) {
 
 // The length in bytes of the first character, or 0 if it must be escaped.
 size_t printable_length(std::string_view text) {
-  // By length; a lower code is an overlong encoding.
+  // The lowest code point for each encoded length; a lower code is an overlong encoding.
   constexpr std::array<uint32_t, 5> kLowestCode = {0, 0, 0x80, 0x800, 0x10000};
   const auto first = static_cast<uint8_t>(text.front());
   const auto length = static_cast<size_t>(std::countl_one(first));

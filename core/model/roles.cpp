@@ -1,4 +1,5 @@
-// Where it is practical, the rules name what is harmless, so that a new setting starts out refused.
+// Finds the settings that only the role `admin` may use. Where it is practical, the rules name what
+// is harmless, so that a new setting starts out refused.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/roles.hpp"
 
@@ -18,7 +19,8 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kUserNameMax = 64;  // the limit of a certificate's common name
-// skep.api only says what binds get, and binds are refused anyway.
+// The skep labels that the role `deploy` may set. skep.api only says what binds get, and binds are
+// refused anyway.
 constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         kDrainLabel,
                                         kNodeLossGraceLabel,
@@ -30,7 +32,8 @@ constexpr std::array kHarmlessLabels = {kProgressDeadlineLabel,
                                         std::string_view(kWrittenForLabel),
                                         std::string_view(kDependsOnLabel)};
 
-// A server that listens first keeps its port, but not while it is stopped, or before a node's promotion.
+// The ports of the node's own servers. A service could take such a port while its server is
+// stopped, or before the node is promoted to manager.
 constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
     {{22}, "the published port 22 (ssh)"},
     {{53}, "the published port 53 (DNS)"},
@@ -42,7 +45,8 @@ constexpr std::pair<Port, std::string_view> kPortsOfTheNode[] = {
     {{kEncryptionPort, PortProtocol::udp}, "the published port 7946 (the tunnels)"},
 };
 
-// These belong to the container's namespaces. Some kernels share parts of net.netfilter with the node.
+// These sysctls belong to the container's namespaces. Some kernels share parts of net.netfilter
+// with the node.
 constexpr std::array kHarmlessSysctlPrefixes = {"net.core.",  "net.ipv4.",  "net.ipv6.",
                                                 "net.unix.",  "fs.mqueue.", "kernel.msg",
                                                 "kernel.sem", "kernel.shm", "kernel.domainname"};
@@ -80,7 +84,8 @@ void hide_from(Role role, ContainerSpec& container) {
   }
 }
 
-// Not only `device`: each driver has its own way to name a path of the machine.
+// Every option counts, not only `device`: each driver has its own way to name a path of the
+// machine.
 std::string_view host_access(const std::map<std::string, std::string>& volume_options) {
   return volume_options.empty() ? "" : "an option of a volume's driver";
 }

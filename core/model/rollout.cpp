@@ -63,7 +63,7 @@ std::string rollout_message(const Service& service) {
   if (!service.rollout) return {};
   if (service.wait) return wait_message(*service.wait);
   const Rollout& rollout = *service.rollout;
-  if (!rollout.note.empty()) return rollout.note;  // a paused or abandoned one always has a note
+  if (!rollout.note.empty()) return rollout.note;  // always set if paused or abandoned
   constexpr const char* kKinds[] = {"update", "rollback", "rebalance"};
   const std::string kind = kKinds[static_cast<size_t>(rollout.kind)];
   const std::string expected = std::to_string(rollout.slots_expected);

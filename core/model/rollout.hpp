@@ -5,8 +5,8 @@
 //      |------> abandoned          the same for a rebalance
 //      '<-----> awaits_promotion   its canaries have been watched for the monitoring period
 //
-// A wait for a dependency is no phase: a new service and a job wait without a rollout. Docker's state
-// and message are printed from these structs, and no rule reads them. Pure; any thread.
+// A wait for a dependency is no phase: a new service and a job wait without a rollout. Docker's
+// state and message are printed from these structs, and no rule reads them. Pure; any thread.
 //
 // The rules: docs/semantics.md#updates
 // SPDX-License-Identifier: Apache-2.0
@@ -30,7 +30,7 @@ struct Rollout {
   Kind kind = Kind::update;
   Phase phase = Phase::rolling;
   WallTime started_at;
-  WallTime completed_at;  // zero unless it is completed or abandoned
+  WallTime completed_at;  // zero unless the rollout is completed or abandoned
   // The denominator of the failure ratio: the slots that had to change when the rollout began, or
   // all slots if it continues an earlier one's work. 0: not counted yet.
   uint64_t slots = 0;
@@ -38,17 +38,19 @@ struct Rollout {
   // This spec is a valid rollback target. Either it ran for the monitoring period with no old task
   // left, or it had run before this rollback or rebalance.
   bool reached = false;
-  uint64_t canary = 0;  // it stops after this many slots, until it is promoted; 0: no limit
-  // Once it is completed or awaits promotion: the slots that should run a new task, and how many don't.
+  // The rollout stops after this many slots, until it is promoted; 0: no limit.
+  uint64_t canary = 0;
+  // Once the rollout is completed or awaits promotion: the slots that should run a new task, and
+  // how many don't.
   uint64_t slots_expected = 0;
   uint64_t slots_missing = 0;
   std::string note;  // shown instead of the phase's usual message, for example to name a failure
   bool operator==(const Rollout&) const = default;
 
   bool is_active() const { return phase == Phase::rolling || phase == Phase::awaits_promotion; }
-  // Whether it has stopped with slots that lack their new task, although it isn't paused.
+  // Whether the rollout has stopped with slots that lack their new task, although it isn't paused.
   bool is_incomplete() const { return slots_missing > 0 || phase == Phase::abandoned; }
-  // Changes the phase, and forgets what described the last one.
+  // Changes the phase, and forgets what described the previous phase.
   void enter(Phase next, std::string next_note = {});
 };
 
@@ -68,9 +70,9 @@ bool is_rollback(const Service& service);
 bool is_automatic_rollback(const Service& service);
 // Whether a rebalance is in progress.
 bool is_rebalancing(const Service& service);
-// Whether its rollout is paused or, for a job, its run has failed.
+// Whether the service's rollout is paused or, for a job, its run has failed.
 bool is_paused(const Service& service);
-// Whether its update is limited to a few slots.
+// Whether the service's update is limited to a few slots.
 bool has_canary(const Service& service);
 // Whether new tasks may get an old spec (core/orchestrator/versions.hpp).
 bool keeps_old_version(const Service& service);

@@ -1,4 +1,4 @@
-// Each warning says what will happen and which setting changes it.
+// The warnings about a valid spec. Each warning says what will happen and which setting changes it.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/service_warnings.hpp"
 
@@ -17,16 +17,18 @@ namespace skep::model {
 namespace {
 
 bool stops_all_at_once(const ServiceSpec& spec) {
-  if (is_job(spec.mode)) return false;  // it has no rolling update
+  if (is_job(spec.mode)) return false;  // a job has no rolling update
   const auto* replicated = std::get_if<Replicated>(&spec.mode);
   const uint64_t replicas =
-      replicated ? replicated->replicas : UINT64_MAX;  // or any number of nodes
+      // A global service may have any number of tasks.
+      replicated ? replicated->replicas : UINT64_MAX;
   const UpdateConfig update = spec.update.value_or(UpdateConfig());
   return update.order == UpdateOrder::stop_first && replicas > 0 &&
          (update.parallelism == 0 || update.parallelism >= replicas);
 }
 
-// The option that asks for that, as NAME=VALUE, or "".
+// The log option that asks containers to wait for their log server, as NAME=VALUE; "" if there is
+// none.
 std::string waits_for_log_server(const LogDriver& driver) {
   if (!log_settings(driver).value_or(LogSettings()).server) return {};
   for (const auto& [name, value] : driver.options) {

@@ -12,11 +12,11 @@
 
 namespace skep::model {
 
-// One sentence each. `spec` is as it will be stored.
+// Returns one sentence for each warning. `spec` is as it will be stored.
 std::vector<std::string> service_warnings(const ServiceSpec& spec);
 
-// The sentence for a service or plain container whose label skep.router has no effect, or "". It is no
-// error, because a network can be added later.
+// The sentence for a service or standalone container whose label skep.router has no effect, or "".
+// It is no error, because a network can be added later.
 std::string router_warning(const TaskSpec& task);
 
 }  // namespace skep::model

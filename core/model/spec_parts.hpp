@@ -59,7 +59,7 @@ struct FileReference {
   std::string name;    // its name
   std::string target;  // the file; a relative path starts at /run/secrets, or at / for a config
   std::string uid;     // the owner, as a number; empty: 0
-  std::string gid;     // likewise
+  std::string gid;     // the group, as a number; empty: 0
   uint32_t mode = 0;   // permission bits
   bool operator==(const FileReference&) const = default;
 };

@@ -23,7 +23,8 @@ inline constexpr const char* kWrittenForLabel = "skep.written-for";
 // The mark of a service that `skep import` has created, and whose move from a swarm isn't finished.
 //
 // cli/import/plan.hpp describes its value. The daemon only refuses to deploy over such a service.
-// This name is also the label of a copied volume, and the name of the config that lists the swarm's machines.
+// This name is also the label of a copied volume, and the name of the config that lists the swarm's
+// machines.
 inline constexpr const char* kImportName = "swarm-import";
 
 // The stack that an object with these labels belongs to; empty if it has none.
@@ -34,7 +35,7 @@ inline std::string stack_name(const Labels& labels) {
 
 using StackRevisionId = Id<struct StackRevisionTag>;
 
-// Immutable.
+// The specs of a stack's services at one time. Immutable.
 struct StackRevision {
   StackRevisionId id;
   Meta meta;
@@ -55,7 +56,7 @@ struct StackChange {
   std::string user{};
   uint64_t rollback_to = 0;  // a revision's number; 0: it is a deploy
   bool skips_jobs = false;   // changed jobs are stored, but don't run
-  // These three are created.
+  // The networks, configs and secrets to create.
   std::vector<NetworkSpec> networks{};
   std::vector<FileSpec> configs{};
   std::vector<FileSpec> secrets{};

@@ -1,4 +1,5 @@
-// One walk over the templated fields serves both the test for templates and their expansion.
+// Finds and expands the templates in a container's spec. each_template_text() lists the fields that
+// may have one.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/task_templates.hpp"
 
@@ -12,8 +13,8 @@ using templates::Object;
 using templates::Value;
 
 constexpr std::string_view kContainerField = "TaskTemplate.ContainerSpec.";
-// Small, because a node expands all its new tasks in one turn, and keeps the results. The output is
-// in addition to the templates' own length, for which the spec's weight pays.
+// The budgets are small, because a node expands all its new tasks at once, and keeps the results.
+// The output is in addition to the templates' own length, for which the spec's weight pays.
 constexpr templates::Budget kContainerBudget{.steps = 3000, .output_bytes = 16 * 1024};
 constexpr templates::Budget kHostnameBudget{.steps = 500, .output_bytes = 1024};
 constexpr size_t kHostnameTemplateBytesMax = 1024;
@@ -116,7 +117,8 @@ Result<ContainerSpec> expand_within(ContainerSpec container, const Value& contex
     if (!all || !templates::is_template(text)) return;
     budget.output_bytes += text.size();
     Result<std::string> made = templates::expand(text.substr(from), context, functions, budget);
-    // The task would get an anonymous volume, which is removed with it, or the whole of a volume.
+    // With an empty result, the task would get an anonymous volume, which is removed with it, or
+    // the whole of a volume.
     if (made && made->empty() && (field == "Mounts: Source" || field == "Mounts: Subpath")) {
       made = fail(ErrorKind::invalid, "the template expands to nothing");
     }

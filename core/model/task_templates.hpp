@@ -23,10 +23,11 @@ templates::Value template_context(const Task& task, const Labels& service_labels
 
 bool has_templates(const ContainerSpec& container);
 
-// About how many steps they can take on any node, judged by their text. The host name isn't counted.
+// About how many steps the container's templates can take on any node, judged by their text. The
+// host name isn't counted.
 size_t template_steps_max(const ContainerSpec& container);
 
-// Those that the leader may expand for each task: the host name's, and those of volumes.
+// The templates that the leader may expand for each task: the host name's, and those of volumes.
 std::vector<std::string_view> templates_of_leader(const ContainerSpec& container);
 
 // Expands all templates, within one budget, and validates the result. Errors: invalid, starting

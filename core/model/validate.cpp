@@ -1,5 +1,5 @@
-// The rules follow the order of the API's fields, so the error refers to the first invalid field in
-// the spec.
+// Validates the specs of services, containers, networks, nodes and files. The rules follow the
+// order of the API's fields, so the error refers to the first invalid field in the spec.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 
@@ -285,8 +285,8 @@ Status validate_log_driver(const LogDriver& driver) {
   return fail(ErrorKind::invalid, "TaskTemplate.LogDriver." + settings.error().message);
 }
 
-// The leader goes through these lists for each node or each task, on its event loop. For preferences,
-// its memory grows with the square of their number.
+// The leader goes through these lists for each node or each task, on its event loop. For
+// preferences, its memory grows with the square of their number.
 Status validate_scheduling_cost(const TaskSpec& task) {
   const Placement placement = task.placement.value_or(Placement());
   const auto is_templated = [](const Mount& mount) {
@@ -442,7 +442,7 @@ bool traefik_routes_to_tasks(const Labels& service_labels) {
     if (!key.starts_with("traefik.")) continue;
     const bool on = value == "1" || value.starts_with('t') || value.starts_with('T');
     if (key == "traefik.enable" && !on) return false;
-    // The second is the name before Traefik 3, and the third that in Traefik 1.
+    // The second key is the label's name before Traefik 3, and the third its name in Traefik 1.
     const bool uses_virtual_ip = key == "traefik.swarm.lbswarm" ||
                                  key == "traefik.docker.lbswarm" ||
                                  key == "traefik.backend.loadbalancer.swarm";
@@ -474,8 +474,10 @@ Status validate_container_spec(const ContainerSpec& container) {
 
 Status validate_plain_task(const TaskSpec& task) {
   const ContainerSpec& container = task.container;
-  TaskSpec as_service = task;  // which has no links or MACs; add_plain_network() has checked those
-  for (const std::string_view own : {kRouterLabel, kAllowLabel})  // a service has them itself
+  // A service has no links or MACs; add_plain_network() has checked them.
+  TaskSpec as_service = task;
+  // A service has these labels on itself, not on its container.
+  for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
   Status valid = validate_container(as_service.container);
@@ -485,7 +487,8 @@ Status validate_plain_task(const TaskSpec& task) {
   }
   if (valid) valid = validate_task(as_service);
   if (!valid) {
-    // The request for a plain container has no such objects.
+    // Drop these prefixes from the field's name: the request for a standalone container has no such
+    // objects.
     std::string_view text = valid.error().message;
     for (const std::string_view part :
          {"TaskTemplate.", "ContainerSpec.", "Resources.", "Limits."}) {
@@ -501,7 +504,7 @@ Status validate_plain_task(const TaskSpec& task) {
     if (joins(task, kHostNetwork) && sysctl.first.starts_with("net"))
       return refuse("Sysctls", "on the host network, " + sysctl.first + " is the node's");
   }
-  constexpr int64_t kSharesMax = 262'144;  // the kernel's
+  constexpr int64_t kSharesMax = 262'144;  // the kernel's limit
   if (container.cpu_shares < 0 || container.cpu_shares == 1 || container.cpu_shares > kSharesMax)
     return refuse("CpuShares", "must be 0, or between 2 and 262144");
   if (container.cpuset_cpus.find_first_not_of("0123456789,-") != std::string::npos)
@@ -516,7 +519,7 @@ Status validate_plain_task(const TaskSpec& task) {
 Status validate_service_spec(const ServiceSpec& spec) {
   if (!spec.name.empty()) SKEP_TRY(validate_name("Name", spec.name));
   SKEP_TRY(validate_labels("Labels", spec.labels, true));
-  if (stack_name(spec.labels).size() > 255)  // it is sent to the nodes once for each network
+  if (stack_name(spec.labels).size() > 255)  // the name is sent to the nodes once for each network
     return refuse("Labels", "a stack's name must be at most 255 bytes");
   SKEP_TRY(parse_label_settings(spec));
   SKEP_TRY(validate_allowed_clients(spec.labels, spec.task));

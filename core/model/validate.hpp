@@ -44,7 +44,8 @@ bool is_health_command(const std::vector<std::string>& test);
 
 // A container's spec that has no templates, or whose templates were expanded.
 Status validate_container_spec(const ContainerSpec& container);
-// All that a plain container is made from. Errors start with the field's last name only.
+// Validates everything that a standalone container is made from. Errors start with the field's last
+// name only.
 Status validate_plain_task(const TaskSpec& task);
 // An empty name is accepted: the manager generates one.
 Status validate_service_spec(const ServiceSpec& spec);
@@ -52,7 +53,8 @@ Status validate_service_spec(const ServiceSpec& spec);
 Result<LabelSettings> parse_label_settings(const ServiceSpec& spec);
 // Whether the labels have Traefik send requests straight to the tasks, and not to the virtual IP.
 bool traefik_routes_to_tasks(const Labels& service_labels);
-// The label's value ("2s"), or the default for these labels. `invalid` unless it is a non-negative duration.
+// The value of the label skep.drain ("2s"), or the default for these labels. `invalid` unless it is
+// a non-negative duration.
 Result<Nanoseconds> drain_time(const Labels& service_labels);
 
 // Whether the driver exists is not checked here.

@@ -1,4 +1,5 @@
-// One table has the attachment's states that take a step.
+// Derives a cluster volume's due steps from its row, and applies their results. kTransitions lists
+// the states of a volume attachment that need a step.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/volume_steps.hpp"
 
@@ -10,7 +11,7 @@ namespace skep::model {
 namespace {
 
 constexpr size_t kStepErrorBytesMax = 1024;
-constexpr size_t kStepReplyBytesMax = 16 * 1024;  // it stays in the row
+constexpr size_t kStepReplyBytesMax = 16 * 1024;  // a reply is stored in the row
 
 struct Transition {
   AttachmentState from;
@@ -32,7 +33,7 @@ constexpr Transition kTransitions[] = {
 void note_failure(VolumeTrouble& trouble, const VolumeReport& report) {
   trouble.error = printable(report.text.substr(0, kStepErrorBytesMax));
   ++trouble.failures;
-  // What only cleans up, or keeps a task waiting, is never given up.
+  // A step that only cleans up, or keeps a task waiting, is never given up.
   const VolumeAction action = report.step.action;
   trouble.given_up = report.outcome == StepOutcome::invalid &&
                      (action == VolumeAction::create || action == VolumeAction::expand ||
@@ -42,7 +43,8 @@ void note_failure(VolumeTrouble& trouble, const VolumeReport& report) {
 void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, WallTime now) {
   const VolumeStep& step = report.step;
   VolumeAttachment& attachment = *attachment_of(volume, step.node);
-  // A late call or an earlier membership has left a fence. Lift it in the one way that is safe.
+  // A late call or an earlier membership has left a fence. The only safe way to lift it is to go
+  // through a whole fencing cycle.
   if (report.outcome == StepOutcome::refused && step.action == VolumeAction::stage &&
       attachment.driver.fence != VolumeFence::none) {
     ++attachment.refusals;
@@ -53,7 +55,8 @@ void report_to_attachment(ClusterVolume& volume, const VolumeReport& report, Wal
     return user.id == step.user ||
            (step.action == VolumeAction::discard && user.state != UserState::waiting);
   });
-  // The next node may have a mount without a disk. It drops that as after a fence, and mounts again.
+  // The next node may have a mount without a disk. That node drops the mount as after a fence, and
+  // mounts again.
   if (step.action == VolumeAction::discard && report.staged_late) {
     for (VolumeAttachment& next : volume.attachments) {
       if (next.driver.single_node && next.driver.fence == VolumeFence::volume &&
@@ -91,7 +94,7 @@ std::vector<DueStep> due_steps(const ClusterVolume& volume) {
     if (due.is_for_controller()) due.worker = volume.controller;
   };
   for (const VolumeAttachment& one : volume.attachments) {
-    if (volume.state == StorageState::creating) break;  // these steps need its handle
+    if (volume.state == StorageState::creating) break;  // these steps need the volume's handle
     const bool attached = one.state == AttachmentState::attached;
     for (const VolumeUser& user : one.users) {
       if (attached && user.state == UserState::leaving)
@@ -144,7 +147,7 @@ std::optional<ClusterVolume> after_report(ClusterVolume volume, NodeId worker,
     return after_report(std::move(volume), worker, refusal, now);
   }
   const bool failed = report.outcome != StepOutcome::done;
-  if (failed && due->is_for_controller()) volume.controller = {};  // another may have more luck
+  if (failed && due->is_for_controller()) volume.controller = {};  // let another node try
   if (report.step.node) {
     report_to_attachment(volume, report, now);
   } else if (!report.step.snapshot.empty()) {

@@ -35,8 +35,8 @@ void enter(ClusterVolume& volume, VolumeAttachment& attachment, AttachmentState 
 // Adds a waiting user on `node`, unless it is there already.
 void add_user(ClusterVolume& volume, const Node& node, VolumeUser user);
 
-// Whether `node` may mount the volume for `user` now. Errors: busy, with what the user waits for. The
-// message is empty while all goes as usual.
+// Whether `node` may mount the volume for `user` now. Errors: busy, with what the user waits for.
+// The message is empty while all goes as usual.
 Status check_grant(const ClusterVolume& volume, NodeId node, TaskId user);
 
 // Whether the sharing mode forbids these two uses at the same time.
@@ -47,7 +47,7 @@ const ClusterDriver* cluster_driver_of(const Node& node, std::string_view name);
 // Whether the node has that driver, and the driver is healthy.
 bool can_use_driver(const Node& node, std::string_view name);
 
-// The operator's way out of a wait for that node.
+// Tells the operator how to release the volume from the node of `holder`.
 std::string release_advice(const ClusterVolume& volume, const VolumeAttachment& holder);
 
 }  // namespace skep::model

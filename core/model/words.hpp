@@ -12,9 +12,9 @@
 
 namespace skep::model {
 
-// Removes a number from the start of `text`, and returns it. Nullopt, with `text` unchanged, if there is
-// none or it doesn't fit. No space or plus sign may precede it. `format` is an integer's base (10 if
-// absent), or a std::chars_format.
+// Removes a number from the start of `text`, and returns it. Nullopt, with `text` unchanged, if
+// there is none or it doesn't fit. No space or plus sign may precede it. `format` is an integer's
+// base (10 if absent), or a std::chars_format.
 template <class Number>
 std::optional<Number> take_number(std::string_view& text, auto... format) {
   Number number{};

@@ -1,4 +1,5 @@
-// The state of a slot, and then what the numbered modes make of all slots.
+// Derives the state of each slot, and chooses the slots that a replicated service or job fills or
+// removes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/modes.hpp"
 
@@ -26,8 +27,8 @@ SlotState state_of(const store::View& view, const model::Service& service,
     return SlotState::completed;
   }
   if (any([](const Task& t) { return t.wanted(); })) return SlotState::active;
-  // A global service returns with its node, whatever the policy. A job may be one that must not
-  // begin twice.
+  // A global service returns with its node, whatever the restart policy. A job doesn't, because its
+  // work may not be safe to begin twice.
   const Task& last = newest(tasks);
   if (!service.job && was_interrupted(last)) return SlotState::vacant;
   if (any([](const Task& t) { return t.gave_up; })) return SlotState::given_up;

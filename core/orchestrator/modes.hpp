@@ -32,7 +32,7 @@ enum class SlotState : uint8_t {
 
 struct SlotRows {
   std::vector<store::Row<model::Task>>
-      tasks;  // not those that are being removed, or of a job's earlier run
+      tasks;  // without the tasks that are being removed, or belong to a job's earlier run
   SlotState state = SlotState::vacant;
 };
 
@@ -54,7 +54,7 @@ class Census {
   std::optional<model::Slot> next_to_fill(const model::Mode& mode);
   std::optional<model::Slot> next_to_remove(const model::Mode& mode);
 
-  size_t size() const { return slots_.size(); }  // those that aren't vacant
+  size_t size() const { return slots_.size(); }  // the slots that aren't vacant
   size_t active() const { return active_; }
   const std::set<model::Slot>& given_up() const { return given_up_; }
 
@@ -70,7 +70,7 @@ class Census {
   std::set<model::Slot> given_up_;
   size_t active_ = 0;
   bool has_data_ = false;      // a slot has a local volume
-  uint64_t first_vacant_ = 0;  // or a lower number
+  uint64_t first_vacant_ = 0;  // no slot below this number is vacant
   std::vector<model::Slot> excess_;
 };
 

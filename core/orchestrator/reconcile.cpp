@@ -1,4 +1,5 @@
-// First the rules for one slot, and then those that count all slots.
+// Creates and removes a service's tasks: first by the rules for one slot, then by those that count
+// all slots.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/reconcile.hpp"
 
@@ -51,7 +52,7 @@ SlotRows reconcile_slot(store::Draft& draft, const model::Service& service, mode
   const bool is_done = rows.state == SlotState::completed && rows.tasks.size() > 1;
   if (fit == model::NodeFit::run && !node_is_gone && !is_done) return rows;
   for (const store::Row<Task>& seen : rows.tasks) {
-    const store::Row<Task> task = draft.task(seen->id);  // stopping one may change another
+    const store::Row<Task> task = draft.task(seen->id);  // stopping one task may change another
     if (node_is_gone || (fit == model::NodeFit::hold && !task->node)) {
       remove_task(draft, *task);
     } else if (task->wanted() && (is_done || fit == model::NodeFit::stop)) {

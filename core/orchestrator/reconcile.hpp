@@ -16,8 +16,8 @@
 
 namespace skep::orchestrator {
 
-// Reconciles a service's tasks with one version of its spec, and records whether a job has failed. A
-// removed service loses all its tasks. It reads each slot once and, in a global mode, each node.
+// Reconciles a service's tasks with one version of its spec, and records whether a job has failed.
+// A removed service loses all its tasks. It reads each slot once and, in a global mode, each node.
 // After that a change costs only its own slot.
 class Reconciler {
  public:
@@ -30,7 +30,7 @@ class Reconciler {
  private:
   SlotScan scan_;
   Census census_;
-  std::optional<model::NodeId> next_node_ = model::NodeId();  // nullopt: all were read
+  std::optional<model::NodeId> next_node_ = model::NodeId();  // nullopt: all nodes were read
 };
 
 // Reconciles only one node's slot. Requires: the service exists and has a global mode.

@@ -169,7 +169,7 @@ bool may_restart(const store::View& view, const Task& newest, model::WallTime no
          restarts_so_far(view, newest, policy, now) < policy.max_attempts;
 }
 
-// A task that an update stopped did not terminate on its own.
+// Tasks that an update stopped rank last, because they did not terminate on their own.
 const Task& newest(const std::vector<store::Row<Task>>& slot) {
   return **std::ranges::max_element(slot, {}, [](const store::Row<Task>& task) {
     return std::tuple(!task->stops_for.successor, task->gave_up, task->status.applied_at, task->id);
@@ -223,7 +223,7 @@ void restart(store::Draft& draft, const Task& task, RestartCause cause, model::W
   }
   // If the task was still waiting out its own delay, the successor inherits the remainder.
   const model::WallTime start_at = std::max(now + delay, task.start_at);
-  // A task held in READY never ran, so its successor waits for the same task that it waited for.
+  // A task waiting in READY never ran, so its successor waits for the same task that it waited for.
   const model::TaskId maybe_running = task.desired == TaskState::ready ? task.start_after : old->id;
   const store::Row<Task> before = maybe_running ? draft.task(maybe_running) : nullptr;
   const bool must_wait = before && !presumed_stopped(draft, *before);

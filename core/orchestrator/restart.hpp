@@ -37,12 +37,13 @@ enum class RestartCause : uint8_t {
 model::Task make_task(const model::Service& service, model::Slot slot, model::TaskId id,
                       model::WallTime now);
 
-// The same with the version that version_for() chooses, or blocked if that chooses none. It replaces
-// `before`, or fills a vacant slot if that is null. Both specs must be in `view`.
+// Like make_task(), but with the version that version_for() chooses, if any; otherwise the task is
+// blocked. The task replaces `before`, or fills a vacant slot if that is null. Both specs must be
+// in `view`.
 model::Task make_next_task(const store::View& view, const model::Service& service, model::Slot slot,
                            const model::Task* before, model::TaskId id, model::WallTime now);
 
-// Holds a new task of the same slot back until `before` has ended.
+// Makes `next`, a new task of the same slot, wait until `before` has ended.
 void wait_for(model::Task* next, const model::Task& before, model::WallTime now);
 
 // The task that determines the outcome of a slot with no wanted task. Requires: `slot` isn't empty.
@@ -51,7 +52,8 @@ const model::Task& newest(const std::vector<store::Row<model::Task>>& slot);
 // Tells a task to stop. If another task is waiting for it, that task's timeout starts now.
 void stop(store::Draft& draft, const model::Task& task, model::WallTime now);
 
-// The same for a task that its successor replaces, so that it doesn't count as having ended by itself.
+// The same for a task that its successor replaces, so that it doesn't count as having ended by
+// itself.
 void stop_for_successor(store::Draft& draft, model::Task task, model::WallTime now);
 
 // True if the policy allows a successor for `newest`, which has ended or must end.
@@ -60,8 +62,8 @@ bool may_restart(const store::View& view, const model::Task& newest, model::Wall
 // False for the slot of a node that gets no new tasks of the service's global mode at the moment.
 bool is_open(const store::View& view, const model::Service& service, model::Slot slot);
 
-// Whether the task's node is drained, or is active and doesn't meet the constraints of the task's own
-// spec. The constraints of a pinned task are left to modes.hpp.
+// Whether the task's node is drained, or is active and doesn't meet the constraints of the task's
+// own spec. The constraints of a pinned task are left to modes.hpp.
 bool must_leave_node(const store::View& view, const model::Task& task);
 
 // Whether a pinned task was told to stop instead of ending by itself. It then uses up no attempt.
@@ -72,13 +74,13 @@ bool was_interrupted(const model::Task& task);
 void restart(store::Draft& draft, const model::Task& task, RestartCause cause, model::WallTime now,
              model::IdSource& ids);
 
-// The start conditions of a task held in READY.
+// The start conditions of a task waiting in READY.
 struct Wait {
   std::optional<model::WallTime> until;  // nullopt: wait only for the other task
-  model::TaskId after;                   // or until this one is over or unwanted; none: no task
+  model::TaskId after;  // or until this task has ended or is unwanted; none: no such task
 };
 
-// Releases a task held in READY if it may start; otherwise returns what it is waiting for.
+// Releases a task waiting in READY if it may start; otherwise returns what it is waiting for.
 std::optional<Wait> release_if_due(store::Draft& draft, const model::Task& task,
                                    model::WallTime now);
 

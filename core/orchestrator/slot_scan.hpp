@@ -18,8 +18,8 @@ class SlotScan {
     if (reached_end_ || (last_ && slot <= *last_)) changed_.insert(slot);
   }
 
-  // Calls `read(slot)` for those that are due; such a slot may have no task. Returns whether the
-  // summary is now complete.
+  // Calls `read(slot)` for the slots that are due; such a slot may have no task. Returns whether
+  // the summary is now complete.
   template <class Read>
   bool catch_up(const store::View& view, model::ServiceId service, store::Budget& budget,
                 const Read& read) {
@@ -37,7 +37,7 @@ class SlotScan {
   }
 
  private:
-  std::optional<model::Slot> last_;  // of the first reading
+  std::optional<model::Slot> last_;  // the last slot that the first reading has reached
   bool reached_end_ = false;
   std::set<model::Slot> changed_;
 };

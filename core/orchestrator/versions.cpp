@@ -29,8 +29,9 @@ std::optional<uint64_t> version_for(const store::View& view, const model::Servic
     if (can_start(view, {service.id, before->spec_version})) return before->spec_version;
   }
   const uint64_t previous = service.previous_spec_version;
-  if (model::has_canary(service)) return previous;  // the current one would be a canary too many
-  // A new replica waits for the dependency. A node's slot doesn't: the node may be back from a failure.
+  if (model::has_canary(service)) return previous;  // the current version would add a canary
+  // A new replica waits for the dependency. A node's slot doesn't: the node may be back from a
+  // failure.
   if ((before || slot.node) && can_start(view, {service.id, previous})) return previous;
   return std::nullopt;
 }
@@ -44,8 +45,9 @@ bool is_canary(const model::Service& service, const model::Task& task) {
 }
 
 bool may_adopt_spec(const model::Service& service, const model::Task& task) {
-  if (service.job) return false;                            // a changed job runs again instead
-  if (service.wait && task.made_for.restart) return false;  // nothing would block it
+  if (service.job) return false;  // a changed job runs again instead
+  // Nothing would make the task wait for the dependency.
+  if (service.wait && task.made_for.restart) return false;
   return !model::has_canary(service) || is_canary(service, task);
 }
 

@@ -1,15 +1,15 @@
-// Allocates and frees the addresses of tasks and plain containers, and service virtual IPs.
+// Allocates and frees the addresses of tasks and standalone containers, and service virtual IPs.
 //
-// An address is in use for exactly as long as a row lists it; the pools here are only an index. A task gets
-// all its addresses or none, so tasks that wait for two networks don't block each other. It keeps
-// them until it has terminated and its node has removed the interfaces. A service that leaves a
-// network keeps its virtual IP until its last task there is gone.
+// An address is in use for exactly as long as a row lists it; the pools here are only an index. A
+// task gets all its addresses or none, so tasks that wait for two networks don't block each other.
+// It keeps them until it has terminated and its node has removed the interfaces. A service that
+// leaves a network keeps its virtual IP until its last task there is gone.
 //
 // A claim on a full network waits in that network's queue and costs nothing until an address is
 // freed. A freed address is not reused in the same decision: a large decision is committed in
-// parts, and a new leader might inherit only the part with the new holder.
-// A plain container is served first then, since it may be restarting with a chosen address. Its node
-// withdraws the claim after a moment, because a user waits.
+// parts, and a new leader might inherit only the part with the new holder. A standalone container
+// is served first then, since it may be restarting with a chosen address. Its node withdraws the
+// claim after a moment, because a user waits.
 //
 // The rules: docs/semantics.md#addresses
 // SPDX-License-Identifier: Apache-2.0
@@ -37,7 +37,7 @@ bool needs_addresses(const store::View& view, const Task& task) {
   return !model::has_addresses_for(task, view.spec_of(task)->task);
 }
 
-// A node that is only down may still run the task. One that was removed never reports again.
+// A node that is only down may still run the task. A node that was removed never reports again.
 bool returns_addresses(const store::View& view, const Task& task) {
   if (task.addresses.empty() || !task.ended()) return false;
   return !task.status.holds_addresses || !view.node(task.node);
@@ -52,7 +52,8 @@ std::vector<NetworkAddress> addresses_of_guests(const store::Row<model::Node>& n
   return all;
 }
 
-// A worker asks for its containers' addresses itself. Beyond a few, it must leave as many free as it has.
+// Whether a worker may get no more addresses for its standalone containers. Beyond the first few,
+// it must leave as many addresses free as it has.
 bool has_its_share(const model::Node& node, model::NetworkId network,
                    const allocator::NumberPool& free) {
   constexpr uint64_t kAlwaysGranted = 16;
@@ -161,10 +162,10 @@ class Addresses final : public Module {
     std::map<model::ServiceId, size_t> tasks;  // tasks with an address here, per service
     // The ended tasks that still have an address here, oldest first.
     std::map<model::NodeId, std::set<std::pair<model::WallTime, model::TaskId>>> ended;
-    size_t ended_max = 0;  // for one worker, once the network is full
+    size_t ended_max = 0;  // the limit on `ended` for one worker, once the network is full
   };
 
-  // Returns whether the task must be served.
+  // Records a task's change. Returns whether the task may need to get or return addresses.
   bool follow_task(const store::View& view, const Change<Task>& change) {
     const Task& task = change.row();
     const bool due =
@@ -205,8 +206,9 @@ class Addresses final : public Module {
     }
   }
 
-  // A worker that never releases the addresses of its ended tasks would use up the subnet. An honest
-  // one may just be slow to stop many tasks, so it loses none while the network has others.
+  // A worker that never releases the addresses of its ended tasks would use up the subnet. An
+  // honest worker may just be slow to stop many tasks, so it loses no address while the network has
+  // free ones.
   void take_back(store::Draft& draft, Turn& turn) {
     for (const auto& [network, node_id] : over_limit_) {
       const Pool& pool = *pool_of(network);
@@ -301,7 +303,8 @@ class Addresses final : public Module {
 
   void serve_guests(store::Draft& draft, model::Node node) {
     bool served = false;
-    // Chosen addresses come first, so that another container doesn't draw one of them.
+    // Serve the containers that ask for a certain address first, so that no other container gets
+    // it.
     std::vector<std::reference_wrapper<model::OverlayGuest>> guests(node.guests.begin(),
                                                                     node.guests.end());
     std::stable_partition(guests.begin(), guests.end(),
@@ -332,7 +335,7 @@ class Addresses final : public Module {
     return false;
   }
 
-  // Requires: available().
+  // Allocates the network's next address. Requires: available().
   NetworkAddress take(const store::View& view, model::NetworkId network) {
     Pool& pool = *pool_of(network);
     const model::Cidr host = allocator::next_host(*view.network(network), pool.free, pool.last);
@@ -350,12 +353,12 @@ class Addresses final : public Module {
 
   std::map<model::NetworkId, Pool> pools_;
   DueSet<Claim> due_;
-  std::set<std::pair<model::NetworkId, model::NodeId>> over_limit_;  // of Pool::ended_max
-  std::set<model::NodeId> waiting_nodes_;  // with a guest that has no address
-  std::set<model::NodeId> due_nodes_;      // those that are to be served
+  std::set<std::pair<model::NetworkId, model::NodeId>> over_limit_;  // above Pool::ended_max
+  std::set<model::NodeId> waiting_nodes_;  // nodes with a container that lacks its overlay address
+  std::set<model::NodeId> due_nodes_;      // the waiting nodes that decide() tries next
   std::map<Claim, model::NetworkId> waits_for_;
-  std::set<model::NetworkId> moved_;                      // whose cursor is still to be written
-  List freed_;                                            // since the last decide()
+  std::set<model::NetworkId> moved_;  // networks whose last_address has yet to be stored
+  List freed_;                        // addresses freed since the last decide()
   std::deque<std::pair<model::WallTime, List>> delayed_;  // with the time they may be reused
 };
 

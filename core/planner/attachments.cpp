@@ -2,13 +2,14 @@
 //
 // The invariant: a volume for one node has at most one attachment with access, and no two granted
 // users conflict. It holds whatever the scheduler has placed, and whatever the tasks' states say.
-// Only mounts from before the volume was the cluster's can be several, and no grant is made beside them.
+// Only mounts from before the volume was the cluster's can be several, and no grant is made beside
+// them.
 //
 // A silent node is fenced only when something else waits for the volume, and no task that the fence
-// would hit is still wanted. So the grace of core/planner/evictions.cpp applies. A fence that covers
-// a whole node revokes all its attachments of that kind. It is lifted when all are dropped, and
-// until then the node gets no new one.
-// A pass decides from the rows alone, so a volume may be checked any number of times.
+// would hit is still wanted. So the grace period of core/planner/evictions.cpp applies. A fence
+// that covers a whole node revokes all its attachments of that kind. It is lifted when all are
+// dropped, and until then the node gets no new attachment. A pass decides from the rows alone, so a
+// volume may be checked any number of times.
 //
 // The states: core/model/cluster_volume.hpp. The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0
@@ -150,7 +151,8 @@ class VolumePass {
     }
   }
 
-  // Returns what keeps the volume from `user`, if anything does.
+  // Starts to take the volume from conflicting users. Returns why `user` must wait; empty if it
+  // needn't.
   std::string clear_the_way(const VolumeAttachment& own, const VolumeUser& user) {
     const auto conflicts = [&](model::VolumeUse use) {
       return model::uses_conflict(volume_.spec.sharing, user.use, use);
@@ -167,7 +169,8 @@ class VolumePass {
         blocks = true;
         const store::Row<model::Task> task = store::live_task(view_, rival);
         if (!task || other.is_revoked()) continue;
-        // A rival that stays has returned with its node, or was slower to be placed.
+        // The conflicting task has returned with its node, or was placed at about the same time. It
+        // keeps the volume, unless an update is moving it away.
         const bool gives_way =
             excludes && !user.is_hold() && scheduler::is_due_to_leave(view_, *task);
         displaced.insert(gives_way ? rival.id : user.id);
@@ -177,7 +180,7 @@ class VolumePass {
     return obstacle;
   }
 
-  // Fences the holder if that is due. Returns what there is to wait for.
+  // Fences the holder's node if it is down and a fence is safe. Returns the reason for the wait.
   std::string take_from(VolumeAttachment& holder) {
     const auto is_wanted = [&](const VolumeAttachment& one) {
       return std::ranges::any_of(one.users, [&](const VolumeUser& user) {
@@ -203,7 +206,8 @@ class VolumePass {
     return "can't take it from " + host + ": " + error;
   }
 
-  // Also during a restart delay: the next task then gets a fresh mount, which may be the cure.
+  // Releases the volume even during a restart delay: the next task then gets a fresh mount, which
+  // may fix its failure.
   void release_if_unused(VolumeAttachment& one) {
     const bool is_used = std::ranges::any_of(one.users, [&](const VolumeUser& user) {
       return may_have_mounted(user) || need_of(view_, user) == Need::now;
@@ -213,7 +217,8 @@ class VolumePass {
     enter(one, node_knows ? AttachmentState::releasing : AttachmentState::detaching);
   }
 
-  // Lower is better. Managers go first, since the fence is only as good as the controller's word.
+  // Lower is better; nullopt: the node can't be the controller. Managers go first, since the leader
+  // has to trust the controller's report of a fence.
   std::optional<int> rank_as_controller(const store::Row<model::Node>& node) const {
     if (!node || node->status.state != model::NodeState::ready || node->status.away_until ||
         !model::can_use_driver(*node, volume_.spec.driver)) {
@@ -222,7 +227,7 @@ class VolumePass {
     return is_fenced(node->id) ? 2 : node->role == model::NodeRole::manager ? 0 : 1;
   }
 
-  // Each failure passes the work on to the next node. Workers get a turn too, since the storage may
+  // Each failure passes the work on to the next node. Workers are tried too, since the storage may
   // refuse all managers.
   void choose_controller() {
     size_t failures = 0;
@@ -271,7 +276,8 @@ store::Row<ClusterVolume> mounted_without_grant(const store::View& view, const m
 }
 
 // A plugin's volume may be in use when it becomes a cluster volume. Each such node must release it
-// first, and can't be fenced, since its driver knows of no attachment. Returns the tasks to replace.
+// first, and can't be fenced, since its driver knows of no attachment. Returns the tasks to
+// replace.
 std::set<model::TaskId> recall_earlier_mounts(store::Draft& draft,
                                               const std::set<model::TaskId>& driver_users,
                                               const std::set<model::VolumeId>& created,
@@ -340,7 +346,8 @@ class Attachments final : public Module {
     if (task.volumes.empty()) return;
     for (const model::TaskVolume& volume : task.volumes) due_.insert(volume.id);
     if (task.wanted() && (!change.before || !change.before->wanted())) returned_.insert(task.id);
-    if (store::is_silent(view, task.node)) wake(task.node);  // a fence may wait for its grace
+    // A fence may be waiting for this task's grace period.
+    if (store::is_silent(view, task.node)) wake(task.node);
   }
 
   void decide(store::Draft& draft, model::WallTime now, Turn&) override {
@@ -397,9 +404,10 @@ class Attachments final : public Module {
   ByNode by_node_;
   std::set<model::VolumeId> due_;
   std::set<model::VolumeId> created_;
-  std::set<model::TaskId> driver_users_;  // placed, not ended, and with a mount that names a driver
-  std::set<model::VolumeId> controlled_;  // those that have work for a controller
-  std::set<model::TaskId> returned_;      // wanted again, so they may be users no more
+  // Placed tasks that haven't ended and have a mount that names a driver.
+  std::set<model::TaskId> driver_users_;
+  std::set<model::VolumeId> controlled_;  // the volumes that have work for a controller
+  std::set<model::TaskId> returned_;  // tasks that may have to be made users of their volumes again
 };
 
 }  // namespace

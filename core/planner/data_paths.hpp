@@ -12,8 +12,8 @@
 
 namespace skep::planner {
 
-// Whether a new worker would be granted `claimed`, which isn't its own. Walks all nodes. Errors:
-// conflict, naming the node that has it.
+// Whether a new worker would be granted `claimed`, which isn't its own address. Walks all nodes.
+// Errors: conflict, naming the node that has it.
 Status data_path_is_free(const store::View& view, model::Ipv4 claimed);
 
 }  // namespace skep::planner

@@ -27,7 +27,8 @@ class Deadlines {
   // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
   void over(model::TaskId other);
   // Returns the due tasks in id order. A task stays due until it is erased or set again, but tasks
-  // made due by over() are returned only once. Each passed time uses up its task's weight of `allowed`.
+  // made due by over() are returned only once. Each passed time uses up its task's weight of
+  // `allowed`.
   std::set<model::TaskId> due(const store::View& view, model::WallTime now, size_t& allowed);
   // The earliest deadline. Ignores tasks made due by over().
   std::optional<model::WallTime> next() const;

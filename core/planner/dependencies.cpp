@@ -1,9 +1,9 @@
 // Ends the waits of services whose dependencies are met (core/update/conditions.hpp).
 //
-// The request that stores a new version sets Service::wait. This module keeps it current
-// and finally clears it. It never sets it again: a dependency that fails later holds nothing
-// back. A waiting service is checked when it, a dependency, a task of one or a node changes.
-// A service that is woken leaves the index, and its check enters it again if it still waits.
+// The request that stores a new version sets Service::wait. This module keeps it current and
+// finally clears it. It never sets it again: a dependency that fails later blocks nothing. A
+// waiting service is checked when it, a dependency, a dependency's task or a node changes. A
+// service that is woken leaves the index, and its check enters it again if it still waits.
 //
 // The rules: docs/semantics.md#dependencies
 // SPDX-License-Identifier: Apache-2.0
@@ -44,7 +44,8 @@ class Dependencies final : public Module {
     if (!same_spec || model::is_rebalancing(*before) != model::is_rebalancing(*after))
       awaited_.erase(before->id);
     if (!before->wait || (same_spec && after->wait)) return;
-    // Its wait is over. Those that still wait for the same services enter them again.
+    // This service's wait is over, so forget its dependencies. Other services that wait for them
+    // are woken, and register them again.
     for (const model::Dependency& dependency : view.spec_of(*before)->settings.dependencies) {
       wake(dependency.service);
       if (const auto other = view.service_by_name(dependency.service)) awaited_.erase(other->id);

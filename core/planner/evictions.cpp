@@ -2,8 +2,8 @@
 // constraints or reservations.
 //
 // A task is not taken away sooner than it must be:
-//   - On a silent node, a task with data or of a job waits for a grace period. The node's row has the
-//     time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
+//   - On a silent node, a task with data or of a job waits for a grace period. The node's row has
+//     the time of the loss, so a new leader continues the wait. In a wide outage all tasks wait.
 //   - A task that lost its node is wanted again if the node returns before a replacement has
 //     taken over. The node never learns that the task was given up.
 //   - On a node that is drained or against its constraints, a task of a start-first service serves
@@ -109,8 +109,8 @@ bool serves_until_replaced(const store::View& view, const Task& task, model::Wal
          orchestrator::may_restart(view, task, now);
 }
 
-// The present policy of a task that was placed away from its local volumes and has yet to start there.
-// Nullopt for any other task.
+// The present policy of a task that was placed away from its local volumes and has yet to start
+// there. Nullopt for any other task.
 std::optional<model::VolumePolicy> policy_of_pending_move(const store::View& view,
                                                           const Task& task) {
   if (!task.node || !task.wanted() || task.status.state >= TaskState::starting ||
@@ -126,7 +126,7 @@ bool may_await_volumes(const Task& task) {
   return task.awaits_expected_volumes && task.wanted() && task.status.state < TaskState::ready;
 }
 
-// The node will never report again.
+// Marks the task of a removed node as orphaned: that node will never report again.
 void orphan(store::Draft& draft, model::TaskId id, model::WallTime now) {
   const store::Row<Task> row = draft.task(id);
   if (!row || row->ended()) return;
@@ -150,7 +150,8 @@ class Evictions final : public Module {
     view.each_node([&](const store::Row<model::Node>& node) { inherited_.defer(node->id); });
   }
 
-  // If only the node's return was committed, its tasks must be wanted again before it hears of them.
+  // The last leader may have committed only the node's return. Its tasks must then be wanted again
+  // before the node gets its assignments.
   void load_task(const store::View& view, const store::Row<Task>& task) override {
     if (task->stops_for.lost_node && !store::is_silent(view, task->node)) due_.insert(task->id);
   }
@@ -327,7 +328,8 @@ class Evictions final : public Module {
                                              model::TaskId{ids_.next()}, now));
       return watch(task);
     }
-    // A move must end. So the task also stops if its replacement fails, finds no node or is overdue.
+    // A move must end. So the task also stops if its replacement fails, finds no node or is
+    // overdue.
     const Task& next = *others.front();
     const model::WallTime deadline =
         (next.meta.created_at ? next.meta.created_at : now) + spec->settings.progress_deadline;
@@ -340,9 +342,9 @@ class Evictions final : public Module {
 
   model::IdSource& ids_;
   std::set<model::TaskId> due_;
-  std::set<model::TaskId> left_behind_;  // of due_: they wait for a volume that has just moved away
+  std::set<model::TaskId> left_behind_;  // due tasks whose awaited volume has just moved away
   DueSet<model::TaskId> of_changed_services_;
-  DueSet<model::NodeId> inherited_;  // not checked since this leader began
+  DueSet<model::NodeId> inherited_;  // nodes not checked since this leader began
   std::set<std::tuple<model::ServiceId, model::Slot, model::TaskId>> watched_;  // by slot
   Deadlines deadlines_;
   std::set<model::NodeId> changed_;  // nodes whose tasks' constraints must be checked again

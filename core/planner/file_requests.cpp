@@ -1,4 +1,5 @@
-// Each request is fully validated before the row is written. The messages are Docker's.
+// Creates, updates and removes configs and secrets. Each request is fully validated before the row
+// is written. The messages are Docker's.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/file_requests.hpp"
 

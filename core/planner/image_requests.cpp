@@ -1,4 +1,4 @@
-// Both requests rewrite the cluster's row.
+// Adds and removes stored images. Their list is part of the cluster's row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/image_requests.hpp"
 
@@ -11,7 +11,7 @@
 namespace skep::planner {
 namespace {
 
-// Maps each held image that is in use, as its spec writes it, to the name of one such service.
+// Maps each stored image that is in use, as its spec writes it, to the name of one such service.
 std::map<std::string, std::string> used_images(const store::View& view, ImageUse use) {
   std::map<std::string, std::string> used;
   view.each_service([&](const store::Row<model::Service>& service) {
@@ -115,7 +115,8 @@ Status remove_held_image(store::Draft& draft, const std::string& reference, Imag
     for (const auto& [image, service] : used_images(draft, use)) {
       const bool loses_build =
           find_held_image(before->images, image) && !find_held_image(cluster.images, image);
-      // Even if the build stays under another name, the next deploy would ask a registry for this one.
+      // Even if the build stays under another name, the next deploy would ask a registry for this
+      // name.
       const bool loses_name =
           has_under_its_name(before->images, image) && !has_under_its_name(cluster.images, image);
       if (!loses_build && !loses_name) continue;

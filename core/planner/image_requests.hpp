@@ -1,9 +1,9 @@
-// The list of the images that the managers hold: finding one, adding one and removing one.
+// The list of the images that the managers store: finding one, adding one and removing one.
 //
 // A push moves a name to a new build. The previous build stays listed as `replaced`, and only its
-// digest finds it. Each push first drops the replaced builds that no service needs. So the one that
-// it replaces outlives it, and a client that has just looked the name up can still deploy.
-// An error leaves the draft unchanged. The blobs are in daemon/membership/images.
+// digest finds it. Each push first drops the replaced builds that no service needs. So the build
+// that a push replaces stays until the next push, and a client that has just looked the name up can
+// still deploy. An error leaves the draft unchanged. The blobs are in daemon/membership/images.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,16 +16,16 @@
 
 namespace skep::planner {
 
-inline constexpr size_t kHeldImagesMax = 256;  // they are part of the cluster's row
+inline constexpr size_t kHeldImagesMax = 256;  // the entries are part of the cluster's row
 
 // The image that `reference` means, or null. A digest finds it under any name.
 const model::HeldImage* find_held_image(const std::vector<model::HeldImage>& images,
                                         const std::string& reference);
 
-// Whether one of the node's tasks has the held image with this digest.
+// Whether one of the node's tasks has the stored image with this digest.
 bool has_task_with_image(const store::View& view, model::NodeId node, const std::string& digest);
 
-// Errors: exhausted.
+// Adds a build, and moves its name to it. Errors: exhausted.
 Status add_held_image(store::Draft& draft, const model::HeldImage& image);
 
 // Whose use of an image prevents its removal.

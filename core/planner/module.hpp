@@ -1,7 +1,7 @@
 // The interface for planner modules. Each module reconciles one aspect of the cluster.
 //
-// A module watches row changes in on_task() etc. and keeps derived state, such as which services need
-// checking or which tasks have a deadline. In decide() it changes the draft to reconcile its
+// A module watches row changes in on_task() etc. and keeps derived state, such as which services
+// need checking or which tasks have a deadline. In decide() it changes the draft to reconcile its
 // aspect. The planner calls all modules in turn until none changes anything, so a module can rely
 // on the others to continue its work and never calls them.
 //
@@ -30,8 +30,9 @@ class Module {
   // Logged when the modules don't converge.
   virtual std::string_view name() const = 0;
   // Called first. Builds the state from `view`, without reading its tasks and claims. They are
-  // many, so the planner reads them in steps and passes each one on. decide() then checks everything.
-  // By default each network, service and node is passed on as if it had just been created.
+  // many, so the planner reads them in steps and passes each one on. decide() then checks
+  // everything. By default each network, service and node is passed on as if it had just been
+  // created.
   virtual void start(const store::View& view);
   virtual void load_task(const store::View&, const store::Row<model::Task>&) {}
   virtual void load_claim(const store::View&, const store::Row<model::VolumeClaim>&) {}
@@ -44,18 +45,19 @@ class Module {
   virtual void on_hold(const store::View&, const Change<model::VolumeHold>&) {}
   virtual void on_volume(const store::View&, const Change<model::ClusterVolume>&) {}
   virtual void on_task(const store::View&, const Change<model::Task>&) {}
-  // Changes the draft until this module has nothing left to do, or its turn is used up. `now` is the
-  // leader's time and is stored in the rows. Must be cheap when there is nothing to do.
+  // Changes the draft until this module has nothing left to do, or its budget for this batch is
+  // used up. `now` is the leader's time and is stored in the rows. Must be cheap when there is
+  // nothing to do.
   virtual void decide(store::Draft& draft, model::WallTime now, Turn& turn) = 0;
   // When decide() must run again even if no row changes; nullopt: never.
   virtual std::optional<model::WallTime> next_deadline() const { return std::nullopt; }
 };
 
-// How long a freed address stays unused. Any positive delay separates two decisions.
-// This value also lets nodes learn of the first one.
+// How long a freed address stays unused. Any positive delay separates two decisions. This value
+// also lets nodes learn of the first decision.
 inline constexpr model::Nanoseconds kAddressReuseDelay = std::chrono::milliseconds(100);
-// How many claims that no task uses are kept: a few megabytes. The others are dropped each time
-// that this many have been added.
+// How many volume claims that no task uses are kept: a few megabytes. The others are dropped each
+// time that this many have been added.
 inline constexpr size_t kUnusedClaimsKept = 10'000;
 
 // Each module is explained in the file of its name. `ids` must outlive the module.

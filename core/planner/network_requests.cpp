@@ -15,9 +15,9 @@
 namespace skep::planner {
 namespace {
 
-// The row is sent to every node, and written again whenever an address is allocated.
+// A network's row is sent to every node, and written again whenever an address is allocated.
 constexpr size_t kNetworkRowBytesMax = 64 * 1024;
-// Every node has all networks, and each new one is compared with them.
+// Every node has all networks, and each new network is compared with them.
 constexpr uint64_t kClusterSubnetsMax = 16'384;
 constexpr size_t kContainerIdBytes = 64;
 
@@ -29,7 +29,7 @@ tl::unexpected<Error> no_network(const std::string& name) {
   return fail(ErrorKind::not_found, "network " + name + " not found");
 }
 
-// By id, then by name, then by a prefix of the id.
+// Finds the attachment's network by id, then by name, then by a prefix of the id.
 Result<store::Row<model::Network>> find_target(const store::View& view,
                                                const model::NetworkAttachment& attachment) {
   const std::string& target = attachment.target;

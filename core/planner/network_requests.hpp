@@ -1,7 +1,7 @@
 // Network requests, and the network-related part of service requests.
 //
-// A network gets its subnet and its VXLAN id in the request that creates it, so every stored network
-// is usable. As in requests.hpp, a request that fails leaves the draft as it was.
+// A network gets its subnet and its VXLAN id in the request that creates it, so every stored
+// network is usable. As in requests.hpp, a request that fails leaves the draft as it was.
 //
 // The rules: docs/semantics.md#subnets
 // SPDX-License-Identifier: Apache-2.0
@@ -28,14 +28,14 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
                                         NetworkRole role = NetworkRole::overlay);
 
 // Doesn't wait for tasks that are being stopped, so their addresses may name a network that is
-// gone. Errors: not_found, conflict (a service or a wanted task uses it, or a plain container; a
-// service publishes a port through it).
+// gone. Errors: not_found, conflict (a service or a wanted task uses it, or a standalone container;
+// a service publishes a port through it).
 Status remove_network(store::Draft& draft, model::NetworkId id);
 
-// Replaces the node's list of plain containers on overlays. One that is already listed keeps its id,
-// and its address unless it asks for another. One on a network that is gone or not attachable is left
-// out, so that it can't block the others. Errors: not_found; precondition (the node is down); invalid
-// and too_large (the limits in model/networks.hpp).
+// Replaces the node's list of standalone containers on overlays. A container that is already listed
+// keeps its id, and its address unless it asks for another. A container on a network that is gone
+// or not attachable is left out, so that it can't block the others. Errors: not_found; precondition
+// (the node is down); invalid and too_large (the limits in model/networks.hpp).
 Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::OverlayGuest> guests,
                   model::IdSource& ids);
 

@@ -1,4 +1,5 @@
-// Every check is a lookup by tag or id, because a hostile node may repeat its claims at will.
+// Checks the names that a node claims for itself. Every check is a lookup by tag or id, because a
+// hostile node may repeat its claims at will.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/node_claims.hpp"
 
@@ -14,10 +15,12 @@ namespace {
 constexpr const char* kHostnameLabel = "skep.hostname";
 // Shorter host names are too often the start of some id by chance.
 constexpr size_t kProtectedIdPrefixMin = 4;
-// Names are copied into the rows of tasks and volumes. With its suffix, a host name has at most 255 bytes.
+// Names are copied into the rows of tasks and volumes. With its suffix, a host name has at most 255
+// bytes.
 constexpr size_t kClaimedNameBytesMax = 248;
 
-// Returns whether anything was left out. A node without a name gets its id.
+// Drops the claimed names that are too long. Returns whether anything was left out. A node without
+// a name gets its id.
 bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
   const auto is_long = [](const std::string& name) { return name.size() > kClaimedNameBytesMax; };
   size_t dropped = std::erase_if(claimed.cluster_drivers, [&](const model::ClusterDriver& driver) {
@@ -99,7 +102,8 @@ std::string granted_hostname(const store::View& view, const model::Node& node,
   return hostname_holder(view, node, suffixed) ? node.id.str() : suffixed;
 }
 
-// Another node that a fence of this name would hit; null if there is none, or if the name is the node's own.
+// Another node that a fence of this name would hit; null if there is none, or if the name is the
+// node's own.
 store::Row<model::Node> storage_name_holder(const store::View& view, const model::Node& node,
                                             const std::string& name) {
   if (name.empty() || name == node.status.address || name == node.id.str()) return nullptr;
@@ -115,7 +119,8 @@ store::Row<model::Node> storage_name_holder(const store::View& view, const model
   return nullptr;
 }
 
-// The node's next description brings back any other refusal.
+// Also clears all refusals from the node's message. Those that still apply return with its next
+// description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
   if (node.status.state == model::NodeState::ready) node.status.message = node.description.trouble;
@@ -142,7 +147,7 @@ void accept_description(const store::View& view, model::Node& node,
     return true;
   });
   if (!driver_refusal.empty()) messages.push_back(driver_refusal);
-  // The scheduler subtracts from these.
+  // Negative amounts could overflow when the scheduler subtracts from them.
   for (int64_t* amount : {&claimed.resources.nano_cpus, &claimed.resources.memory_bytes})
     *amount = std::max<int64_t>(*amount, 0);
   node.description = std::move(claimed);
@@ -186,8 +191,8 @@ store::Row<model::Node> replaced_by_restore(const store::View& view, const model
   return has_joined ? nullptr : newest;
 }
 
-// A worker that joined from another address while the old node was alive may be another machine. It gets
-// the name only as it would by a rename.
+// A worker that joined from another address while the old node was alive may be another machine. It
+// gets the name only as it would by a rename.
 void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   const std::string& name = removed.description.hostname;
   const model::WallTime gone_at =

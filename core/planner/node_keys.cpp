@@ -2,9 +2,9 @@
 //
 // The other nodes are told the key in the row, not the one in the description. A node reports none
 // for a moment after each restart, and that must not end its traffic. A key that is malformed, or
-// that another node has, is never accepted: a worker could otherwise cut that node off. A node keeps
-// its address until it is removed.
-// A key waits while the cluster's level is too low, or another node has it.
+// that another node has, is never accepted: a worker could otherwise cut that node off. A node
+// keeps its address until it is removed. A key waits while the cluster's level is too low, or
+// another node has it.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <set>
@@ -66,7 +66,7 @@ class NodeKeys final : public Module {
  private:
   std::set<std::string> keys_;
   allocator::NumberPool free_;       // inner addresses
-  std::set<model::NodeId> waiting_;  // they report a key that isn't in their row
+  std::set<model::NodeId> waiting_;  // nodes that report a key that isn't in their row
 };
 
 }  // namespace

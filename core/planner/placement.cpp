@@ -1,9 +1,9 @@
 // Finds a node for each task that has none.
 //
-// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp). Pending
-// tasks must not slow down anything else. So when a task ends, a group that fits nowhere is tested on
-// that task's node alone. When a node changes, it is retried only until no node is left: the tasks
-// behind the first hundred keep the reason that they were given earlier.
+// Tasks with the same service and spec are placed as a group (core/scheduler/scheduler.hpp).
+// Pending tasks must not slow down anything else. So when a task ends, a group that fits nowhere is
+// tested on that task's node alone. When a node changes, it is retried only until no node is left:
+// the tasks behind the first hundred keep the reason that they were given earlier.
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -28,14 +28,14 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// The tasks that each retry looks at, so that their reasons are current.
+// The least number of tasks that each retry looks at, so that their reasons are current.
 constexpr size_t kTasksRetriedMin = 100;
-// With more freed nodes than this, a retry is no dearer than testing each.
+// With more freed nodes than this, a retry costs no more than testing each node.
 constexpr size_t kFreedNodesMax = 64;
 // With more groups than this, their retries would use up the allowance of new tasks.
 constexpr size_t kUrgentRetriesMax = 16;
 
-// One that lacks its addresses has its reason from addresses.cpp.
+// A task that lacks its addresses doesn't wait for a node yet; addresses.cpp gives it its reason.
 bool waits_for_a_node(const store::View& view, const store::Row<Task>& task) {
   return task && !task->node && task->status.state <= TaskState::pending && task->wanted() &&
          model::has_addresses_for(*task, view.spec_of(*task)->task);
@@ -96,9 +96,9 @@ class Placement final : public Module {
     retry_all_ |= indexes_.shared.on_service(view, change);
     const auto& [before, after] = change;
     if (!before || !after) return;
-    // Without ports its tasks no longer need a node with a balancer.
+    // Without ports the service's tasks no longer need a node with a balancer.
     retry_all_ |= !before->ports.empty() && after->ports.empty();
-    // Its labels and its number of replicas say how long a task waits for its volume node.
+    // A service's labels and its number of replicas say how long a task waits for its volume node.
     if (before->spec_version == after->spec_version && before->wait == after->wait) return;
     for (auto group = groups_.lower_bound({after->id, 0});
          group != groups_.end() && group->first.service == after->id; ++group) {
@@ -152,12 +152,12 @@ class Placement final : public Module {
     bool goes_anywhere = true;  // its tasks are neither pinned nor have local volumes
     bool has_volumes = false;
     store::TasksBySlot tasks;    // low slots first, so that a partial placement fills 1..n
-    store::TasksBySlot untried;  // some of those
-    // As the scheduler has reported them.
+    store::TasksBySlot untried;  // the tasks that the scheduler hasn't tried yet
+    // Copied from scheduler::Placed.
     bool full = false;
     bool wants_room = false;
-    std::set<model::NodeId> freed;                           // since it was full
-    bool retry = false;                                      // all tasks are to be tried again
+    std::set<model::NodeId> freed;  // nodes that have gained room since the group was full
+    bool retry = false;             // all tasks are to be tried again
     std::optional<store::TasksBySlot::key_type> retry_from;  // a retry is under way
 
     // Returns about `count` tasks that are to be tried now.
@@ -252,11 +252,12 @@ class Placement final : public Module {
 
   scheduler::Indexes indexes_;
   std::map<model::SpecKey, Group> groups_;
-  // By `goes_anywhere` first, or such tasks might take the room of those that have no choice.
+  // Groups that can go anywhere sort last, or they might take the room of tasks that have no choice
+  // of node.
   DueSet<std::pair<bool, model::SpecKey>> due_;
-  std::set<model::NodeId> freed_;            // a task there has ended or is about to
+  std::set<model::NodeId> freed_;            // nodes where a task has ended or is about to
   bool retry_all_ = false;                   // any node may take more than before
-  std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its home then
+  std::optional<model::WallTime> retry_at_;  // a task may stop waiting for its volume node then
   // Rows that the scheduler already counted while placing, in the order of the journal.
   std::deque<store::Row<Task>> counted_;
 };

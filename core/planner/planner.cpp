@@ -28,16 +28,16 @@ void Module::start(const store::View& view) {
   view.each_node([&](const auto& row) { on_node(view, {nullptr, row}); });
 }
 
-// The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after these,
-// because an update may stop a serving task only if there is currently no room next to it. Its new
-// tasks are placed in the next round.
+// The order is claims, evictions, restarts, slots, addresses, keys, placement. Updates come after
+// these, because an update may stop a serving task only if there is currently no room next to it.
+// Its new tasks are placed in the next round.
 Modules standard_modules(model::IdSource& ids) {
   Modules modules;
-  modules.push_back(make_volume_claims());  // while a task that ended is still wanted
+  modules.push_back(make_volume_claims());  // first, while an ended task is still wanted
   modules.push_back(make_evictions(ids));
   modules.push_back(make_restarts(ids));
   modules.push_back(make_services(ids));
-  modules.push_back(make_dependencies());  // once a job has its next slots
+  modules.push_back(make_dependencies());  // after services, which gives a job its next slots
   modules.push_back(make_addresses());
   modules.push_back(make_node_keys());
   modules.push_back(make_placement());

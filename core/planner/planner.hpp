@@ -4,9 +4,10 @@
 // works out the consequences. Each module (core/planner/module.hpp) sees the changes and may make
 // more, which the others see in turn, until a whole round changes nothing. The result is one
 // transaction: a service with its tasks and their placements, or a node failure with all its
-// consequences. A large decision takes several such turns (core/planner/turn.hpp).
+// consequences. A large decision takes several such batches (core/planner/turn.hpp).
 //
-// standard_modules() lists the modules. A new module needs one file, a line there and one in module.hpp.
+// standard_modules() lists the modules. A new module needs one file, a line there and one in
+// module.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -37,20 +38,21 @@ class Planner {
   explicit Planner(std::function<Modules()> make_modules, size_t turn_reads = kTurnReads)
       : make_modules_(std::move(make_modules)), turn_reads_(turn_reads), loading_(Loading()) {}
 
-  // Discards all state and rebuilds it from `view`; the next run() checks everything. Required before
-  // the first run(), and after a draft is dropped.
+  // Discards all state and rebuilds it from `view`; the next run() checks everything. Required
+  // before the first run(), and after a draft is dropped.
   void reset(const store::View& view);
-  // The same in steps: after invalidate(), call load() until it returns true. `view` must not change
-  // between those calls. invalidate() returns the old modules, if any, since freeing them takes long.
+  // Like reset(), but in steps: after invalidate(), call load() until it returns true. `view` must
+  // not change between those calls. invalidate() returns the old modules, if any, since freeing
+  // them takes long.
   Modules invalidate();
   bool load(const store::View& view);
 
-  // Runs one turn. `now` is the leader's wall time and is stored in the rows. If the
-  // modules don't converge, returns `internal` naming those that still make changes; the caller
-  // must then drop the draft and call reset().
+  // Runs one batch. `now` is the leader's wall time and is stored in the rows. If the modules don't
+  // converge, returns `internal` naming those that still make changes; the caller must then drop
+  // the draft and call reset().
   Status run(store::Draft& draft, model::WallTime now);
 
-  // Whether the last turn has left work for the next.
+  // Whether the last batch has left work for the next.
   bool unfinished() const { return unfinished_; }
 
   // When run() must be called again even if nothing changes; nullopt: never.

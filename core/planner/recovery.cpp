@@ -1,4 +1,4 @@
-// Rewrites the managers' rows; see the header.
+// Rewrites the nodes' rows so that one surviving manager is the only manager.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/recovery.hpp"
 
@@ -21,7 +21,8 @@ Status recover_as_sole_manager(store::Draft& draft, model::Node survivor) {
       cluster.last_raft_id = std::max(cluster.last_raft_id, node->manager->raft_id);
     const bool was_manager =
         node->manager || node->spec.role == NodeRole::manager || node->role == NodeRole::manager;
-    // After a wrong clock or a shortened lifetime, a later certificate can't be told by its end.
+    // After a wrong clock or a shortened lifetime, a renewed certificate may expire before the
+    // recorded one. It would count as replaced, so the recorded key is forgotten.
     const bool hides_renewals =
         node->certificate_expires_at > node->meta.updated_at + cluster.spec.node_cert_expiry;
     if (node->id == survivor.id || !(was_manager || hides_renewals)) return;

@@ -1,4 +1,5 @@
-// Each request is fully validated before any row is written.
+// The requests for services, nodes and the cluster. Each request is fully validated before any row
+// is written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/requests.hpp"
 
@@ -69,7 +70,8 @@ Status fits_an_entry(store::Change change, std::string_view what) {
 
 // Validates a client's spec, and fills in the members that follow from the others.
 Status accept_spec(model::ServiceSpec& spec) {
-  // A task's node serves its host-mode ports from the template alone. A wrong label is refused below.
+  // A task's node serves its host-mode ports from the template alone. A wrong label is refused
+  // below.
   spec.task.host_ports = model::addressed_host_ports(spec).value_or(model::host_ports_of(spec));
   spec.task.allowed_clients.clear();
   if (!spec.task.host_ports.empty())
@@ -114,7 +116,8 @@ bool wants_managers_beside(const store::Draft& draft, model::NodeId id) {
   bool found = false;
   draft.each_node([&](const store::Row<model::Node>& seen) {
     if (found || seen->id == id) return;
-    // A draft may show both the base's row and its own for the same node. Its own takes precedence.
+    // A draft may show both the base's row and its own row for the same node. Its own takes
+    // precedence.
     const store::Row<model::Node> node = draft.node(seen->id);
     found = node && node->spec.role == NodeRole::manager;
   });
@@ -126,7 +129,8 @@ Status may_be_worker(const store::Draft& draft, const model::Node& node) {
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
-// Each removal also forgets the expired ones among a few others. Ids are random, so all get a turn.
+// Blocks a removed node's certificate. Also checks a few other blocks, and drops the expired ones.
+// Ids are random, so every block is checked eventually.
 void block_certificate(store::Draft& draft, const model::Node& node, model::WallTime now) {
   constexpr size_t kOthersChecked = 8;
   const model::RemovedNodeId id{node.id.bits};
@@ -148,7 +152,8 @@ std::set<std::string> dependency_names(const model::ServiceSpec& spec) {
   return names;
 }
 
-// Holds back a new version. The planner ends the wait in the same decision if it is needless.
+// Blocks a new version until its dependencies are met. The planner ends the wait in the same
+// decision if it is needless.
 void begin_wait(model::Service& service, const model::ServiceSpec& spec) {
   const std::vector<model::Dependency>& dependencies = spec.settings.dependencies;
   if (!dependencies.empty()) service.wait = model::DependencyWait{dependencies.front()};
@@ -166,13 +171,15 @@ std::vector<std::string> anonymous_volumes_of(const store::View& view, const mod
   return model::anonymous_volumes_among(task, *view.spec_of(task), std::move(reported));
 }
 
-// When a node is lost, drained or removed, one decision rewrites all of its tasks that haven't ended.
-// That must fit the raft log, so their reports have an allowance together. Small ones always pass.
+// When a node is lost, drained or removed, one decision rewrites all of its tasks that haven't
+// ended. That must fit the raft log, so their reports have an allowance together. Small reports
+// always pass.
 class ReportAllowance {
  public:
   ReportAllowance(const store::View& view, model::NodeId node) : view_(view), node_(node) {}
 
-  // Once the allowance is used up, `status` loses most of its texts, and keeps the lists of `before`.
+  // Once the allowance is used up, `status` loses most of its texts, and keeps the lists of
+  // `before`.
   void fit(model::TaskStatus& status, const model::TaskStatus& before) {
     if (status.state > TaskState::running || bytes_of(status) <= 4 * kShortTextBytes) return;
     if (!used_) {
@@ -308,7 +315,8 @@ Status canary_allows(const store::View& view, const model::Service& service,
                   " has a canary; run `skep service promote` or `skep service abort` first");
 }
 
-// The same for a job, which runs again if it was changed or has failed (decisions/0035).
+// Like begin_update(), but for a job, which runs again if it was changed or has failed
+// (decisions/0035).
 void begin_run(model::Service& job, const model::ServiceSpec& before, model::ServiceSpec after) {
   after.as_given = before.as_given;
   after.task.registry_auth = before.task.registry_auth;

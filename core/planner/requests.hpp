@@ -88,8 +88,9 @@ Status node_describes(store::Draft& draft, model::NodeId id,
                       const model::NodeDescription& description);
 // Records a change in the node's trusted roots or certificate issuer.
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust);
-// Records a new certificate's key, and its expiry, which determines how long the node is blocked if it is
-// removed. not_found if the node was removed (and its old certificate blocked) in the meantime.
+// Records a new certificate's key, and its expiry, which determines how long the node is blocked if
+// it is removed. not_found if the node was removed (and its old certificate blocked) in the
+// meantime.
 Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
                     std::string key_digest = {});
 // Records a clean daemon shutdown: any leader keeps the node's lease until `until`. No-op for an

@@ -1,9 +1,9 @@
 // Replaces terminated tasks, and starts tasks whose delay has passed.
 //
-// A successor is created immediately but held in READY until its restart delay has passed and its
-// predecessor can no longer be running (core/orchestrator/restart.hpp). This module therefore
-// tracks the tasks that have terminated or are no longer wanted, and the deadlines of held tasks.
-// Handles due tasks first, then terminated ones.
+// A successor is created immediately but waiting in READY until its restart delay has passed and
+// its predecessor can no longer be running (core/orchestrator/restart.hpp). This module therefore
+// tracks the tasks that have terminated or are no longer wanted, and the deadlines of waiting
+// tasks. Handles due tasks first, then terminated ones.
 //
 // The rules: docs/semantics.md#restarts
 // SPDX-License-Identifier: Apache-2.0
@@ -41,7 +41,7 @@ class Restarts final : public Module {
     const model::NodeId id = change.row().id;
     view.each_task_of_node(id, [&](const store::Row<Task>& task) {
       waiting_.over(task->id);
-      // Its node can't report any more that it has removed the task's interface.
+      // A node that is down can't report any more that it has removed the task's interface.
       if (task->ended() && task->status.holds_addresses && task->addresses.empty())
         stopped_.insert(task->id);
     });
@@ -126,9 +126,9 @@ class Restarts final : public Module {
   }
 
   model::IdSource& ids_;
-  std::set<model::TaskId> stopped_;  // ended, or not wanted any more
-  DueSet<model::TaskId> inherited_;  // the same, from before this leader
-  Deadlines waiting_;                // held back in READY
+  std::set<model::TaskId> stopped_;  // tasks that have ended, or aren't wanted any more
+  DueSet<model::TaskId> inherited_;  // stopped tasks from before this leader began
+  Deadlines waiting_;                // tasks that wait in READY
 };
 
 }  // namespace

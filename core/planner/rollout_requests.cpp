@@ -1,4 +1,5 @@
-// Each request is fully validated before any row is written.
+// The requests for canaries and rebalancing. Each request is fully validated before any row is
+// written.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/rollout_requests.hpp"
 
@@ -18,7 +19,7 @@ tl::unexpected<Error> not_now(const model::Service& service, const std::string& 
   return fail(ErrorKind::precondition, "service " + service.name + " " + why);
 }
 
-// Canaries and moves begin with one version in all slots.
+// A canary or a rebalance may begin only while all slots have the same version.
 Status check_settled(const model::Service& service) {
   if (service.wait) return not_now(service, "is still " + model::wait_message(*service.wait));
   if (!service.rollout || (service.rollout->completed_at && service.rollout->reached)) return {};
@@ -37,7 +38,8 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   }
   if (!model::has_canary(service)) {
     SKEP_TRY(check_settled(service));
-    store::Draft scratch(static_cast<const store::View&>(draft));  // an update completes the spec
+    // A trial update shows whether any task would change.
+    store::Draft scratch(static_cast<const store::View&>(draft));
     SKEP_TRY(update_service(scratch, id, version, spec));
     if (!scratch.service(id)->rollout)
       return not_now(service, "would keep all its tasks, so leave out --canary");
@@ -48,7 +50,8 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));
   service = *draft.service(id);
-  if (had_canary && !model::has_canary(service)) return {};  // it returns to the old template
+  // The service returns to the old template.
+  if (had_canary && !model::has_canary(service)) return {};
   service.rollout->canary = slots;
   draft.put(std::move(service));
   return {};

@@ -9,10 +9,12 @@
 
 namespace skep::planner {
 
-// As update_service(), but the update stops after `slots` slots. Errors: also invalid, precondition.
+// As update_service(), but the update stops after `slots` slots. Errors: also invalid,
+// precondition.
 Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
                     model::ServiceSpec spec, uint64_t slots);
-// Lets that update go on. Errors: not_found; precondition (the service has no canary).
+// Lets a canary's update go on to all slots. Errors: not_found; precondition (the service has no
+// canary).
 Status promote_canary(store::Draft& draft, model::ServiceId id);
 // Begins the moves that even out the service, and returns their number.
 // Errors: not_found, invalid, precondition.

@@ -31,7 +31,8 @@ class Services final : public Module {
     });
   }
 
-  // A service is erased before its tasks.
+  // A service is erased before its tasks, so a task may belong to a service that start() didn't
+  // see.
   void load_task(const store::View&, const store::Row<model::Task>& task) override {
     if (reconcilers_.try_emplace(task->service).second) due_.defer(task->service);
   }
@@ -83,7 +84,7 @@ class Services final : public Module {
  private:
   model::IdSource& ids_;
   std::set<model::ServiceId> global_;  // services and jobs
-  // Of the services that are due, and of all jobs.
+  // A reconciler for each service that is due, and for each job.
   std::map<model::ServiceId, orchestrator::Reconciler> reconcilers_;
   DueSet<model::ServiceId> due_;
   std::set<model::NodeId> changed_nodes_;

@@ -103,8 +103,8 @@ void version_files(const store::View& view, model::StackChange& change,
       if (same && !in_use.contains(name)) name = version->spec.name;
     }
     if (!name.empty()) continue;
-    // Other stacks may refer to a name that the user chose. The usual one stays free for Docker's
-    // client, which fails if a file of that name has other data.
+    // Other stacks may refer to a name that the user chose. The default name, STACK_NAME, stays
+    // free for Docker's client, which fails if a file of that name has other data.
     const bool plain =
         !wanted.name.starts_with(change.stack + "_") && !view.by_name<File>(wanted.name);
     name = plain ? wanted.name
@@ -139,8 +139,8 @@ bool was_edited(const store::View& view, const Stack& stack) {
   });
 }
 
-// A rollback stands for the revision that it restored. So the next one goes further back, and never to
-// the deploy that was undone.
+// A rollback stands for the revision that it restored. So the next one goes further back, and never
+// to the deploy that was undone.
 uint64_t revision_before(const Stack& stack) {
   uint64_t number = stack.newest();
   for (auto next = stack.revisions.rbegin(); next != stack.revisions.rend(); ++next) {

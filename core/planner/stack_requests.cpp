@@ -107,7 +107,8 @@ class StackSwitch {
     return {};
   }
 
-  // Erases a service whose mode changes. Frees the ports that one gives up, so that two can swap.
+  // Erases a service whose mode changes. Frees the ports that a service gives up, so that two
+  // services can swap ports.
   void make_way_for(const model::ServiceSpec& spec) {
     const store::Row<model::Service> service = own(spec.name);
     if (!service) return;
@@ -122,8 +123,8 @@ class StackSwitch {
     draft_.put(std::move(freed));
   }
 
-  // A spec may be valid only after another one has changed, as when a dependency is reversed. So those
-  // that fail are tried again while any succeeds.
+  // A spec may be valid only after another one has changed, as when a dependency is reversed. So
+  // those that fail are tried again while any succeeds.
   Status put_services() {
     constexpr size_t kRetriesMax = 256;  // each validates a spec on the leader's event loop
     constexpr size_t kStepsMax = 100'000;
@@ -149,7 +150,8 @@ class StackSwitch {
   }
 
   Status put_service(model::ServiceSpec spec) {
-    if (model::has_templates(spec.task.container))  // its error is reported below, with the others
+    // Only counts the steps; an error is reported below.
+    if (model::has_templates(spec.task.container))
       std::ignore = model::try_templates(spec, &template_steps_);
     // A log's tag may run only briefly, but it is parsed several times.
     if (const auto& log = spec.task.log_driver; log && log->options.contains("tag"))
@@ -195,7 +197,7 @@ class StackSwitch {
 
   Result<bool> needs_update(const model::Service& service, const model::ServiceSpec& spec) const {
     if (model::is_paused(service) && !(service.job && change_.skips_jobs)) return true;
-    store::Draft scratch = scratch_on(draft_);  // an update completes the spec
+    store::Draft scratch = scratch_on(draft_);  // a trial update fills in the derived fields
     SKEP_TRY(update_service(scratch, service.id, service.meta.version, spec));
     return *scratch.spec_of(*scratch.service(service.id)) != *draft_.spec_of(service);
   }

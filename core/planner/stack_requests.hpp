@@ -1,11 +1,11 @@
 // Deploys and rollbacks of whole stacks.
 //
 // Any manager *plans* a change on its own copy of the state, which leaves only what has to be
-// created. The leader then applies all of it or nothing, provided that the stack is still as the plan
-// saw it. A dry run is change_stack() on a draft that is dropped.
+// created. The leader then applies all of it or nothing, provided that the stack is still as the
+// plan saw it. A dry run is change_stack() on a draft that is dropped.
 //
-// Configs and secrets are immutable, so an edited one becomes a new version: app_conf-v2. Versions are
-// told apart by their data. A hash in the name would let the role `read` guess a password.
+// Configs and secrets are immutable, so an edited one becomes a new version: app_conf-v2. Versions
+// are told apart by their data. A hash in the name would let the role `read` guess a password.
 //
 // Each function walks all services once or more. Pure; any thread.
 //
@@ -25,9 +25,11 @@ namespace skep::planner {
 
 inline constexpr size_t kStackRevisionsMax = 10;
 inline constexpr size_t kStackObjectsMax = 1024;  // networks, configs and secrets of one deploy
-// All specs of a stack, encoded. One raft entry (1 MiB) holds them and up to two revisions.
+// The size limit for all specs of a stack, encoded. One raft entry (1 MiB) holds them and up to two
+// revisions.
 inline constexpr size_t kStackBytesMax = 320 * 1024;
-// The new files and networks of one deploy. It must fit into one message to the leader (4 MiB).
+// The size limit for the new files and networks of one deploy. The deploy must fit into one message
+// to the leader (4 MiB).
 inline constexpr size_t kStackNewBytesMax = 3 * 1024 * 1024;
 
 struct Stack {

@@ -1,11 +1,14 @@
-// A *turn* is one run of the planner, and becomes one transaction. Each module has an allowance for it.
+// A *batch* is one run of the planner, and becomes one transaction. Each module has an allowance
+// for it.
 //
 // Only work that fans out is limited: all slots of a service, all pending tasks, all deadlines, all
 // rows after an election. What follows from one changed task or node is still decided in the same
-// turn, so the modules can rely on each other there. The queue bounds how many of those a turn gets.
+// batch, so the modules can rely on each other there. The queue bounds how many of such changes a
+// batch gets.
 //
 // New work and the backlog have an allowance each. So a small service is created at once while a
-// thousand large ones wait, and those advance however much new work arrives (docs/decisions/0077).
+// thousand large ones wait, and the large ones advance however much new work arrives
+// (docs/decisions/0077).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,17 +20,18 @@
 
 namespace skep::planner {
 
-// In reads (core/store/budget.hpp): about 600 new tasks, or ten milliseconds.
+// A module's allowance for one batch, in reads (core/store/budget.hpp): about 600 new tasks, or ten
+// milliseconds.
 inline constexpr size_t kTurnReads = 3000;
 
-// What one module may still do in this turn.
+// What one module may still do in this batch.
 struct Turn {
   explicit Turn(size_t reads = kTurnReads)
       : fresh(reads), backlog(reads), deadlines(reads / store::kReadsPerWrite + 1) {}
 
-  size_t fresh;      // reads for work that came up in this turn
+  size_t fresh;      // reads for work that came up in this batch
   size_t backlog;    // reads for older work
-  size_t deadlines;  // how many that have passed it may handle
+  size_t deadlines;  // how many passed deadlines the module may handle
   bool unfinished = false;
 };
 
@@ -39,13 +43,13 @@ class DueSet {
   void insert(const Key& key) {
     if (!deferred_.contains(key)) fresh_.insert(key);
   }
-  // For work that isn't urgent.
+  // Puts the key into the backlog, for work that isn't urgent.
   void defer(const Key& key) {
     if (deferred_.insert(key).second) backlog_.push_back(key);
   }
 
-  // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation. It
-  // returns whether it is done with the key, and must advance if the budget isn't spent.
+  // Calls `check(key, budget)` for the new keys in order, and then for the backlog in rotation.
+  // `check` returns whether it is done with the key, and must advance if the budget isn't spent.
   template <class Check>
   void work_off(const store::Draft& draft, Turn& turn, const Check& check) {
     const auto attempt = [&](Key key, size_t share, size_t& allowance) {
@@ -68,7 +72,7 @@ class DueSet {
 
   std::set<Key> fresh_;
   std::deque<Key> backlog_;
-  std::set<Key> deferred_;  // the same keys
+  std::set<Key> deferred_;  // the keys of backlog_, for lookup
 };
 
 }  // namespace skep::planner

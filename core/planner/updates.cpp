@@ -38,7 +38,7 @@ class Updates final : public Module {
 
   void on_service(const store::View& view, const Change<model::Service>& change) override {
     const auto& [before, after] = change;
-    if (!before) return;  // a new one has nothing to update
+    if (!before) return;  // a new service has nothing to update
     if (after && before->spec_version != after->spec_version) {
       const std::string stack = model::stack_name(view.spec_of(*before)->labels);
       if (stack != model::stack_name(view.spec_of(*after)->labels)) left_stacks_.insert(stack);
@@ -121,7 +121,8 @@ class Updates final : public Module {
     return updaters_[service];
   }
 
-  // What is too little for a second task may be enough for a larger one in the place of the old.
+  // Retries the slots on `node` that lacked room. The freed room may be too little for a second
+  // task, but enough for a larger task in place of the old one.
   void offer_room(const store::View& view, model::NodeId node, store::Budget& budget) {
     view.each_task_of_node(node, [&](const store::Row<Task>& task) {
       budget.charge(1);
@@ -136,7 +137,7 @@ class Updates final : public Module {
     update::Updater& updater = updaters_[id];
     if (const auto time = updater.next_deadline()) by_time_.erase({*time, id});
     const store::Row<model::Service> service = draft.service(id);
-    // A changed job runs again instead.
+    // A job has no rolling update: a changed job runs again.
     const Outcome outcome =
         service && !service->job ? updater.advance(draft, id, now, ids_, budget) : Outcome::over;
     roomless_.erase(id);
@@ -153,9 +154,9 @@ class Updates final : public Module {
   DueSet<model::ServiceId> due_;
   std::map<model::ServiceId, update::Updater> updaters_;  // of the services that are due or watched
   std::set<std::pair<model::WallTime, model::ServiceId>> by_time_;
-  std::set<model::ServiceId> roomless_;  // their updaters lack room
-  DueSet<model::NodeId> freed_;          // a task there has ended meanwhile
-  std::set<std::string> left_stacks_;    // a new spec has taken a service out of each
+  std::set<model::ServiceId> roomless_;  // services whose update lacks room
+  DueSet<model::NodeId> freed_;          // nodes where a task has ended meanwhile
+  std::set<std::string> left_stacks_;    // stacks that a service has left with its new spec
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Both requests rewrite the cluster's row.
+// Adds and removes users of the API. Their list is part of the cluster's row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/user_requests.hpp"
 

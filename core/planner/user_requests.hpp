@@ -1,8 +1,8 @@
 // Requests for the users of the API's TLS listener, implemented as changes to a draft.
 //
 // The users have a root certificate of their own, which has nothing to do with the nodes' root. It
-// comes with the first user and goes with the last (docs/decisions/0051-users-have-their-own-root.md).
-// An error leaves the draft unchanged.
+// comes with the first user and goes with the last
+// (docs/decisions/0051-users-have-their-own-root.md). An error leaves the draft unchanged.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,7 +14,7 @@
 
 namespace skep::planner {
 
-inline constexpr size_t kUsersMax = 256;  // they are part of the cluster's row
+inline constexpr size_t kUsersMax = 256;  // the users are part of the cluster's row
 
 struct NewUser {
   model::User user;

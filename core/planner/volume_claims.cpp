@@ -28,7 +28,7 @@ using model::Task;
 using model::TaskState;
 using model::VolumeClaim;
 
-// A slot with more volumes may have to wait for a later turn. A thousand tasks that start together
+// A slot with more volumes may have to wait for a later batch. A thousand tasks that start together
 // with 256 volumes each would otherwise make a decision that is too large to commit.
 constexpr size_t kUrgentVolumesMax = 16;
 
@@ -66,7 +66,7 @@ void update_claim(store::Draft& draft, const std::string& volume,
   draft.put(std::move(claim));
 }
 
-// Returns the number of volumes that it has looked at.
+// Updates one slot's claims. Returns the number of volumes that it has looked at.
 size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot slot) {
   std::map<std::string, std::vector<store::Row<Task>>> users;
   draft.each_task_of_slot(service, slot, [&](const store::Row<Task>& task) {
@@ -87,7 +87,7 @@ size_t update_claims(store::Draft& draft, model::ServiceId service, model::Slot 
 bool is_used(const store::View& view, const VolumeClaim& claim) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
   if (!service) return false;
-  // A large service gets its tasks in steps.
+  // A large service gets its tasks in steps, so a slot that has no task yet counts as a user too.
   const auto* mode = std::get_if<model::Replicated>(&view.spec_of(*service)->mode);
   bool used = mode && claim.slot <= mode->replicas && !view.next_slot(service->id, claim.slot - 1);
   view.each_task_of_slot(service->id, claim.slot, [&](const store::Row<Task>& task) {
@@ -152,7 +152,7 @@ class VolumeClaims final : public Module {
   }
 
  private:
-  // Returns whether it is done.
+  // Erases the oldest unused claims beyond the limit. Returns false if the budget ran out first.
   bool drop_unused(store::Draft& draft, store::Budget& budget) {
     draft.walk(*std::exchange(next_claim_, std::nullopt),
                [&](const store::Row<VolumeClaim>& claim) {
@@ -165,7 +165,7 @@ class VolumeClaims final : public Module {
                  return true;
                });
     while (unused_.size() > unused_kept_) {
-      // It may have been read in an earlier turn.
+      // Check the claim again: it may have been read in an earlier batch.
       const store::Row<VolumeClaim> oldest =
           draft.get(unused_.extract(unused_.begin()).value().second);
       if (oldest && !is_used(draft, *oldest)) draft.erase(oldest->id);

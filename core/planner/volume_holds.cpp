@@ -1,5 +1,5 @@
-// The planner module for volume leases, and the requests that take and end one.
-// Holds are few and short, so every question walks all of them.
+// The planner module for volume leases, and the requests that take and end one. Leases are few and
+// short, so every query walks all of them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_holds.hpp"
 
@@ -25,7 +25,7 @@ using model::VolumeHold;
 
 constexpr size_t kPurposeBytesMax = 200;
 
-// The tasks that have the hold's volumes, wanted or not.
+// The tasks that have the volume lease's volumes, wanted or not.
 std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHold& hold) {
   std::vector<store::Row<Task>> tasks;
   const auto add = [&](const store::Row<Task>& task) {
@@ -44,7 +44,8 @@ std::vector<store::Row<Task>> held_tasks(const store::View& view, const VolumeHo
   return tasks;
 }
 
-// Prefers the node where the volume is, and then a manager, which saves a hop.
+// Chooses the node for a lease on a cluster volume. Prefers the node where the volume is, and then
+// a manager, which saves a hop.
 Status place_hold(const store::View& view, VolumeHold& hold) {
   const auto volume =
       hold.volumes.size() == 1 ? store::volume_named(view, hold.volumes[0]) : nullptr;
@@ -88,7 +89,7 @@ tl::unexpected<Error> hold_has_expired() {
   return fail(ErrorKind::not_found, "the hold on the volume has expired");
 }
 
-// Includes those from before the machine left the cluster and joined again.
+// The claims on a node, including those from before the machine left the cluster and joined again.
 std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::NodeId id) {
   const store::Row<model::Node> node = view.node(id);
   std::vector<store::Row<VolumeClaim>> claims;
@@ -100,7 +101,8 @@ std::vector<store::Row<VolumeClaim>> claims_on(const store::View& view, model::N
   return claims;
 }
 
-// The local volumes that the claim's slot mounts now. Those of a removed service are all it has had.
+// The local volumes that the claim's slot mounts now. For a removed service, all volumes that the
+// slot has had.
 std::vector<std::string> companions_of(const store::View& view, const VolumeClaim& claim,
                                        const std::vector<store::Row<VolumeClaim>>& claims) {
   const store::Row<model::Service> service = view.service_by_name(claim.service);
@@ -145,8 +147,8 @@ Status check_may_leave_bind(const model::ServiceSpec& spec, const std::string& p
                                        "the service label skep.volumes=move");
 }
 
-// Adds the volumes that sharers tie to `names`, as far as `claims` have them. A sharer that has never
-// run has no claim, but must be able to follow too.
+// Adds the volumes that must move with `names` because services share them, as far as `claims` have
+// them. A sharing service that has never run has no claim, but must be able to run on `target` too.
 Status add_shared_volumes(const store::View& view,
                           const std::vector<store::Row<VolumeClaim>>& claims,
                           const store::Row<model::Node>& target, std::vector<std::string>& names) {
@@ -161,7 +163,7 @@ Status add_shared_volumes(const store::View& view,
       names.push_back(volume);
   }
   for (const model::ServiceId id : group.services) {
-    bool is_there = false;  // then its own tasks would count against it
+    bool is_there = false;  // if so, check_can_run() would count its own tasks against it
     view.each_task_of_service(id, [&](const store::Row<Task>& task) {
       is_there |= task->node == target->id && !task->ended();
     });

@@ -1,8 +1,8 @@
-// Holds: leases that reserve volumes for a backup, a restore or a move.
+// Volume leases, which reserve volumes for a backup, a restore or a move.
 //
-// This module stops the tasks of a hold's volumes, and the scheduler keeps their successors waiting.
-// A move ends its hold and points the claims at the new node in one transaction. So a move that
-// fails or expires leaves the old copy as the volume.
+// This module stops the tasks of a lease's volumes, and the scheduler keeps their successors
+// waiting. A move ends its lease and points the claims at the new node in one transaction. So a
+// move that fails or expires leaves the old copy as the volume.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,19 +12,20 @@
 
 namespace skep::planner {
 
-// How long a hold lasts after each request. It outlasts an election.
+// How long a volume lease lasts after each request. It outlasts an election.
 inline constexpr model::Nanoseconds kHoldLease = std::chrono::seconds(30);
 
 // Creates `hold`, or renews it if it has an id. Without a node it must name one cluster volume, and
-// gets a node that can have that. Errors: invalid; not_found, also once it has expired; conflict with
-// another hold, or if it writes beside a task; unavailable without such a node.
+// gets a node that can attach that volume. Errors: invalid; not_found, also once it has expired;
+// conflict with another volume lease, or if it writes beside a task; unavailable without such a
+// node.
 Result<model::VolumeHoldId> hold_volumes(store::Draft& draft, model::VolumeHold hold,
                                          model::IdSource& ids, model::WallTime now);
 
-// With `moved_to`, the claims on the hold's volumes go to that node. Errors: not_found.
+// With `moved_to`, the claims on the volume lease's volumes go to that node. Errors: not_found.
 Status end_hold(store::Draft& draft, model::VolumeHoldId id, model::NodeId moved_to);
 
-// What the hold's client must still wait for; empty if it can begin.
+// What the volume lease's client must still wait for; empty if it can begin.
 std::string hold_obstacle(const store::View& view, const model::VolumeHold& hold);
 
 // The local volume `name` of the node `from`, and all that a slot uses together with it. Errors:

@@ -1,4 +1,5 @@
-// Each request edits a copy of the row, which is stored only if the request succeeds.
+// The requests for cluster volumes. Each request edits a copy of the row, which is stored only if
+// the request succeeds.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_requests.hpp"
 
@@ -18,7 +19,7 @@ using model::ClusterVolume;
 using model::StorageState;
 using model::VolumeAttachment;
 
-// The row is written again with each step.
+// The size limit for a new volume's row, which is written again with each step.
 constexpr size_t kNewVolumeBytesMax = 16 * 1024;
 constexpr size_t kSnapshotsMax = 128;
 
@@ -73,7 +74,8 @@ Status update_volume(ClusterVolume& volume, const model::VolumeChange& change) {
   return fail(ErrorKind::invalid, "only the availability and the required bytes can be changed");
 }
 
-// A task that waits for a node counts too: it may be waiting for this volume.
+// Marks the volume for removal, unless it is in use. A task that waits for a node counts too: it
+// may be waiting for this volume.
 Status begin_removal(const store::View& view, ClusterVolume& volume) {
   if (volume.state == StorageState::removing) return {};
   std::string user;
@@ -118,7 +120,8 @@ std::string bystander_on(const store::View& view, model::NodeId node) {
   return service;
 }
 
-// The operator's word replaces the fence only where the driver has none, or it has failed.
+// Takes the volume from its nodes at the operator's request. The fence is skipped only if the
+// driver has none, or if fencing has failed.
 Status release_volume(const store::View& view, ClusterVolume& volume, model::WallTime now) {
   const uint64_t before = volume.epoch;
   std::string refusal = "no node has it";
@@ -232,7 +235,8 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
                    model::WallTime now) {
   const store::Row<ClusterVolume> row = draft.get(report.step.volume);
   if (!row) return;
-  // The fault may be the controller's, which the operator wouldn't guess.
+  // Name the controller in the error: the fault may be on that node, which the operator wouldn't
+  // guess.
   model::VolumeReport named = report;
   if (const auto worker = draft.node(node);
       worker && report.outcome == model::StepOutcome::failed && node != report.step.node)
@@ -244,7 +248,7 @@ void report_volume(store::Draft& draft, model::NodeId node, const model::VolumeR
   }
 }
 
-// A claim without a node waits for one to join under its host name (core/scheduler/homes.hpp).
+// A claim without a node waits for a node to join under its host name (core/scheduler/homes.hpp).
 Status claim_volume(store::Draft& draft, model::VolumeClaim claim) {
   for (const std::string* name : {&claim.service, &claim.volume, &claim.hostname}) {
     if (name->empty() || name->size() > 255)

@@ -1,7 +1,7 @@
 // What clients and nodes ask of cluster volumes, and the request that claims a local one.
 //
-// A request only writes down the wish. The storage follows later, step by step, and the row shows how
-// far it is (core/model/volume_steps.hpp). On an error the draft is unchanged.
+// A request only records what is wanted. The storage follows later, step by step, and the row shows
+// how far it is (core/model/volume_steps.hpp). On an error the draft is unchanged.
 //
 // The rules: docs/cluster-volumes.md
 // SPDX-License-Identifier: Apache-2.0

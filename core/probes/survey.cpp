@@ -1,4 +1,5 @@
-// A round's work is linear in the nodes with faults or news, not in the cluster.
+// Chooses the nodes to probe, and evaluates their answers. A round's work is linear in the nodes
+// with faults or recent changes, not in the cluster.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/probes/survey.hpp"
 
@@ -11,12 +12,14 @@
 namespace skep::probes {
 namespace {
 
-// These two keep a note below 4096 bytes.
+// These two limits keep a note below 4096 bytes.
 constexpr size_t kLostTasksMax = 120;
 constexpr size_t kRumoursMax = 24;
-// A rumour reaches 10 000 nodes in a third of this.
+// For how many rounds a change is passed on as a rumour. It reaches 10 000 nodes in a third of that
+// time.
 constexpr uint64_t kRoundsOfNews = 15;
-// An election takes fewer rounds, and changes no routing.
+// Rounds without a manager before lost tasks are withdrawn. An election takes fewer, and so changes
+// no routing.
 constexpr uint64_t kRoundsBeforeWithdrawing = 3;
 // In one round, about this many nodes probe a node whose fault they know already.
 constexpr size_t kRechecksPerRound = 30;
@@ -85,7 +88,8 @@ bool Survey::in_doubt(const Peer& peer) const {
   return peer.bad_rounds > 0 && (!peer.faulty() || (managed_ && !peer.lasting));
 }
 
-// Own doubts come before rumours, so a liar can't keep this node from a verdict.
+// Nodes that this node suspects itself are probed before rumoured ones, so a lying node can't delay
+// a verdict.
 std::set<model::NodeId> Survey::begin_round() {
   ++round_;
   std::vector<std::tuple<int, uint64_t, model::NodeId>> waiting;
@@ -136,7 +140,7 @@ void Survey::record(Peer& peer, const Answer* answer) {
   if (answer != nullptr) {
     answered_in_ = round_;
     unanswered_rounds_ = 0;
-    peer.mtu = std::max(peer.mtu, answer->mtu);  // a loss by chance makes it look smaller
+    peer.mtu = std::max(peer.mtu, answer->mtu);  // a randomly lost probe makes the MTU look smaller
     if (answer->note) read_note(peer, *answer->note);
   }
   peer.rumoured = false;
@@ -145,9 +149,9 @@ void Survey::record(Peer& peer, const Answer* answer) {
   if (peer.state() != before) peer.news_until = round_ + kRoundsOfNews;
 }
 
-// Skips words that it can't read, so a later version may add some.
+// Reads another node's note. Skips the items that it can't parse, so a later version may add some.
 void Survey::read_note(Peer& from, std::string_view note) {
-  if (!withdraws_) from.lost.clear();  // a skepd that has just started lists none yet
+  if (!withdraws_) from.lost.clear();  // a skepd that has just started lists no tasks yet
   size_t rumours = 0;
   while (!note.empty()) {
     const std::string_view word = note.substr(0, note.find(' '));

@@ -28,17 +28,17 @@
 
 namespace skep::probes {
 
-// The nodes of the sweep in one round, with a manager and without.
+// How many nodes of the sweep are probed in one round, with a manager and without.
 inline constexpr size_t kSweptManaged = 3;
 inline constexpr size_t kSweptUnmanaged = 16;
-// The most other nodes in one round.
+// The most nodes that one round probes in addition to the sweep.
 inline constexpr size_t kDoubtedPerRound = 128;
 // This many bad rounds in a row are a fault. WireGuard repeats a lost handshake after 5 s.
 inline constexpr uint32_t kRoundsToConfirm = 6;
 // Losses stay in force this long after a manager is back: it needs time to notice them too.
 inline constexpr uint32_t kRoundsOfOverlap = 15;
-// A tunnel that has worked is given this long: all other nodes may have died together, and the
-// leader then takes 13 s to mark them down.
+// A tunnel that has worked counts as cut off only after this many unanswered rounds: all other
+// nodes may have died together, and the leader then takes 13 s to mark them down.
 inline constexpr uint32_t kRoundsOfPatience = 20;
 
 struct Answer {
@@ -50,18 +50,18 @@ struct Answer {
 struct Fault {
   model::NodeId node;
   uint32_t mtu = 0;  // the largest packet that passes, in bytes; 0: none does
-  // It was there while this node had a manager, so this node's own link is not the cause.
+  // The fault was there while this node had a manager, so this node's own link is not the cause.
   bool lasting = false;
   bool operator==(const Fault&) const = default;
 };
 
-// What should get no new connections.
+// The nodes and tasks that should get no new connections.
 struct Losses {
   std::set<model::NodeId> silent{};
   std::map<model::NodeId, std::set<model::TaskId>> tasks{};  // by the node that has listed them
-  // Of those nodes, the ones whose losses haven't changed for 15 rounds. A silent one counts only
-  // while another node or a manager answers: otherwise the network may be out, and connections
-  // outlive that.
+  // The nodes above whose losses haven't changed for 15 rounds. A silent node counts only while
+  // another node or a manager answers: otherwise the network may be out, and connections outlive
+  // that.
   std::set<model::NodeId> settled{};
   bool operator==(const Losses&) const = default;
 };
@@ -70,15 +70,15 @@ class Survey {
  public:
   // `others` are the nodes that answer probes. All that is known of any other node is forgotten.
   void set_nodes(model::NodeId self, std::set<model::NodeId> others);
-  // Adds one node to those others, or removes it.
+  // Adds one node to the nodes that answer probes, or removes it.
   void add_node(model::NodeId id);
   void remove_node(model::NodeId id);
   // Whether this node has a session with a leader. At first it is taken to have one.
   void set_managed(bool managed);
   // This node's tasks that have ended or are unhealthy.
   void set_own_losses(std::set<model::TaskId> tasks);
-  // Asks for a fresh verdict on these nodes; if empty, on the faulty ones and the next of the sweep.
-  // Takes at most kDoubtedPerRound nodes.
+  // Asks for a fresh verdict on these nodes; if empty, on the faulty ones and the next of the
+  // sweep. Takes at most kDoubtedPerRound nodes.
   void examine(const std::set<model::NodeId>& nodes);
 
   // Returns the nodes to probe.
@@ -86,17 +86,18 @@ class Survey {
   // `probed` is empty if the probes couldn't be sent. Ignores answers of other nodes.
   void end_round(const std::set<model::NodeId>& probed, const std::vector<Answer>& answers);
 
-  // For this node's answers: printable ASCII, at most 4096 bytes.
+  // The note for this node's answers: printable ASCII, at most 4096 bytes.
   std::string note() const;
   // Whether the next round should begin soon.
   bool urgent() const;
   // Whether a verdict that examine() asked for is still missing.
   bool examining() const;
-  // In order of id.
+  // The confirmed faults, in order of id.
   std::vector<Fault> faults() const;
   // Whether this node has a lasting fault, and no node answers it.
   bool cut_off() const;
-  // While the managers decide, only the silent nodes whose fault is lasting.
+  // The current losses. While this node has a manager, they are only the silent nodes whose fault
+  // is lasting.
   Losses losses() const;
 
  private:
@@ -107,9 +108,9 @@ class Survey {
     bool lasting = false;
     bool rumoured = false;
     std::set<model::TaskId> lost{};
-    uint64_t probed_in = 0;      // a round, like the next two
-    uint64_t news_until = 0;     // its state is told to others
-    uint64_t examined_from = 0;  // 0: no verdict is awaited
+    uint64_t probed_in = 0;      // the last round in which the node was probed
+    uint64_t news_until = 0;     // until this round, its state is passed on as a rumour
+    uint64_t examined_from = 0;  // the first round that counts for examine(); 0: not asked
 
     bool silent() const { return bad_rounds > 0 && mtu == 0; }
     bool faulty() const { return bad_rounds >= kRoundsToConfirm; }

@@ -1,4 +1,5 @@
-// Each change undoes all withdrawals, and then derives them again.
+// Withdraws lost tasks from a node's table. Each change undoes all withdrawals, and then derives
+// them again.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/probes/withdrawals.hpp"
 

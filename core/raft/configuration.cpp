@@ -1,6 +1,6 @@
-// Members and their history; see the header. The encoding is the version (3); then voters, learners
-// and outgoing voters, each a count followed by ids; then the disks, a count followed by (id,
-// incarnation) pairs. Each number is 8 bytes, little-endian.
+// Validates and encodes raft configurations, and keeps their history. The encoding is the version
+// (3); then voters, learners and outgoing voters, each a count followed by ids; then the disks, a
+// count followed by (id, incarnation) pairs. Each number is 8 bytes, little-endian.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/configuration.hpp"
 
@@ -104,7 +104,8 @@ Incarnation Configuration::disk_of(RaftId id) const {
 }
 
 Status check(const Configuration& configuration) {
-  // All lists together: each member may get a disk, and the list of disks has the same limit.
+  // The limit counts all lists together: each member may get a disk, and the list of disks has the
+  // same limit.
   if (const size_t count = configuration.members().size(); count > kMembersMax) {
     return fail(ErrorKind::invalid,
                 "raft configuration: " + std::to_string(count) + " members are too many");

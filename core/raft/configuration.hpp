@@ -53,7 +53,7 @@ struct Configuration {
   bool operator==(const Configuration&) const = default;
 
   bool is_joint() const { return !outgoing.empty(); }
-  // In either half.
+  // Whether `id` votes in either half of a joint configuration.
   bool is_voter(RaftId id) const;
   bool is_learner(RaftId id) const;
   bool contains(RaftId id) const { return is_voter(id) || is_learner(id); }

@@ -31,10 +31,11 @@ bool Raft::leader_is_alive(Tick now) const {
          now.value - follower->heard_at.value < kElectionTicksMin;
 }
 
-// A member can't campaign while it installs a snapshot or can't persist a vote. It must be a voter. A voter whose
-// removal may still be uncommitted counts too: it may be the only member with those entries, and so the only one that
-// can win, though it needs the others' votes (Ongaro's dissertation, 4.2.2). If the log lists this id with another
-// disk, this node is not that member: it doesn't know the votes and acknowledgements stored on that disk.
+// A member can't campaign while it installs a snapshot or can't persist a vote. It must be a voter.
+// A voter whose removal may still be uncommitted counts too: it may be the only member with those
+// entries, and so the only one that can win, though it needs the others' votes (Ongaro's
+// dissertation, 4.2.2). If the log lists this id with another disk, this node is not that member:
+// it doesn't know the votes and acknowledgements stored on that disk.
 bool Raft::may_campaign(Tick now) const {
   const Incarnation known = log_.disk_of(options_.self);
   if (known && known != options_.incarnation) return false;

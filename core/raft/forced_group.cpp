@@ -1,4 +1,4 @@
-// Appends one configuration that overrides all others; see the header.
+// Forces a group of one member, by appending a configuration that overrides all others.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/forced_group.hpp"
 
@@ -50,7 +50,7 @@ Result<Persist> force_group_of_one(const Restored& held, MemberDisk self,
     index = index.next();
     persist.entries.push_back(entry_of(term, index, EntryKind::normal, std::move(bytes)));
   }
-  // As if it had elected itself in that term and led it.
+  // As if the survivor had elected itself in that term and led it.
   persist.hard_state = {term, self.member, index};
   return persist;
 }

@@ -1,4 +1,4 @@
-// Index bookkeeping for the log; see the header.
+// The raft log in memory: appending, truncating, compacting, and tracking what is durable.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/log.hpp"
 

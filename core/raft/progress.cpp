@@ -1,4 +1,4 @@
-// The states of one member; see the header.
+// The leader's replication state for one member, and its transitions.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/progress.hpp"
 

@@ -1,4 +1,4 @@
-// Majority counting; see the header.
+// Counts the majorities of simple and joint configurations.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/quorum.hpp"
 

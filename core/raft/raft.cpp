@@ -219,7 +219,8 @@ Status Raft::admit(const Message& message) {
 
 // A term has one leader. hear_leader() relies on this check.
 Status Raft::check_term(const Message& message) const {
-  // The limit equals decades of elections. A jump to the highest term would make any further election impossible.
+  // The limit equals decades of elections. A jump to the highest term would make any further
+  // election impossible.
   constexpr uint64_t kTermLeapMax = uint64_t{1} << 32;
   if (message.term.value > hard_state_.term.value + kTermLeapMax) {
     return fail(ErrorKind::denied, "its term is implausibly far ahead");

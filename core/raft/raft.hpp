@@ -188,7 +188,8 @@ class Raft {
   Tick persist_asked_at_;
   std::optional<RaftId> granted_to_;  // a vote whose reply waits for the disk
   std::optional<Arrival> arrival_;
-  std::map<RaftId, Incarnation> incarnations_;  // those not recorded in the log
+  // The members' disks that are not recorded in the log.
+  std::map<RaftId, Incarnation> incarnations_;
   // The id for read requests to the leader. It starts at a random value, so a reply meant for an
   // earlier run of this process can't match a request from this run.
   ReadId wire_read_;

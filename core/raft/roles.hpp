@@ -20,10 +20,10 @@ namespace skep::raft {
 struct Follower {
   RaftId leader;  // zero: unknown
   Tick election_at;
-  Tick heard_at;       // from the leader, if there is one
+  Tick heard_at;       // when the leader was last heard, if there is one
   Index matched;       // equal to the leader's log up to here, durable or not
-  Index acknowledged;  // sent to leader
-  uint64_t round = 0;  // highest from this leader
+  Index acknowledged;  // the last index acknowledged to the leader
+  uint64_t round = 0;  // the highest round from this leader
   bool reply_due = false;
 
   // One in-flight request to the leader covers all reads in `asking`; later reads queue for the
@@ -36,7 +36,7 @@ struct Follower {
 
 struct Candidate {
   bool pre_vote = false;  // the term has not changed yet
-  bool transfer = false;  // the leader wants it
+  bool transfer = false;  // the old leader asked for this election
   bool asking = false;  // requests may go out: term, vote and log are durable, or it is a pre-vote
   Tick retry_at;        // restart from pre-vote
   Tick ask_again_at;    // resend ungranted requests in the same term
@@ -60,9 +60,9 @@ struct Leader {
     bool told = false;  // TimeoutNow sent; resent with the next heartbeat
   };
 
-  Index first_index;                        // its no-op; reads wait until that is committed
+  Index first_index;                        // this term's no-op; reads wait until that is committed
   std::deque<Waiting> waiting;              // in index order
-  std::optional<ProposalId> member_change;  // whose final entry is not appended yet
+  std::optional<ProposalId> member_change;  // a change whose final entry is not appended yet
   size_t uncommitted_bytes = 0;
   std::map<RaftId, Progress> others;
   uint64_t round = 0;  // of the last append sent
@@ -70,7 +70,7 @@ struct Leader {
   std::optional<Handover> handover;
 
   std::vector<Read> reads_to_start;
-  std::deque<Read> reads;                    // `after` rises
+  std::deque<Read> reads;                    // in order of `after`
   std::optional<uint64_t> read_round_after;  // where the last heartbeat round for reads began
 };
 

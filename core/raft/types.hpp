@@ -37,7 +37,7 @@ inline constexpr size_t kUncommittedBytesMax = 64 << 20;
 // One persist: large enough to amortise the flush, small enough to finish in a few tens of ms.
 inline constexpr size_t kPersistBytesMax = 4 << 20;
 inline constexpr size_t kPersistEntriesMax = 4096;
-// Reads that wait for a first commit, or for a majority to confirm the leader.
+// The most reads that wait for a first commit, or for a majority to confirm the leader.
 inline constexpr size_t kPendingReadsMax = 10'000;
 // A follower campaigns after a random number of silent ticks in this range. A leader that has not
 // heard from a majority for kElectionTicksMin steps down, and a member that has heard from a leader
@@ -61,7 +61,7 @@ inline constexpr size_t kSnapshotChunkBytes = 256 << 10;
 
 enum class EntryKind : uint8_t {
   normal = 0,         // bytes for the state machine
-  noop = 1,           // the first of each term, so that older ones can commit; no bytes
+  noop = 1,           // the first entry of each term, so that older ones can commit; no bytes
   configuration = 2,  // an encoded Configuration
 };
 
@@ -139,7 +139,7 @@ struct SnapshotReply {
   Index index;
   uint64_t received = 0;  // bytes stored: the resume offset
   bool installed = false;
-  bool rejected = false;  // it is not wanted (any more): probe again
+  bool rejected = false;  // the snapshot is not wanted (any more): probe again
 };
 struct TimeoutNow {};
 struct ReadIndexRequest {

@@ -1,4 +1,4 @@
-// Checks messages field by field; see the header.
+// Checks the structure of a peer's message, field by field.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/validate.hpp"
 

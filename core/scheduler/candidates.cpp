@@ -1,4 +1,4 @@
-// First the pools, and then the search in one.
+// Keeps the pools of eligible nodes up to date, and searches a pool for the best node.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/candidates.hpp"
 
@@ -80,7 +80,7 @@ const NodePool& NodePools::pool_for(const Demand& demand, NodeLoads& loads, stor
     }
     budget.charge(2 * behind / kNodesPerRead);
   }
-  // The last entry also stands for further changes of that node.
+  // Read the last entry again next time: it also stands for further changes of that node.
   pool.changes_seen = changes.empty() ? 0 : changes.size() - 1;
   return pool;
 }

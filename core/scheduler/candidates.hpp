@@ -30,17 +30,18 @@ inline constexpr size_t kNodesPerRead = 8;
 // terminate. A task that a rolling update will stop and the successor waiting for it count as one.
 size_t copies_on(const store::View& view, const Demand& demand, model::NodeId node,
                  model::TaskId without = {});
-// The node as the filters see it. Reads its tasks only while an update is replacing one of the service.
+// The node as the filters see it. Reads its tasks only while an update is replacing a task of the
+// service.
 Offer offer_of(const store::View& view, const NodeLoads& loads, const Demand& demand,
                const NodeLoad& load);
 
 struct NodePool {
-  using ByLoad = std::set<std::pair<size_t, model::NodeId>>;  // active tasks first
+  using ByLoad = std::set<std::pair<size_t, model::NodeId>>;  // by number of active tasks
   struct Member {
     store::Row<model::Node> row;
     ByLoad* branch = nullptr;
     std::optional<ByLoad::iterator>
-        place;  // nullopt: it is unavailable or doesn't meet the constraints
+        place;  // nullopt: the node is unavailable or doesn't meet the constraints
   };
   std::map<std::vector<std::string>, ByLoad> branches;  // by label values
   std::unordered_map<model::NodeId, Member> members;
@@ -48,7 +49,7 @@ struct NodePool {
   size_t changes_seen = 0;           // of NodeLoads::changes()
 };
 
-// A cache: it changes no decision.
+// A cache of pools. It never affects a decision.
 class NodePools {
  public:
   // The demand's pool, brought up to date. It stays as it is until the next call.
@@ -70,7 +71,7 @@ class Candidates {
   Candidates(const store::View& view, const NodeLoads& loads, const NodePool& pool,
              const Demand& demand, model::WallTime now);
 
-  // None if no node can take one more.
+  // The best node; none if no node can take another task.
   model::NodeId best();
   // Call after placing a task on best() and updating the loads.
   void placed();
@@ -80,7 +81,7 @@ class Candidates {
  private:
   // Lower is better.
   struct Rank {
-    size_t failures = 0;    // recent ones, once they are many; a nearly full disk counts as one
+    size_t failures = 0;    // recent failures, once they are many; a nearly full disk counts as one
     size_t of_service = 0;  // tasks of the service there
     size_t tasks = 0;
     model::NodeId node;
@@ -109,7 +110,7 @@ class Candidates {
   std::vector<Branch> branches_;
   std::map<std::vector<std::string>, size_t> totals_;  // by prefix of the label values
   Branch* best_ = nullptr;
-  std::optional<size_t> fewest_;  // worked out once the search has cost as much
+  std::optional<size_t> fewest_;  // fewest_of_service(), computed only in a long search
   size_t looked_at_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// Each filter's test, and then the table.
+// The scheduler's filters: a function for each, and the table kFilters that orders them.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/filters.hpp"
 

@@ -19,7 +19,8 @@
 
 namespace skep::scheduler {
 
-// Far more than a machine can run. A node's tasks are evicted in one turn, which this bounds.
+// The limit is far more than a machine can run. A node's tasks are evicted in one batch, which this
+// bounds.
 inline constexpr size_t kTasksPerNodeMax = 10'000;
 
 // Whether the node is ready and active.
@@ -33,14 +34,14 @@ struct Demand {
   model::Resources reserved;
   uint64_t copies_max = 0;  // replicas on one node; 0: no limit
   std::vector<model::Platform> platforms;
-  std::vector<std::string> volume_drivers;  // that a node may lack
+  std::vector<std::string> volume_drivers;  // the drivers that a node may lack
   std::vector<std::string> grants;          // of model::kHostGrants
   bool publishes = false;  // the task needs a balancer, or its service has ports now
   bool joins_overlay = false;
-  bool encrypted = false;  // one of its networks is, or `ingress` if it publishes
+  bool encrypted = false;  // one of its overlays is encrypted, or `ingress` if it publishes
   model::FeatureLevel level = model::FeatureLevel::base;  // the lowest that can run this spec
   std::set<model::NodeId> cut_off{};  // of cut_off_nodes(); demand_of() leaves it empty
-  VolumeFit volumes{};                // of the one task that is being placed; likewise
+  VolumeFit volumes{};                // of the task being placed; demand_of() leaves it empty too
   size_t weight = 1;
 };
 

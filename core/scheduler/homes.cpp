@@ -1,4 +1,5 @@
-// Everything follows from the rows, so a new leader continues each wait where it stands.
+// Finds a slot's volume node, and explains why a task waits for it. Everything follows from the
+// rows, so a new leader continues each wait where it stands.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/homes.hpp"
 
@@ -25,7 +26,7 @@ std::string obstacle_of(const Home& home, const std::string& refusal) {
   return refusal;
 }
 
-// How to replace a home that is down by a ready node that has its host name, or asks for it.
+// How to replace a volume node that is down by a ready node that has its host name, or asks for it.
 std::string namesake_advice(const store::View& view, const Home& home) {
   if (!home.node || home.node->status.state != model::NodeState::down) return {};
   const std::string& name = home.claim->hostname;
@@ -44,7 +45,7 @@ std::string namesake_advice(const store::View& view, const Home& home) {
   return {};
 }
 
-// Adds the node and the policy to a home that has only its claims.
+// Adds the node and the policy to a volume node that has only its claims.
 std::optional<Home> completed(const store::View& view, const model::Task& task, Home home) {
   const store::Row<model::Service> service = home.claim ? view.service(task.service) : nullptr;
   if (!service) return std::nullopt;
@@ -57,7 +58,8 @@ std::optional<Home> completed(const store::View& view, const model::Task& task, 
 
 }  // namespace
 
-// A namesake that was a member already is another machine.
+// A node with the same host name counts only if it joined after the claim was last changed. An
+// older node is another machine.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim) {
   store::Row<model::Node> node = view.node(claim.node);
   if (!has_left(node)) return node;
@@ -95,8 +97,8 @@ model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model:
   return std::max(node.away_until, node.down_since + model::kNodeLossGraceDefault);
 }
 
-// What the operator chose won't pass by itself. Anything else may: a node that has just booted lacks
-// drivers and tunnels for a moment.
+// A task doesn't wait if the operator has ruled out the node. Any other refusal may pass by itself:
+// a node that has just booted lacks drivers and tunnels for a moment.
 model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
                             model::WallTime now) {
   if (has_left(home.node) || home.node->spec.availability != model::NodeAvailability::active ||
@@ -130,7 +132,8 @@ std::string wait_reason(const store::View& view, const Home& home, const std::st
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";
   }
-  if (home.claim->service.empty()) return text;  // the label would part it from the other sharers
+  // The label would separate the service from the others that share the volume.
+  if (home.claim->service.empty()) return text;
   return text +
          "; to start without that data: docker service update --label-add skep.volumes=move " +
          home.claim->service;

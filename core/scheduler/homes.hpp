@@ -1,7 +1,7 @@
-// A slot's *home* is the node that has its local volumes, as the claims tell.
+// A slot's *volume node* is the node that has its local volumes, as the claims tell.
 //
-// The scheduler tries the home first. This file says where that is, how long a task waits if the
-// home refuses it, and what the operator reads meanwhile. It writes no claims:
+// The scheduler tries the volume node first. This file says where that is, how long a task waits if
+// the volume node refuses it, and what the operator reads meanwhile. It writes no claims:
 // core/planner/volume_claims.cpp does. Pure; any thread.
 //
 // The rules: docs/semantics.md#local-volumes
@@ -28,20 +28,21 @@ struct Home {
   bool is_split() const { return apart && policy == model::VolumePolicy::pin; }
 };
 
-// The claim's node; null if it was removed. One that has joined under the host name of one that left
-// takes its place.
+// The claim's node; null if it was removed. A node that has joined under the host name of a node
+// that left takes its place.
 store::Row<model::Node> node_of(const store::View& view, const model::VolumeClaim& claim);
 
-// Nullopt if the slot has never used any of this task's local volumes.
+// The task's volume node; nullopt if the slot has never used any of this task's local volumes.
 std::optional<Home> home_of(const store::View& view, const model::Task& task);
 
-// The home that a slot without one takes over from `claim`, if that is a removed service's: this may be
-// the same service under a new name. It may also be an unrelated service, so this returns nullopt
-// if the claim's node has left, or if the task's constraints rule that node out.
+// The volume node that a slot without one takes over from `claim`, if that is a removed service's:
+// this may be the same service under a new name. It may also be an unrelated service, so this
+// returns nullopt if the claim's node has left, or if the task's constraints rule that node out.
 std::optional<Home> inherited_home(const store::View& view, const model::Task& task,
                                    const Demand& demand, model::VolumeClaim claim);
 
-// Until when a task with the policy `move` waits for a home that refuses it. Zero: not at all.
+// Until when a task with the policy `move` waits for a volume node that refuses it. Zero: not at
+// all.
 model::WallTime end_of_wait(const Home& home, const Demand& demand, const model::Task& task,
                             model::WallTime now);
 
@@ -52,8 +53,8 @@ std::string wait_reason(const store::View& view, const Home& home, const std::st
 // are none. Walks the node's tasks. Works before and after the drain is committed.
 std::string drain_warning(const store::View& view, const model::Node& node);
 
-// When a task stops waiting for a node that is down. `label` is the service's own grace period, which
-// holds even in a wide outage. The rules: docs/semantics.md#node-failure
+// When a task stops waiting for a node that is down. `label` is the service's own grace period,
+// which holds even in a wide outage. The rules: docs/semantics.md#node-failure
 model::WallTime end_of_grace(const model::NodeStatus& node, std::optional<model::Nanoseconds> label,
                              bool has_data);
 

@@ -1,4 +1,4 @@
-// Adding and removing a task share one counting rule.
+// Counts the tasks, reservations and recent failures of each node.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/node_load.hpp"
 

@@ -2,8 +2,8 @@
 //
 // The scheduler needs task counts and reservations for thousands of nodes. Recounting for each
 // decision would cost O(all tasks), so the planner feeds every row change in here. The table is
-// derived state: following all rows of a View gives the same result, which is how it recovers from a
-// dropped draft.
+// derived state: following all rows of a View gives the same result, which is how it recovers from
+// a dropped draft.
 //
 // A task counts as active while it is wanted and no rolling update is about to stop it.
 // It holds its reservation and its host-mode ports until it has ended, wanted or not.
@@ -22,7 +22,8 @@
 
 namespace skep::scheduler {
 
-// Failures of one service's tasks on a node, newest last; used to prefer other nodes.
+// A node on which a spec's tasks have failed this often within the window ranks behind the other
+// nodes.
 inline constexpr size_t kFailuresThatCount = 5;
 inline constexpr model::Nanoseconds kFailureWindow = std::chrono::minutes(5);
 
@@ -33,7 +34,7 @@ struct NodeLoad {
   int64_t reserved_nano_cpus = 0;
   int64_t reserved_memory_bytes = 0;
   model::GenericClaims reserved_generic;
-  std::map<model::Port, int64_t> host_ports;  // those that are taken, with a count above 0
+  std::map<model::Port, int64_t> host_ports;  // the ports that are taken, with a count above 0
   std::map<model::SpecKey, std::vector<model::WallTime>> failures;
 
   // Adds a task to this node's counts, or removes it. Its spec is read from `view`.
@@ -66,10 +67,11 @@ struct Presence {
 // Where one service's tasks are.
 struct Footprint {
   std::unordered_map<model::NodeId, Presence> nodes;
-  std::map<int32_t, size_t> nodes_by_active;  // how many have that many active tasks, from 1 on
+  // The number of nodes for each count of active tasks above 0.
+  std::map<int32_t, size_t> nodes_by_active;
 };
 
-// The order of its maps must never reach a decision.
+// The loads of all nodes. The order of the unordered maps must never affect a decision.
 class NodeLoads {
  public:
   // Task specs are read from `view`. A node must be followed before its tasks.

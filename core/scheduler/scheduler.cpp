@@ -1,4 +1,5 @@
-// Assigns a group's tasks: to their homes, to their volumes, and then to the best candidates.
+// Assigns a group's tasks: to their volume nodes, to the nodes of their cluster volumes, and then
+// to the best candidates.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/scheduler.hpp"
 
@@ -24,8 +25,8 @@ namespace {
 using model::Task;
 using model::TaskState;
 
-// A task that waits for one which is still wanted goes last. It would take the room of a slot that
-// has nothing else, and can have its predecessor's instead.
+// A task whose predecessor is still wanted goes last. It can take over its predecessor's room, so
+// it shouldn't take the room of a slot that has no other task.
 std::vector<store::Row<Task>> by_urgency(const store::View& view,
                                          std::vector<store::Row<Task>> order) {
   std::ranges::stable_partition(order, [&](const store::Row<Task>& task) {
@@ -38,12 +39,12 @@ std::vector<store::Row<Task>> by_urgency(const store::View& view,
 // So many names of volumes take about as much of a raft entry as a task does.
 constexpr size_t kNamesPerWrite = 4;
 
-// For the members of model::Task.
+// Collects Task::expected_volumes and Task::awaits_expected_volumes.
 struct ExpectedVolumes {
   std::vector<std::string> names;
   bool are_awaited = false;
 
-  // Requires: the claim leads to the home's node. If it names another, the machine was replaced.
+  // Requires: the claim leads to `home.node`. If it names another node, the machine was replaced.
   void add(const model::VolumeClaim& claim, const Home& home) {
     if (std::ranges::count(names, claim.volume) == 0) names.push_back(claim.volume);
     are_awaited |=
@@ -67,7 +68,8 @@ Task at_node(const Task& before, model::NodeId node, model::WallTime now) {
   return task;
 }
 
-// Whether `task` fits on the node once its predecessor and all tasks that are being stopped are gone.
+// Whether `task` fits on the node once its predecessor and all tasks that are being stopped are
+// gone.
 bool fits_soon(const store::View& view, const Demand& demand, const Task& task,
                const store::Row<model::Node>& node) {
   NodeLoad load;
@@ -118,7 +120,7 @@ class GroupPass {
         now_(now),
         budget_(budget) {}
 
-  // Tasks with a home go first, so that no other takes their room.
+  // Tasks with a volume node go first, so that no other task takes their room.
   Placed run(const std::vector<store::Row<Task>>& tasks) {
     std::optional<VolumeGroup> sharers;
     std::vector<store::Row<Task>> free;
@@ -138,7 +140,7 @@ class GroupPass {
       demand_.volumes = std::move(*fit);
       if (!sharers) sharers = shared_.group_of(draft_, volumes_shared_by(draft_, *task));
       if (!sharers->home && !sharers->services.empty()) {
-        if (place_first_sharer(task, *sharers)) sharers.reset();  // they have a home now
+        if (place_first_sharer(task, *sharers)) sharers.reset();  // the group has a volume node now
         continue;
       }
       std::optional<Home> home = home_in(draft_, *sharers, *task);
@@ -169,7 +171,7 @@ class GroupPass {
     return std::nullopt;
   }
 
-  // The task's local volumes that were last used at its home, or moved there.
+  // The task's local volumes that were last used at its volume node, or moved there.
   ExpectedVolumes volumes_at(const Home& home, const Task& task, const VolumeGroup& sharers) {
     ExpectedVolumes expected;
     for (const std::string& volume : store::slot_volumes(draft_, task)) {
@@ -191,7 +193,7 @@ class GroupPass {
     return true;
   }
 
-  // Places the task at its home, or lets it wait. Returns false if it must go elsewhere.
+  // Places the task at its volume node, or lets it wait. Returns false if it must go elsewhere.
   bool keep_at_home(const store::Row<Task>& task, const Home& home, const VolumeGroup& sharers) {
     Refusals refused;
     if (home.node && !home.is_split()) {
@@ -212,7 +214,8 @@ class GroupPass {
       if (end <= now_) return false;
       if (!placed_.retry_at || end < placed_.retry_at) placed_.retry_at = end;
     }
-    // A slot's own home that is away comes back only with a change of that node.
+    // If the slot's own volume node is unavailable, freed room can't help the task; only a change
+    // of that node can.
     const bool is_away = !home.claim->service.empty() && !(home.node && takes_tasks(*home.node));
     const bool wanted_room = placed_.wants_room;
     settle(task, {}, wait_reason(draft_, home, refused.reasons()));
@@ -220,7 +223,8 @@ class GroupPass {
     return true;
   }
 
-  // Chooses the node for all that share the task's volumes. Returns whether the task got one.
+  // Chooses the node for all services that share the task's volumes. Returns whether the task got
+  // one.
   bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& sharers) {
     if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
@@ -270,7 +274,8 @@ class GroupPass {
   // Gives the task a node, or else the reason why it has none.
   void settle(const store::Row<Task>& before, model::NodeId node, std::string_view reason,
               ExpectedVolumes expected = {}, bool fits_no_node = false) {
-    constexpr size_t kReasonBytesMax = 1024;  // it may quote the spec, and each task has a copy
+    // A reason may quote the spec, and each task has a copy.
+    constexpr size_t kReasonBytesMax = 1024;
     const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
     placed_.wants_room |= !node;
     if (!node && before->status.error == error) return;
@@ -299,7 +304,8 @@ class GroupPass {
   model::WallTime now_;
   store::Budget& budget_;
   Placed placed_;
-  std::optional<Result<std::set<model::NodeId>>> to_avoid_;  // for the first sharer
+  // For the first task of services that share volumes.
+  std::optional<Result<std::set<model::NodeId>>> to_avoid_;
 };
 
 }  // namespace
@@ -394,7 +400,8 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
       demand.reserved = {};
       generic.clear();
     }
-    if (row->slot.node) demand.constraints.clear();  // they decide whether its slot exists
+    // A global service's constraints only decide whether the slot exists.
+    if (row->slot.node) demand.constraints.clear();
     left.nano_cpus -= demand.reserved.nano_cpus;
     left.memory_bytes -= demand.reserved.memory_bytes;
     const bool overfull = (demand.reserved.nano_cpus > 0 && left.nano_cpus < 0) ||

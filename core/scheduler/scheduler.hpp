@@ -5,9 +5,9 @@
 // fewest tasks overall, then lowest id. There is no scoring or bin-packing, so users can predict
 // where a replica goes. Spread preferences, if any, first divide the group across the values of a
 // label. A pinned task has only its own node to choose from. A task whose slot has local volumes
-// goes to their node without any ranking, or waits for it (homes.hpp). One with cluster volumes
+// goes to their node without any ranking, or waits for it (homes.hpp). A task with cluster volumes
 // goes where they can be used, and first where they are (volume_fit.hpp). Services that share local
-// volumes have one home together (sharing.hpp).
+// volumes have one volume node together (sharing.hpp).
 //
 // The rules: docs/semantics.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -32,15 +32,16 @@ struct Indexes {
 
 struct Placed {
   std::vector<store::Row<model::Task>> changed;
-  model::WallTime retry_at;    // when the first task stops waiting for its home; zero: none does
+  // When the first task stops waiting for its volume node; zero: none does.
+  model::WallTime retry_at;
   store::TasksBySlot skipped;  // the budget ran out before they were tried
   bool full = false;           // no node takes any further task of this spec
   bool wants_room = false;     // a task waits, and the end of another task may help it
 };
 
 // Places as many of `tasks` as fit, in their order, and sets status.error on the rest. All must be
-// unplaced and share one service and spec. The loads are updated after each placement, since the next
-// depends on it. Requires: they have their addresses.
+// unplaced and share one service and spec. The loads are updated after each placement, since the
+// next depends on it. Requires: they have their addresses.
 Placed place_group(store::Draft& draft, Indexes& indexes,
                    const std::vector<store::Row<model::Task>>& tasks, model::WallTime now,
                    store::Budget& budget);
@@ -52,8 +53,8 @@ bool may_fit(const store::View& view, const NodeLoads& loads, const model::SpecK
 // Marks tasks REJECTED if their node no longer meets their constraints, or its declared resources
 // no longer cover the reservations. Each task is checked against its own spec. If only a newer spec
 // excludes this node, the rolling update replaces the task at its own pace. The constraints of a
-// pinned task are left to core/orchestrator/modes.hpp. Those of a task for which `is_moved` returns
-// true are left to the caller.
+// pinned task are left to core/orchestrator/modes.hpp. The constraints of a task for which
+// `is_moved` returns true are left to the caller.
 void enforce(store::Draft& draft, model::NodeId node, model::WallTime now,
              const std::function<bool(const model::Task&)>& is_moved);
 

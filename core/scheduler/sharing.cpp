@@ -1,4 +1,5 @@
-// A group is found by a breadth-first search from volumes to their sharers and back.
+// Finds the groups of services that share local volumes, by a breadth-first search from volumes to
+// their services and back.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/sharing.hpp"
 
@@ -78,7 +79,7 @@ bool SharedVolumes::on_task(const store::Replaced<Task>& change) const {
          before->status.nonlocal_volumes != after->status.nonlocal_volumes;
 }
 
-// Returns whether the service is a sharer, or was one.
+// Indexes the service again. Returns whether it shares volumes, or did so before.
 bool SharedVolumes::follow_service(const store::View& view, model::ServiceId id) {
   const auto former = volumes_.extract(id);
   if (former) {
@@ -118,7 +119,7 @@ std::optional<SharedVolumes::Claims> SharedVolumes::locate(const store::View& vi
       if (std::ranges::count(task->status.nonlocal_volumes, volume) > 0) is_local = false;
       const store::Row<model::Node> node = view.node(task->node);
       if (!node || task->ended() || !store::mounts_volume(view, *task, volume)) return;
-      // A claim has led it there, and a move may have changed that claim since.
+      // A claim has led the task to this node, and a move may have changed that claim since.
       if (may_await_volume(*task, volume)) return;
       placed.push_back(
           std::make_shared<VolumeClaim>(VolumeClaim{.meta = node->meta,
@@ -216,7 +217,7 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
   return passes_all(demands_of(view, group), {.node = node}, ignored);
 }
 
-// Room is only preferred: the group's own tasks of an older spec may be what takes it up.
+// Free room is preferred but not required: the group's own tasks of an older spec may be using it.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
                                                const NodeLoads& loads, Demand own) {
   const std::vector<Demand> demands = demands_of(view, group);

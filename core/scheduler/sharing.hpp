@@ -1,13 +1,13 @@
 // Finds the one node for services that share local volumes.
 //
-// A *sharer* of a volume is a service with the label skep.volumes=share that mounts it. A *group* is
+// A service *shares* a volume if it mounts it and has the label skep.volumes=share. A *group* is
 // all that is connected in this way: if A mounts x, C mounts y and B mounts both, A and C belong
 // together even while B has no task.
 //
 // No row says where a shared volume is (docs/decisions/0076). The first of these that exists tells:
 //
-//   1. the claims of its sharers' slots;
-//   2. its sharers' tasks that have a node and haven't ended, since they may have written to it;
+//   1. the claims of the sharing services' slots;
+//   2. their tasks that have a node and haven't ended, since they may have written to it;
 //   3. all other claims on that name, such as those of a service that was removed.
 //
 // If that names two nodes, the tasks wait: only the operator knows which data counts.
@@ -24,13 +24,15 @@ namespace skep::scheduler {
 struct VolumeGroup {
   std::vector<std::string> volumes;  // those that were asked for come first
   std::set<model::ServiceId> services;
-  // Of the volumes that were asked for, or else of another. Its claims name no service.
+  // The volume node of the volumes that were asked for, or else of another volume of the group. Its
+  // claims name no service.
   std::optional<Home> home;
-  // For each volume that was asked for and has data at the home, a claim of any slot that says so.
+  // For each volume that was asked for and has data at the volume node, a claim of any slot that
+  // says so.
   std::map<std::string, store::Row<model::VolumeClaim>> claims_at_home;
 };
 
-// An index of sharers and claims by volume. It is derived state, like NodeLoads.
+// An index of sharing services and claims by volume. It is derived state, like NodeLoads.
 class SharedVolumes {
  public:
   SharedVolumes() = default;
@@ -70,16 +72,18 @@ class SharedVolumes {
   void forget_if_unused(const std::string& volume);
 
   std::map<std::string, Users> users_;
-  std::map<model::ServiceId, std::vector<std::string>> volumes_;  // of each sharer
+  // The volumes that each service shares.
+  std::map<model::ServiceId, std::vector<std::string>> volumes_;
 };
 
 // Whether the task may be waiting for this volume, because it is on a replaced machine.
 bool may_await_volume(const model::Task& task, const std::string& volume);
 
-// The volumes that the task shares. Its own spec has the mounts, and its service's the label.
+// The volumes that the task shares. The mounts come from its own spec, and the label from its
+// service's current spec.
 std::vector<std::string> volumes_shared_by(const store::View& view, const model::Task& task);
 
-// The home of a task of the group: the group's, or else its slot's. It is split if those differ.
+// The volume node of a task: that of its group, or else of its slot. It is split if the two differ.
 std::optional<Home> home_in(const store::View& view, const VolumeGroup& group,
                             const model::Task& task);
 
@@ -88,7 +92,8 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
                  const store::Row<model::Node>& node);
 
 // The nodes that the first task of a group, which asks for `own`, must avoid: those that don't suit
-// the group. If some have room for all its services, also the rest. Errors: why the task must wait.
+// the group. If some nodes have room for all its services, the nodes without room are avoided too.
+// Errors: why the task must wait.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
                                                const NodeLoads& loads, Demand own);
 

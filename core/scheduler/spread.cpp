@@ -1,4 +1,4 @@
-// Plays the moves through on a copy of the nodes' loads.
+// Chooses the tasks of a rebalance, by simulating the moves on a copy of the nodes' loads.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/spread.hpp"
 
@@ -29,7 +29,8 @@ struct Site {
   void count(int64_t by) {
     for (int64_t* tasks : fullness) *tasks += by;
   }
-  // Whether it takes one more task. Its own are read only if they can be in the way.
+  // Whether the node can take one more task. Its tasks are read only if they compete for resources
+  // or ports.
   bool accepts(const store::View& view, const Demand& demand) {
     if (load.node->description.low_on_disk) return false;
     const bool competes = demand.spec->task.reservations || !demand.spec->task.host_ports.empty();
@@ -59,7 +60,7 @@ std::vector<model::TaskId> play_moves(const store::View& view, const Demand& dem
       if (site.is_emptier_than(*to) && site.accepts(view, demand)) to = &site;
     }
     to->count(1);
-    if (to == from) {  // so the emptier nodes of its branch have nothing to gain either
+    if (to == from) {  // then no emptier node of this branch gains from a move either
       for (Site& site : sites) {
         if (site.branch == from->branch) site.movable.clear();
       }

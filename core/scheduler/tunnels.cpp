@@ -1,4 +1,5 @@
-// The clear and the encrypted tunnel are judged apart.
+// Finds the nodes whose tunnels don't work. The clear and the encrypted tunnel are judged
+// separately.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/tunnels.hpp"
 
@@ -11,7 +12,7 @@
 namespace skep::scheduler {
 namespace {
 
-// A node that is down or rebooting has no say, so those that remain aren't blamed for its silence.
+// A node that is down or rebooting has no vote, so the other nodes aren't blamed for its silence.
 void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>& blamed) {
   const auto vote_of = [encrypted](const model::Node& node) {
     if (node.status.state != model::NodeState::ready || node.status.away_until ||
@@ -28,7 +29,7 @@ void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>
   view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
     if (vote_of(*node) == model::TunnelState::unprobed) return true;
     if (node->manager) ++managers;
-    return ++voters <= 2 * cut_off.size();  // more change nothing
+    return ++voters <= 2 * cut_off.size();  // further voters can't change the result
   });
   for (const store::Row<model::Node>& node : cut_off) {
     const bool only_worker = voters == 2 && managers == 1 && !node->manager;

@@ -1,4 +1,4 @@
-// Each of a task's mounts narrows the fit in turn.
+// Chooses a task's cluster volumes. Each of its mounts narrows down the nodes on which it can run.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_fit.hpp"
 
@@ -19,7 +19,7 @@ using model::VolumeAttachment;
 using model::VolumeUse;
 
 constexpr size_t kOwnersMax = 256;  // of a shared volume; the oldest is forgotten
-// They are listed in the volume's row, which must fit into a raft entry.
+// A volume's users are listed in the volume's row, which must fit into a raft entry.
 constexpr size_t kVolumeUsersMax = 2000;
 
 tl::unexpected<Error> wait_because(const std::string& volume, const std::string& why) {
@@ -98,7 +98,7 @@ Status narrow(const store::View& view, const Task& task, VolumeUse use, const Cl
                               there.state <= model::AttachmentState::releasing;
   if (!must_end || !needs_its_node) return {};
   fit.preferred = there.node;
-  // While the task has no node, the old one is wanted again if its node returns.
+  // Keep the new task unplaced: the old task is then wanted again if its node returns.
   if (there.driver.fence != model::VolumeFence::none || !store::is_silent(view, there.node))
     return {};
   return wait_because(spec.name, "may still be in use on " + there.hostname +
@@ -164,7 +164,7 @@ void set_owner(store::Draft& draft, ClusterVolume& volume, const std::string& ow
 }
 
 // A slot waits for the volume that it had, unless the operator has drained that. A new slot prefers
-// the least used one, and then one without another slot's data.
+// the least used volume, and then one without another slot's data.
 Result<VolumeFit> with_group(const store::View& view, const Task& task, uint32_t mount,
                              const std::string& group, const VolumeFit& fit) {
   const std::string owner = owner_text(view, task, mount);
@@ -204,7 +204,8 @@ Status check_no_local_data(const store::View& view, const Task& task, const std:
                                 "give the new volume another name, and restore a backup into it");
 }
 
-// A task whose volume is another node's only avoids the held node.
+// Keeps the task off the nodes where its volumes are leased. It must wait, unless its own volume
+// node is another one.
 Status heed_holds(const store::View& view, const Task& task, VolumeFit& fit) {
   Status free;
   view.each<model::VolumeHold>([&](const store::Row<model::VolumeHold>& hold) {

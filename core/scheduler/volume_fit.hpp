@@ -1,8 +1,9 @@
-// Chooses a task's cluster volumes, and works out which nodes they and the holds leave for it.
+// Chooses a task's cluster volumes, and works out which nodes they and the volume leases leave for
+// it.
 //
-// The scheduler looks only at the tasks that are wanted. One that is being stopped doesn't count, so
-// its successor is placed and pulls its image meanwhile. Safety doesn't depend on any of this: the
-// successor starts when core/planner/attachments.cpp grants it the volume. Pure; any thread.
+// The scheduler looks only at the tasks that are wanted. One that is being stopped doesn't count,
+// so its successor is placed and pulls its image meanwhile. Safety doesn't depend on any of this:
+// the successor starts when core/planner/attachments.cpp grants it the volume. Pure; any thread.
 //
 // The rules: docs/cluster-volumes.md#placement
 // SPDX-License-Identifier: Apache-2.0
@@ -18,11 +19,11 @@ namespace skep::scheduler {
 
 struct VolumeFit {
   std::vector<model::TaskVolume> volumes;
-  std::set<std::string> drivers;   // that the node needs
-  std::set<model::NodeId> barred;  // fenced or held
+  std::set<std::string> drivers;   // the drivers that the node needs
+  std::set<model::NodeId> barred;  // nodes that are fenced or have a volume lease
   model::NodeId only;              // none: any node
   std::string why_only;            // a sentence, if a volume is the reason
-  model::NodeId preferred;         // has one of the volumes already
+  model::NodeId preferred;         // a node that has one of the volumes already
   size_t users = 0;                // of the volumes; a placement reads and copies them all
 
   bool is_empty() const { return volumes.empty() && barred.empty(); }
@@ -33,7 +34,8 @@ class VolumeChooser {
  public:
   VolumeChooser(store::Draft& draft, model::WallTime now) : draft_(draft), now_(now) {}
 
-  // Creates the missing volumes of drivers for one node at a time. Errors: why the task must wait.
+  // Chooses the task's cluster volumes. Creates a missing volume if its driver's volumes are for
+  // one node at a time. Errors: why the task must wait.
   Result<VolumeFit> fit(const model::Task& task);
 
  private:
@@ -51,11 +53,11 @@ class VolumeChooser {
 // volume elsewhere. Otherwise replicas that share a volume would all wait for each other.
 bool is_due_to_leave(const store::View& view, const model::Task& task);
 
-// Whether a placed task is no user of a volume of a group any more, and another slot has taken that
-// for itself. This can happen while the task's node is down.
+// Whether a placed task has lost its volume from a group to another slot. This can happen while the
+// task's node is down.
 bool has_lost_volume(const store::View& view, const model::Task& task);
-// Whether a user in one of the volume's attachments must stop: the volume is closed, or was taken from
-// that node.
+// Whether a user in one of the volume's attachments must stop: the volume is closed, or was taken
+// from that node.
 bool is_displaced(const model::ClusterVolume& volume, const model::VolumeAttachment& attachment,
                   const model::VolumeUser& user);
 // Whether the planner is about to stop a placed task because of one of its cluster volumes.

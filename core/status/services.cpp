@@ -1,4 +1,5 @@
-// Each slot gives its reason, and the first one stands for the service.
+// Counts a service's tasks, and explains its problems. The reason of the first slot that has one is
+// shown for the service.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/services.hpp"
 
@@ -24,7 +25,7 @@ constexpr size_t kFailuresOfALoop = 2;
 constexpr std::chrono::minutes kFailureMemory{5};
 // With a restart delay this long, a program that ends with 0 is a periodic job.
 constexpr std::chrono::minutes kPeriodMin{1};
-// A health check may be a whole script.
+// A quoted setting is cut to this length: a health check may be a whole script.
 constexpr size_t kSettingBytesMax = 200;
 
 struct Reason {
@@ -35,8 +36,8 @@ struct Reason {
 // What a slot's tasks have done lately.
 struct SlotStory {
   bool runs = false;
-  const Task* waiting = nullptr;  // is wanted, but isn't known to run
-  const Task* failed = nullptr;   // the last of the present template that ended by itself
+  const Task* waiting = nullptr;  // a task that is wanted, but isn't known to run
+  const Task* failed = nullptr;   // the last task of the present template that ended by itself
   size_t recent_failures = 0;
   bool has_completed = false;  // its last task ended with 0
 };
@@ -54,7 +55,7 @@ bool may_complete(const model::ServiceSpec& spec) {
 SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
                    const orchestrator::SlotRows& slot, model::WallTime now) {
   SlotStory story;
-  const Task* last = nullptr;  // that has ended
+  const Task* last = nullptr;  // the last task that has ended
   for (const store::Row<Task>& task : slot.tasks) {
     const TaskState state = task->status.state;
     if (task->wanted() && state == TaskState::running && !store::is_silent(view, task->node)) {
@@ -77,7 +78,7 @@ SlotStory story_of(const store::View& view, const model::ServiceSpec& spec,
   return story;
 }
 
-// In the largest unit that needs no rounding.
+// Prints a size in the largest unit that needs no rounding.
 std::string exact_size(int64_t bytes) {
   constexpr const char* kUnits[] = {" bytes", " KiB", " MiB", " GiB"};
   size_t unit = 0;
@@ -122,7 +123,8 @@ std::string with_settings(const std::string& cause, const model::TaskSpec& spec)
   return text;
 }
 
-// With the task's own settings: its service may have been rolled back since.
+// Explains why the task ended, with the task's own settings: its service may have been rolled back
+// since.
 Reason failure_of(const store::View& view, const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
@@ -137,13 +139,14 @@ Reason failure_of(const store::View& view, const Task& task) {
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
-// Most deploys wait a little for a dependency. One that has failed or is missing is a problem at once.
+// Most deploys wait a little for a dependency. A dependency that has failed or is missing is a
+// problem at once.
 bool is_brief_wait(const model::Service& service, model::WallTime since, model::WallTime now) {
   return service.wait && service.wait->reason == model::DependencyWait::Reason::not_ready &&
          now - since < kStepPatience;
 }
 
-// Nullopt while the slot is only starting, or is done.
+// Why the slot's task doesn't run. Nullopt while the slot is only starting, or is done.
 std::optional<Reason> reason_of(const store::View& view, const model::Service& service,
                                 const SlotStory& story, model::WallTime now) {
   const Task* const task = story.waiting;
@@ -161,12 +164,12 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
     return failure_of(view, *story.failed);
   if (story.has_completed && (!task || task->start_at > now)) return std::nullopt;
   if (!task) return Reason{"a task was stopped, and the restart policy allows no new one"};
-  // The cluster may keep no history.
+  // The ended task itself may be gone, because the cluster may keep no history.
   if (task->start_at > now && !task->made_for.rollout && !task->start_after)
     return Reason{"a task has ended, and waits for its restart"};
   if (!node || now - std::max(changed_at(*task), task->start_at) < kStepPatience)
     return std::nullopt;
-  if (task->status.state == TaskState::ready) return std::nullopt;  // it waits for its turn
+  if (task->status.state == TaskState::ready) return std::nullopt;  // it waits to be released
   if (task->status.state == TaskState::starting && task->status.health_checked)
     return Reason{with_settings("its health check hasn't passed yet", view.spec_of(*task)->task),
                   task->id};
@@ -174,7 +177,8 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
                 " on " + node->description.hostname};
 }
 
-// The last failure under the present spec or the one before it. Requires: it has a rollout.
+// The last failure under the present spec or the one before it. Requires: the service has a
+// rollout.
 Reason failure_of_update(const store::View& view, const model::Service& service) {
   const Task* last = nullptr;
   view.each_task_of_service(service.id, [&](const store::Row<Task>& task) {
@@ -206,7 +210,7 @@ struct Tally {
     running += wanted && task.status.state == TaskState::running;
     if (service->job && task.status.state == TaskState::complete) completed.insert(task.slot);
     const auto node = task.slot.node ? view.node(task.slot.node) : nullptr;
-    // A slot in which a job has failed is still owed.
+    // A slot in which a job has failed still counts as desired.
     if (node && (wanted || (service->job && model::node_fit(*spec, *node) == model::NodeFit::run)))
       expected.insert(task.slot);
   }
@@ -250,7 +254,7 @@ std::vector<model::NodeId> unfilled_nodes(const store::View& view, const model::
 
 std::map<model::ServiceId, TaskCounts> count_tasks(
     const store::View& view, const std::vector<const model::Service*>& services) {
-  constexpr uint64_t kLookupCost = 4;  // in steps of a walk
+  constexpr uint64_t kLookupCost = 4;  // of one lookup by index, in rows of a table scan
   std::set<model::NodeId> down;
   view.each_node([&](const store::Row<model::Node>& node) {
     if (node->status.state == model::NodeState::down) down.insert(node->id);
@@ -285,8 +289,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
                                  const TaskCounts& counts, model::WallTime now) {
   const store::Row<model::ServiceSpec> spec = view.spec_of(service);
   std::optional<Reason> missing;  // of a slot that runs nothing
-  std::optional<Reason> stuck;    // of one whose next task doesn't start
-  std::optional<Reason> failure;  // of one that keeps failing
+  std::optional<Reason> stuck;    // of a slot whose next task doesn't start
+  std::optional<Reason> failure;  // of a slot that keeps failing
   for (const auto& [slot, rows] : orchestrator::slots_of(view, service, now)) {
     if (rows.state == orchestrator::SlotState::vacant ||
         rows.state == orchestrator::SlotState::completed)

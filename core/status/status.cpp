@@ -1,4 +1,4 @@
-// One function for each check. It adds its problems, and returns its summary.
+// Assesses a cluster. Each check is one function, which adds its problems and returns its summary.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/status.hpp"
 
@@ -12,12 +12,14 @@
 namespace skep::status {
 namespace {
 
-// A node removes images from 85 % on (core/images/removal.hpp), so these mean that it didn't help.
+// A node removes images from 85 % on (core/images/removal.hpp), so these levels mean that the
+// removal didn't help.
 constexpr int64_t kDiskWarningPercent = 90;
 constexpr int64_t kDiskCriticalPercent = 97;
 // A node renews its certificate long before this part of its life is left.
 constexpr int kCertificateLastPart = 10;
-// Older certificates keep their shorter life when the setting is raised.
+// Warn no earlier than this: older certificates keep their shorter lifetime when the setting is
+// raised.
 constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
@@ -143,7 +145,7 @@ class Assessment {
                           (all < report_.counts.size() ? ", not counting jobs" : "");
   }
 
-  // services() finds their problems.
+  // Only summarises the updates: services() has added their problems.
   std::string updates() const {
     size_t rolling = 0;
     view_.each_service([&](const store::Row<model::Service>& service) {

@@ -1,8 +1,8 @@
 // Whether a cluster is well, and if it isn't, what is wrong and why.
 //
-// `skep status` and the web page both show this, and monitors act on it. So what the operator has asked
-// for is no problem: a service that is starting or being updated, or a drained node that is off.
-// Pure; any thread.
+// `skep status` and the web page both show this, and monitors act on it. So what the operator has
+// asked for is no problem: a service that is starting or being updated, or a drained node that is
+// off. Pure; any thread.
 //
 // The rules: docs/status-checks.md
 // SPDX-License-Identifier: Apache-2.0
@@ -40,33 +40,33 @@ struct Subject {
   std::string name{};
 };
 
-// Its texts quote nodes and users, so they may hold any bytes.
+// One finding. Its texts quote nodes and users, so they may hold any bytes.
 struct Problem {
   Level level = Level::warning;
   Check check = Check::services;
   Subject subject;
   std::string what;      // "web runs 0 of 3 tasks"
   std::string why{};     // empty: unknown
-  model::TaskId task{};  // whose logs may tell more
+  model::TaskId task{};  // a task whose logs may tell more
 };
 
 // What a node says of itself when it is asked. None of it is in the store.
 struct Vitals {
   std::string error{};            // why it gave no answer; the rest is then unset
   int64_t disk_percent = 0;       // in use, of its fullest disk
-  std::string disk_trouble{};     // of a manager's log
+  std::string disk_trouble{};     // an error of the disk with a manager's log
   int64_t drift = 0;              // differences in its networks that aren't repaired yet
-  std::string network_trouble{};  // from its probes
-  std::string driver_trouble{};   // of one that it needs
+  std::string network_trouble{};  // a fault that its probes have found
+  std::string driver_trouble{};   // the error of a driver that the node needs
 };
 
-// Whether the cluster has too many nodes to ask them all for their vitals.
+// Whether the cluster has too many nodes to ask them all for their health.
 bool asks_only_managers(const store::View& view);
 
 // What a manager knows beside its store.
 struct Facts {
   model::WallTime now;
-  model::NodeId leader;                      // none: it knows of none
+  model::NodeId leader;                      // none: this manager knows no leader
   std::map<model::NodeId, Vitals> vitals{};  // without the nodes that weren't asked
 };
 

@@ -1,7 +1,7 @@
 // Bounds the work on one draft, so that a large decision is made in steps.
 //
 // The unit is the reading of one row. It is counted and not timed, so the same input gives the same
-// steps on every machine. Writes are charged by themselves. Work is only ever checked between two
+// steps on every machine. Writes are charged automatically. Work is only ever checked between two
 // pieces, so the last piece may overdraw.
 //
 // The draft also counts visits, which finds the scans that nobody charges. They don't make a budget

@@ -1,4 +1,5 @@
-// Each type of row lists its times once. A row is copied only if one of them moves.
+// Moves the times in the rows after a step of the clock. A row is copied only if one of its times
+// moves.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/clock_step.hpp"
 
@@ -8,11 +9,11 @@
 namespace skep::store {
 namespace {
 
-// Longer than nearly all waits.
+// Times this recent move with the clock. The span is longer than nearly all waits.
 constexpr model::Nanoseconds kMovingSpan = std::chrono::hours(1);
 
-// The square root keeps the order, and packs 30 years into a second. IEEE 754 prescribes its result,
-// so all managers get the same.
+// The square root keeps the order, and packs 30 years into a second. IEEE 754 prescribes its
+// result, so all managers get the same.
 model::WallTime after_step(const ClockStep& step, model::WallTime time, model::Nanoseconds span) {
   if (!time) return time;
   const model::Nanoseconds before_span = step.from - time - span;

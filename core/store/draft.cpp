@@ -1,4 +1,4 @@
-// The overlay: reads fall through to the base unless the draft overrides the row.
+// Implements Draft, an overlay: reads fall through to the base unless the draft overrides the row.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/draft.hpp"
 

@@ -89,7 +89,7 @@ class Draft final : public View, private DraftOfNouns {
   // Returns the rows put or erased since the last call.
   std::vector<RowChange> take_journal();
 
-  // The same, but they stay in the journal.
+  // Like take_journal(), but the rows stay in the journal.
   const std::vector<RowChange>& journal() const { return journal_; }
   // How often a row was put or erased in all. Tasks and services count by their weight.
   size_t writes() const { return writes_; }
@@ -131,7 +131,7 @@ class Draft final : public View, private DraftOfNouns {
     return own<NounOf<Id>>().count(id) != 0;
   }
   bool touched_cluster() const { return !own<model::Cluster>().empty(); }
-  // Null value: erased here.
+  // The rows of type T that this draft has changed. A null row was erased.
   template <class T>
   const std::map<IdOf<T>, Row<T>>& own() const {
     return static_cast<const store::DraftRows<T>&>(*this).own;
@@ -151,7 +151,7 @@ class Draft final : public View, private DraftOfNouns {
   Totals totals_;
   std::map<TagKey, bool> tags_;  // of the rows changed here; false: it has lost that tag
   std::map<model::SpecKey, Row<model::ServiceSpec>> specs_;
-  std::map<model::SpecKey, size_t> weights_;  // the same keys
+  std::map<model::SpecKey, size_t> weights_;  // of the specs in specs_
   // The draft's own tasks, excluding erased ones.
   std::map<model::ServiceId, TasksBySlot> tasks_by_service_;
   std::set<std::pair<model::NodeId, model::TaskId>> tasks_by_node_;
@@ -159,7 +159,7 @@ class Draft final : public View, private DraftOfNouns {
   size_t writes_ = 0;
   mutable size_t visits_ = 0;
   std::vector<Answer> answers_;
-  std::map<model::RequestId, Row<AnsweredRequest>> answered_;  // the same
+  std::map<model::RequestId, Row<AnsweredRequest>> answered_;  // answers_, by request id
   size_t journal_answered_ = 0;  // journal prefix covered by the last answer
 };
 

@@ -1,4 +1,5 @@
-// A reference holds its id as text, so one that is no id is simply not found.
+// Looks up the configs and secrets of a container. A reference with a malformed id is simply not
+// found.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/files.hpp"
 

@@ -1,7 +1,7 @@
-// The single list of the cluster's "nouns": the object types that the store keeps as rows.
+// The single list of the object types that the store keeps as rows.
 //
-// State, Store, Draft and the codecs are generated from `Nouns`. They name a noun only if it has
-// its own index (tasks by service, slot and node). A new noun needs a struct and an id
+// State, Store, Draft and the codecs are generated from `Nouns`. They name a type only if it has
+// its own index (tasks by service, slot and node). A new type needs a struct and an id
 // (core/model), a message and a table (core/model/codec), a field in `Change` and a number in
 // `RowKind` (transaction.proto), and here a Kind, a `Noun<T>` and an entry in the list. It also
 // needs a feature level (core/model/feature_level.hpp), because an older manager can't read the new
@@ -56,11 +56,11 @@ enum class Kind : uint8_t {
   removed_node = 13,
 };
 
-// The traits of a noun T:
+// The traits of an object type T:
 //   kind             its table
 //   Message          its protobuf message, by which its field in a transaction is found
-//   name(row)        only for nouns with unique names: the lookup key
-//   same_spec(a, b)  only for nouns that clients change by quoting a version: whether two states of
+//   name(row)        only for types with unique names: the lookup key
+//   same_spec(a, b)  only for types that clients change by quoting a version: whether two states of
 //                    one row look the same to clients
 template <class T>
 struct Noun;

@@ -1,4 +1,4 @@
-// Measures every row once, then fills the parts in order.
+// Splits a draft into transactions: measures every row once, then fills the parts in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/split.hpp"
 
@@ -23,7 +23,8 @@ struct KeyOf {
 // Changes that go into the same part.
 using Unit = std::vector<Change>;
 
-// Each row with the specs before it. A request's services and revisions join the first of them.
+// Groups each row with the specs before it. All services and revisions of one request go into one
+// unit.
 std::vector<Unit> units_of(const Draft& draft, std::vector<Change> changes) {
   std::map<KeyOf::Key, const Draft::Answer*> requests;
   for (const Draft::Answer& answer : draft.answers()) {

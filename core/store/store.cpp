@@ -193,7 +193,8 @@ void Store::load(uint64_t index_loaded, State state) {
       });
     }
   });
-  // Other rows may keep a date from a clock that was ahead.
+  // Take the time only from these three tables: other rows may keep a date from a clock that was
+  // ahead.
   const auto note_time = [this](auto, const auto& row) {
     time_ = std::max(time_, row->meta.updated_at);
   };

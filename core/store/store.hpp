@@ -63,7 +63,8 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
   std::shared_ptr<const View> snapshot() const;
 
   uint64_t applied_index() const { return applied_index_; }
-  // The time of the last transaction. After load(), that of the last change to a node, service or task.
+  // The time of the last transaction. After load(), that of the last change to a node, service or
+  // task.
   model::WallTime last_time() const { return time_; }
   // A request that was committed up to this index may be missing from answered().
   uint64_t forgotten_through() const { return forgotten_through_; }
@@ -100,7 +101,7 @@ class Store final : public View, private OfEachNoun<Tables, StoredRows> {
 
   // Updates the indexes below when a row is added (before null), changed or removed (after null).
   template <class T>
-  void index(const Row<T>&, const Row<T>&) {}  // most types have none
+  void index(const Row<T>&, const Row<T>&) {}  // most types have no index
   void index(const Row<model::Node>& before, const Row<model::Node>& after);
   void index(const Row<model::Network>& before, const Row<model::Network>& after);
   void index(const Row<model::Service>& before, const Row<model::Service>& after);

@@ -1,8 +1,8 @@
 // An ordered copy-on-write table that is cheap to copy at any size.
 //
 // Rows are stored in pages, sorted by key. All copies of a table share a page until one of them
-// writes to it, which clones the page first. So a copy for a snapshot costs one pointer and one key per page,
-// and the remaining cost is spread over later writes to old pages.
+// writes to it, which clones the page first. So a copy for a snapshot costs one pointer and one key
+// per page, and the remaining cost is spread over later writes to old pages.
 //
 // A page's epoch, not its reference count, determines whether it may be written in place. Copying
 // gives both tables a new epoch, and a table exclusively owns only the pages of its current epoch.
@@ -42,7 +42,7 @@ class Table {
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
 
-  // Null if there is none; valid until the next change.
+  // The value for `key`, or null; valid until the next change.
   const Value* find(const Key& key) const {
     const size_t page = page_of(key);
     if (page == pages_.size()) return nullptr;
@@ -70,7 +70,7 @@ class Table {
     return items.emplace(place_of(items, key), key, Value())->second;
   }
 
-  // False if there was none.
+  // Returns false if the key wasn't there.
   bool erase(const Key& key) {
     if (find(key) == nullptr) return false;
     const size_t number = page_of(key);
@@ -110,7 +110,7 @@ class Table {
 
  private:
   using Item = std::pair<Key, Value>;
-  // Never empty between calls.
+  // A page is never empty between calls.
   struct Page {
     uint64_t epoch = 0;
     std::vector<Item> items;

@@ -1,4 +1,5 @@
-// A tag with a value begins with a word, so that values of different kinds never collide.
+// Derives the tags of each row. A tag with a value begins with a prefix, so that values of
+// different kinds never collide.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/tags.hpp"
 

@@ -1,8 +1,8 @@
 // Tags: the secondary keys by which rows are found without a scan (View::tagged()).
 //
-// A row's tags follow from the row alone or, for a service, from its current spec too. The Store and
-// each Draft index them. They are never persisted, so a new tag is one line in tags.cpp and needs
-// no feature level. Tasks have no tags: they are many, and have smaller indexes of their own.
+// A row's tags follow from the row alone or, for a service, from its current spec too. The Store
+// and each Draft index them. They are never persisted, so a new tag is one line in tags.cpp and
+// needs no feature level. Tasks have no tags: they are many, and have smaller indexes of their own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -18,7 +18,7 @@ namespace skep::store {
 std::string encode(const Transaction& transaction);
 Result<Transaction> decode_transaction(std::string_view bytes);
 
-// The number of bytes that each adds to its encoded transaction.
+// The number of bytes that a change or an answer adds to its encoded transaction.
 size_t encoded_bytes(const Change& change);
 size_t encoded_bytes(const AnsweredRequest& request);
 

@@ -38,11 +38,11 @@ std::string lower_case(std::string_view text);
 struct Totals {
   uint64_t nodes = 0;
   uint64_t replicas = 0;         // that the services ask for; a job asks for all its completions
-  uint64_t global_services = 0;  // jobs among them
+  uint64_t global_services = 0;  // including global jobs
   uint64_t shared_mounts = 0;    // of local volumes, in all slots of services that share them
   uint64_t subnets = 0;  // each KiB of a network's labels, options and addresses counts as one more
-  // The memory of what clients can store in any number: services with all their specs, configs, secrets,
-  // revisions of stacks and cluster volumes. A draft doesn't add its own rows.
+  // The memory of what clients can store in any number: services with all their specs, configs,
+  // secrets, revisions of stacks and cluster volumes. A draft doesn't add its own rows.
   uint64_t stored_bytes = 0;
 
   // Adds a service of the weight `by`, or takes it away if that is negative. Ignores null.
@@ -87,7 +87,8 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // Names are case-insensitive, as in Docker. Null if there is no match.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
-    // Between the parts of a decision, a row that is about to be erased may have a newer namesake.
+    // Between the parts of a decision, a row that is about to be erased may share its name with a
+    // newer row.
     Row<T> newest;
     for (const Row<T>& row : tagged<T>(name_tag(name))) {
       if (!newest || newest->meta.version <= row->meta.version) newest = row;
@@ -136,12 +137,12 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   std::vector<Row<model::Node>> nodes_by_name(std::string_view name) const {
     return tagged<model::Node>(name_tag(name));
   }
-  // Costs no scan.
+  // The size of the cluster, without a scan.
   virtual Totals totals() const = 0;
-  // In order of slot.
+  // Visits the service's tasks in order of slot.
   virtual void each_task_of_service(model::ServiceId id, const Visit<model::Task>& visit) const = 0;
-  // The service's next slot that has tasks; its first one if `after` is empty. A draft may also name
-  // a slot whose tasks it has erased.
+  // The service's next slot that has tasks; its first one if `after` is empty. A draft may also
+  // name a slot whose tasks it has erased.
   virtual std::optional<model::Slot> next_slot(model::ServiceId id,
                                                std::optional<model::Slot> after) const = 0;
   // Linear in the slot's tasks, not the service's.

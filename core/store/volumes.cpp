@@ -1,4 +1,5 @@
-// A mount's name may be a template, so it is expanded for each task.
+// Queries about volumes and their users. A mount's name may be a template, so it is expanded for
+// each task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/volumes.hpp"
 
@@ -59,7 +60,8 @@ std::vector<std::string> slot_volumes(const View& view, const model::Task& task)
   for (std::string& name : model::anonymous_volumes_among(task, *spec, std::move(claimed))) {
     if (std::ranges::count(names, name) == 0) names.push_back(std::move(name));
   }
-  // The first names the home, and a move takes only the volumes along.
+  // Binds go last: messages about the volume node name the first entry, and only volumes can be
+  // moved.
   std::ranges::stable_sort(names, {}, &model::names_a_bind);
   return names;
 }

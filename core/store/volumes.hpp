@@ -1,6 +1,6 @@
 // Questions about volumes that the scheduler, the planner and the API all ask of the rows.
 //
-// None has an index. Each says what it walks. Pure; any thread.
+// No query has an index, so each says which rows it walks. Pure; any thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,7 +12,7 @@ namespace skep::store {
 // The cluster volume with exactly this name, since case matters in volumes' names; else null.
 Row<model::ClusterVolume> volume_named(const View& view, std::string_view name);
 
-// What the nodes say of this driver: a manager's word if one has it. Walks the nodes.
+// The driver as a node reports it, preferably a manager. Walks the nodes.
 std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string_view name);
 
 // Whether the node is down or was removed.

@@ -1,4 +1,5 @@
-// Everything follows from the rows, so a new leader continues each wait.
+// Checks the dependencies between services. Everything follows from the rows, so a new leader
+// continues each wait.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/conditions.hpp"
 
@@ -37,7 +38,8 @@ bool task_meets(const store::View& view, const model::Task& task, SlotState slot
          (status.state == TaskState::starting && status.health_checked);
 }
 
-// How many slots the service has once they are all created, not counting those of closed nodes.
+// How many slots the service has once they are all created, not counting the nodes that get no new
+// tasks.
 uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec) {
   store::Totals asked;
   asked.count(&spec, 1);
@@ -49,8 +51,8 @@ uint64_t slots_asked_for(const store::View& view, const model::ServiceSpec& spec
   return asked.slots();
 }
 
-// Whether an update of `other` failed and was taken back while `service` waited. The current version
-// of `other` is then not the one that was awaited.
+// Whether an update of `other` failed and was taken back while `service` waited. The current
+// version of `other` is then not the one that was awaited.
 bool fell_back_meanwhile(const model::Service& other, const model::Service& service) {
   if (!model::is_automatic_rollback(other)) return false;
   model::WallTime since = service.meta.created_at;
@@ -101,7 +103,7 @@ std::optional<bool> Readiness::meets(const store::View& view, const model::Servi
   const auto read = [&](model::Slot slot) {
     const orchestrator::SlotRows rows = orchestrator::read_slot(view, service, slot, now);
     Facts is{};
-    // A node that gets no new tasks keeps its old one, or stays without.
+    // A node that gets no new tasks keeps its old task, or stays without.
     is[open] = !rows.tasks.empty() && orchestrator::is_open(view, service, slot);
     for (const store::Row<model::Task>& task : rows.tasks) {
       if (match.outdated(*task)) {

@@ -25,9 +25,9 @@ Status check_dependencies(const store::View& view, const model::ServiceSpec& spe
 // begins or ends.
 class Readiness {
  public:
-  // Call when a task of the slot, or the node of one, has changed.
+  // Call when a task of the slot, or such a task's node, has changed.
   void slot_changed(model::Slot slot) { scan_.slot_changed(slot); }
-  // nullopt: the budget ran out first.
+  // Whether the service meets the condition. nullopt: the budget ran out first.
   std::optional<bool> meets(const store::View& view, const model::Service& service,
                             model::Dependency::Condition condition, model::WallTime now,
                             store::Budget& budget);
@@ -43,8 +43,8 @@ class Readiness {
 };
 using AwaitedServices = std::map<model::ServiceId, Readiness>;
 
-// Sets the wait of `service` to its first unmet dependency, or ends it. Returns false if the budget ran
-// out first. Adds the services that it reads to `awaited`, which the caller keeps current.
+// Sets the wait of `service` to its first unmet dependency, or ends it. Returns false if the budget
+// ran out first. Adds the services that it reads to `awaited`, which the caller keeps current.
 bool recheck_wait(const store::View& view, model::Service& service, AwaitedServices& awaited,
                   model::WallTime now, store::Budget& budget);
 

@@ -1,4 +1,5 @@
-// Compares templates in full, then without the fields that may change under a running task.
+// Decides whether a task is outdated. Compares templates in full, then without the fields that may
+// change under a running task.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/match.hpp"
 

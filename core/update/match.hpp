@@ -24,7 +24,7 @@ bool replaces_tasks(const model::TaskSpec& before, const model::TaskSpec& after)
 
 class Match {
  public:
-  // Both must outlive this object. `service` is a row of `view`.
+  // Both arguments must outlive this object. `service` is a row of `view`.
   Match(const store::View& view, const model::Service& service);
 
   enum class Verdict : uint8_t {

@@ -1,4 +1,4 @@
-// Creates a new spec version with the old content.
+// Rolls a service back: creates a new spec version with the old content.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rollback.hpp"
 

@@ -1,7 +1,7 @@
-// One pass over one service: read the slots that have changed, let prepared tasks take over, count
-// failures, begin more slots, and detect completion.
+// One pass of a rolling update over one service: read the slots that have changed, let prepared
+// tasks take over, count failures, begin more slots, and detect completion.
 //
-// Nothing is decided until all slots are read, so the limits hold however many turns that takes.
+// Nothing is decided until all slots are read, so the limits hold however many batches that takes.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/update/rolling.hpp"
 
@@ -19,7 +19,7 @@ using Phase = Rollout::Phase;
 
 // Looking for room beside an old task reads all tasks of its node.
 constexpr size_t kReadsForRoom = 64;
-// New tasks that find no node let more slots begin at once. This bounds those rounds in a turn.
+// New tasks that find no node let more slots begin at once. This bounds those rounds in a batch.
 constexpr size_t kReadsForRound = 64;
 // How many slots without room try again in each pass. The others do when they change.
 constexpr size_t kRoomRetries = 16;
@@ -47,7 +47,7 @@ class Updater::Pass {
            (has(Mark::stopping) ? with(Mark::down_if_stopping).size() : 0);
   }
 
-  // A large service is scaled over several turns.
+  // A large service is scaled over several batches.
   bool has_all_slots() const {
     const auto* mode = std::get_if<model::Replicated>(&pass_.spec->mode);
     return !mode || slots_.count >= mode->replicas;
@@ -170,7 +170,8 @@ bool Updater::Pass::adopt_slots() {
   Rollout& rollout = *pass_.rollout;
   rollout.slots = !last && !due_slots().empty() ? due_slots().size() : slots_.count;
   if (rollout.canary != 0) rollout.slots = std::min(rollout.slots, rollout.canary);
-  if (!last) updater_.basis_.rollout->slots = rollout.slots;  // then no mark has depended on it
+  // No mark has changed, so the slots needn't be read again.
+  if (!last) updater_.basis_.rollout->slots = rollout.slots;
   return true;
 }
 
@@ -212,10 +213,12 @@ bool Updater::Pass::counts_as_failure(const Failure& failure) {
   return is_ours && !ran_long_enough && !did_its_work;
 }
 
-// Counts the failures since the last pass. A task that is overdue counts for as long as it is.
+// Counts the failures since the last pass. A task that is overdue counts for as long as it stays
+// overdue.
 bool Updater::Pass::failed_too_often() {
   const std::vector<Failure> failures = std::exchange(updater_.failures_, {});
-  const bool moves = model::is_rebalancing(*pass_.service);  // an even spread is worth no failure
+  // A rebalance stops at its first failure.
+  const bool moves = model::is_rebalancing(*pass_.service);
   if (pass_.config.failure_action == UpdateFailureAction::proceed && !moves) return false;
   for (const Failure& failure : failures) {
     if (!counts_as_failure(failure)) continue;
@@ -245,7 +248,7 @@ void Updater::Pass::apply_failure_action() {
       return rollout.enter(Phase::paused, "update paused" + cause);
     case Rollout::Kind::rollback:
       return rollout.enter(Phase::paused, "rollback paused" + cause);
-    case Rollout::Kind::rebalance:  // the next pass lets the tasks stay that have not moved
+    case Rollout::Kind::rebalance:  // the next pass keeps the tasks that haven't moved yet
       rollout.enter(Phase::abandoned, "rebalance began, but was given up" + cause);
       rollout.completed_at = pass_.now;
   }
@@ -260,8 +263,8 @@ bool Updater::Pass::has_watched_for(model::Nanoseconds period) {
   return end <= pass_.now;
 }
 
-// Completes the rollout after the monitoring period. If slots keep their old task because the new one
-// keeps failing, it completes after the progress deadline, and reports them.
+// Completes the rollout after the monitoring period. If slots keep their old task because the new
+// one keeps failing, it completes after the progress deadline, and reports them.
 void Updater::Pass::finish() {
   const size_t stuck = with(Mark::has_old).size();
   model::Nanoseconds period = pass_.config.monitor;
@@ -274,7 +277,8 @@ void Updater::Pass::finish() {
   rollout.slots_expected = slots_.count;
   rollout.slots_missing = stuck;
   if (rollout.kind == Rollout::Kind::rebalance) return;  // it has tried no new spec
-  // A rollback's spec may have run before. Doubting it now would make the rejected one the fallback.
+  // A rollback's spec may have run before. Doubting it now would make the rejected spec the
+  // fallback.
   rollout.reached = stuck == 0 && (rollout.reached || has(Mark::proven));
 }
 
@@ -288,7 +292,8 @@ void Updater::Pass::await_promotion() {
 }
 
 // Begins again because an old task has turned up, for example with a node that returns. A rollback
-// stays the same rollback: an update would fall back to the previous spec, which is the rejected one.
+// stays the same rollback: an update would fall back to the previous spec, which is the rejected
+// one.
 void Updater::Pass::resume() {
   std::optional<Rollout>& rollout = pass_.rollout;
   rollout = model::is_rollback(*pass_.service) ? Rollout{.kind = Rollout::Kind::rollback,
@@ -314,8 +319,8 @@ Updater::Outcome Updater::Pass::roll() {
 void Updater::Pass::watch() {
   Rollout& rollout = *pass_.rollout;
   if (!has(Mark::proven)) {
-    // An update completes without the tasks that wait for a node. Their failure counts until the spec
-    // has run somewhere.
+    // An update completes without the tasks that wait for a node. Their failure counts until the
+    // spec has run somewhere.
     if (rollout.kind == Rollout::Kind::update && rollout.phase == Phase::completed &&
         failed_too_often())
       apply_failure_action();
@@ -365,7 +370,8 @@ bool needs_updater(const store::View& view, const model::Service& service, model
   size_t wanted = 0;
   bool outdated = false;
   view.each_task_of_slot(service.id, slot, [&](const store::Row<model::Task>& task) {
-    if (!task->wanted() && !task->stops_for.lost_node) return;  // the latter may be about to return
+    // A task that has lost its node may be about to return.
+    if (!task->wanted() && !task->stops_for.lost_node) return;
     ++wanted;
     outdated |= task->stops_for.successor || match.judge(*task) != Match::Verdict::current;
   });

@@ -43,11 +43,11 @@ struct Failure {
 // hasn't changed, an Updater would do nothing.
 bool needs_updater(const store::View& view, const model::Service& service, model::Slot slot);
 
-// Drives one service's update. It reads all slots when the update begins, pauses or ends. In between,
-// a step costs only the slots that have changed.
+// Drives one service's update. It reads all slots when the update begins, pauses or ends. In
+// between, a step costs only the slots that have changed.
 class Updater {
  public:
-  // Call when a task of the slot, or the node of one, has changed.
+  // Call when a task of the slot, or such a task's node, has changed.
   void slot_changed(model::Slot slot) { slots_.scan.slot_changed(slot); }
   void task_failed(const Failure& failure) { failures_.push_back(failure); }
 
@@ -83,18 +83,18 @@ class Updater {
     std::map<model::Slot, SlotFacts> facts;
     std::array<SlotSet, kMarks> marked;
     std::set<std::pair<model::WallTime, model::Slot>> by_expiry;
-    size_t count = 0;  // of those that take part
+    size_t count = 0;  // the slots that take part in the update
     model::WallTime last_settled;
-    SlotSet to_swap;   // changed since their last try
-    SlotSet queued;    // their swap waits for another slot to serve again
-    SlotSet roomless;  // their swap has found no room
+    SlotSet to_swap;   // slots that have changed since their last try
+    SlotSet queued;    // slots whose swap waits for another slot to serve again
+    SlotSet roomless;  // slots whose swap has found no room
     std::optional<model::Slot> last_adopted;
   };
 
   Basis basis_;
   Summary slots_;
   std::vector<Failure> failures_;           // not counted yet
-  std::optional<model::WallTime> ends_at_;  // of the monitoring after the last slot
+  std::optional<model::WallTime> ends_at_;  // the end of the monitoring period after the last slot
 };
 
 }  // namespace skep::update

@@ -28,8 +28,8 @@ bool starts_after(const Task& next, const Task& old) {
   return next.desired == TaskState::ready && next.start_after == old.id;
 }
 
-// Whether the scheduler found no node for the task, and its slot won't free one. A task that is being
-// stopped keeps its reservation until it has ended.
+// Whether the scheduler found no node for the task, and its slot won't free one. A task that is
+// being stopped keeps its reservation until it has ended.
 bool lacks_a_node(const store::View& view, const Task& next) {
   if (next.node || next.status.error.empty()) return false;
   bool frees_room = false;
@@ -100,7 +100,8 @@ void SlotUpdate::update_in_place(TaskRow& task) {
     change(task, [&](Task& changed) {
       changed.spec_version = pass_.service->spec_version;
       if (nowhere) changed.status.set_pending_error();  // the error referred to the old spec
-      // It may wait for its volumes until after the update, and still be the first to try the spec.
+      // The task may wait for its volumes until after the update, and still be the first to try the
+      // spec.
       changed.made_for.rollout |= follows && pass_.is_active() &&
                                   is_alone_in_slot(draft_, changed) &&
                                   scheduler::home_of(draft_, changed);
@@ -157,7 +158,8 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   return lacks_a_node(draft_, next) ? Swap::no_room : Swap::keep;
 }
 
-// Prepares the next task on the old one's node, if it fits in its place. The slot is then stop-first.
+// Prepares the next task on the old one's node, if it fits in its place. The slot is then
+// stop-first.
 void SlotUpdate::prepare_in_place(const Task& old, const Task& next) {
   if (!scheduler::share_place(draft_, old, next, pass_.now) || starts_after(next, old)) return;
   if (!pass_.is_active() || pass_.service->wait || model::is_rebalancing(*pass_.service)) return;
@@ -166,7 +168,8 @@ void SlotUpdate::prepare_in_place(const Task& old, const Task& next) {
                            " has no room for two tasks, so the old one is stopped first");
 }
 
-// A task that was held back never ran. Remove it so that it doesn't crowd out real history.
+// Stops an old task. If it still waited in READY it never ran, and is removed so that it doesn't
+// crowd out real history.
 void SlotUpdate::dismiss(const Task& old) {
   if (old.desired == TaskState::ready) {
     orchestrator::remove_task(draft_, old);
@@ -178,7 +181,7 @@ void SlotUpdate::dismiss(const Task& old) {
 // Overlapping updates can leave several outdated tasks in a slot. Keeps one to serve meanwhile.
 void SlotUpdate::keep_one() {
   if (old_.size() < 2) return;
-  // A drain is replacing one with the other, and will stop the first itself.
+  // A drain is replacing one task with the other, and will stop the first itself.
   const auto leaves = [this](const TaskRow& task) {
     return orchestrator::must_leave_node(draft_, *task);
   };
@@ -204,12 +207,12 @@ void SlotUpdate::hold_back() {
 }
 
 Swap SlotUpdate::swap(bool may_go_down) {
-  // Beside a blocked task, the old one would get no restart.
+  // Remove a blocked successor: while it exists, the old task would get no restart.
   if (next_ && !old_.empty() && orchestrator::is_blocked(*pass_.service, *next_))
     orchestrator::remove_task(draft_, *std::exchange(next_, nullptr));
   keep_one();
   if (!next_) return Swap::keep;
-  if (next_->stops_for.successor)  // the spec reverted to this task's
+  if (next_->stops_for.successor)  // the service has returned to this task's spec
     change(next_, [](Task& stays) { stays.stops_for.successor = false; });
   if (old_.empty()) return Swap::keep;
   hold_back();
@@ -241,8 +244,8 @@ bool SlotUpdate::may_try_again() {
   return orchestrator::may_restart(draft_, orchestrator::newest(tries), pass_.now);
 }
 
-// When the task began to depend only on its node. Time spent waiting for its predecessor to stop doesn't count. None:
-// it is still waiting.
+// When the task began to depend only on its node. Time spent waiting for its predecessor to stop
+// doesn't count. None: it is still waiting.
 model::WallTime SlotUpdate::free_since(const Task& task) const {
   const model::WallTime made = task.meta.created_at ? task.meta.created_at : pass_.now;
   model::WallTime since = std::max(made, pass_.rollout->started_at);
@@ -255,13 +258,14 @@ model::WallTime SlotUpdate::free_since(const Task& task) const {
   return since;
 }
 
-// For example, a task that lost its node and finds no other. It waits like any other task and
-// doesn't count for or against the update. One that waits for its own slot's room does count.
+// Whether the task finds no node and has no predecessor, as after the loss of a node. It waits like
+// any other task and doesn't count for or against the update. A task that waits for its own slot's
+// room does count.
 bool SlotUpdate::waits_for_a_node(const Task& task) const {
   return old_.empty() && lacks_a_node(draft_, task);
 }
 
-// If it hasn't, the slot is read again when it has.
+// Whether `time` has passed. If not, the slot is read again at that time.
 bool SlotUpdate::has_passed(model::WallTime time) {
   if (time <= pass_.now) return true;
   if (!facts_.expires_at || time < facts_.expires_at) facts_.expires_at = time;
@@ -279,14 +283,14 @@ bool SlotUpdate::old_serves() const {
 
 void SlotUpdate::mark_down() {
   if (!next_ || serves(*next_)) return;
-  const bool adopted = pass_.is_adopting() && is_unfinished();  // which ends a restart delay
+  const bool adopted = pass_.is_adopting() && is_unfinished();  // adoption ends a restart delay
   if ((!has_passed(next_->start_at) && !adopted) || old_serves()) return;
   const auto is_old = [this](const TaskRow& task) { return pass_.match.outdated(*task); };
   // Without history, an old task leaves no trace once it has ended.
   if (draft_.cluster()->spec.task_history_limit != 0 && std::ranges::none_of(all_, is_old)) return;
   if (next_->status.state >= TaskState::ready) return facts_.set(Mark::down);
   // A newer update may have replaced the task for which the old one was stopped. If another slot
-  // took the room of this one, that slot's old task is about to free its own.
+  // took the room of this slot, that slot's old task is about to free its own.
   if (pass_.is_active() && (next_->made_for.rollout || adopted) && !is_overdue(*next_))
     facts_.set(waits_for_a_node(*next_) ? Mark::down_if_stopping : Mark::down);
 }
@@ -331,7 +335,7 @@ SlotFacts SlotUpdate::facts() {
 }
 
 void SlotUpdate::adopt() {
-  if (next_->ended()) {  // and would be tried again after its delay
+  if (next_->ended()) {  // don't wait for its restart delay
     orchestrator::stop(draft_, *next_, pass_.now);
     if (old_.empty()) begin();  // with an old task, the slot is now due
     return;

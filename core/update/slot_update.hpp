@@ -1,8 +1,8 @@
 // The rules of a rolling update for one slot: which task is next, and when the old one stops.
 //
 // A slot is read from its own tasks and their nodes alone. All that the update as a whole needs to
-// know of it is a few *marks*. So rolling.cpp keeps the slots of each mark, and reads a slot again
-// only when it has changed or its time has come. Only rolling.cpp uses these classes.
+// know of a slot is a few *marks*. So rolling.cpp keeps the slots of each mark, and reads a slot
+// again only when it has changed or one of its timers expires. Only rolling.cpp uses these classes.
 //
 // The rules: docs/semantics.md#rolling-updates
 // SPDX-License-Identifier: Apache-2.0
@@ -38,14 +38,14 @@ struct PassContext {
 };
 
 enum class Mark : uint8_t {
-  canary,  // it has or had one
+  canary,  // the slot has or had a canary
   canary_serves,
   stopping,          // a task is being stopped, and will free its room
-  due,               // it needs a new task
-  idle,              // it is due, and no old task serves
+  due,               // the slot needs a new task
+  idle,              // the slot is due, and no old task serves
   has_old,           // a wanted task has yet to be replaced
-  swapping,          // that one has a successor
-  unfinished,        // an earlier update began it
+  swapping,          // the old task has a successor
+  unfinished,        // an earlier update began the slot
   down,              // its old task was stopped, and the next one is about to run
   down_if_stopping,  // the same, once a task that is being stopped has made room for it
   proven,            // the current spec has run for the monitoring period, or done its work
@@ -59,7 +59,7 @@ struct SlotFacts {
   void set(Mark mark, bool holds = true) { marks[static_cast<size_t>(mark)] |= holds; }
 
   std::array<bool, kMarks> marks{};
-  bool counts = false;         // it takes part in the update
+  bool counts = false;         // the slot takes part in the update
   model::WallTime expires_at;  // when time alone changes the slot; zero: never
   model::WallTime settled_at;  // when this update's task ran or failed
   model::TaskId overdue_task;
@@ -84,10 +84,11 @@ class SlotUpdate {
   bool may_swap() const {
     return old_.size() > 1 || (next_ && (!old_.empty() || next_->stops_for.successor));
   }
-  // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop serving.
+  // Stops the old task if the next one is far enough. `may_go_down`: one more slot may stop
+  // serving.
   Swap swap(bool may_go_down);
-  // Continues what an earlier update began. The new task is tried immediately, and its failure counts
-  // under the current settings. Requires: Mark::unfinished.
+  // Continues what an earlier update began. The new task is tried immediately, and its failure
+  // counts under the current settings. Requires: Mark::unfinished.
   void adopt();
   // Creates the next task.
   void begin();

@@ -21,7 +21,7 @@
 #include "core/model/result.hpp"
 #include "core/model/stack.hpp"
 
-// The types that other modules convert: the name of both struct and message, and the one in errors.
+// The types that other modules convert, as X(name of both struct and message, name in errors).
 #define SKEP_ENCODED_TYPES(X)       \
   SKEP_FILE_KINDS(X)                \
   X(Cidr, "subnet")                 \

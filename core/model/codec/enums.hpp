@@ -1,4 +1,5 @@
-// The number under which each enumerator of the model is stored and sent. Only tables.cpp includes it.
+// The number under which each enumerator of the model is stored and sent. Only tables.cpp includes
+// it.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -121,7 +122,8 @@ inline constexpr EnumTable<model::TaskState, proto::TaskState, 14> kValues<model
     {model::TaskState::orphaned, proto::TASK_STATE_ORPHANED},
 }};
 
-// These index lists of names, so a higher number must not be read.
+// The highest valid value of the enums that are stored as numbers. They index lists of names, so
+// the reader must refuse a higher number.
 template <>
 inline constexpr model::Rollout::Kind kLast<model::Rollout::Kind> = model::Rollout::Kind::rebalance;
 template <>

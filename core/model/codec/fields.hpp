@@ -31,8 +31,9 @@
 // A row of a table: a member of `value`, and its field in the message if that has another name.
 #define SKEP_FIELD_AS(member, name) visit(value.member, SKEP_WIRE(name))
 #define SKEP_FIELD(member) SKEP_FIELD_AS(member, member)
-// The row of a field that a service's spec has had since the FeatureLevel `level`. A spec in which it
-// isn't zero, empty or absent needs that level on managers and nodes. `what` names it in the error.
+// The row of a field that a service's spec has had since the FeatureLevel `level`. A spec in which
+// it isn't zero, empty or absent needs that level on managers and nodes. `what` names it in the
+// error.
 #define SKEP_NEW_FIELD(member, level, what) \
   visit(value.member, ::skep::codec::since(SKEP_WIRE(member), level, what))
 
@@ -90,10 +91,10 @@ struct OrNone {
 template <class Id>
 OrNone(Id&) -> OrNone<Id>;
 
-// An enum's EnumTable. One without a table is stored as its number.
+// An enum's EnumTable. An enum without a table is stored as its number.
 template <class Enum>
 inline constexpr auto kValues = nullptr;
-// The highest such number that a reader accepts.
+// The highest value that a reader accepts for an enum that is stored as its number.
 template <class Enum>
 inline constexpr Enum kLast{UINT32_MAX};
 
@@ -154,7 +155,7 @@ void put(const From& from, To& to) {
 template <class From, class To>
 Status get(const From& from, To& to);
 
-// Stops at the first error, which it keeps in `status`.
+// Fills a struct from a message. Stops at the first error, which it keeps in `status`.
 template <class Message>
 struct Reader {
   const Message& from;
@@ -249,7 +250,8 @@ struct HeapCounter {
 
 // --- finding the level
 
-// Keeps the first of the newest fields that are set, at any depth.
+// Finds the highest feature level among the fields that are set, at any depth, and the first field
+// that has it.
 struct LevelFinder {
   model::FeatureLevel level = model::FeatureLevel::base;
   std::string_view what{};

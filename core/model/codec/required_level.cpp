@@ -1,4 +1,4 @@
-// Combines the levels of new fields with those of new values.
+// Computes the feature level that a spec needs, from its new fields and its new values.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/required_level.hpp"
 

@@ -1,4 +1,5 @@
-// Which version of skep a service's spec needs, on the managers and on the nodes that run its tasks.
+// Which version of skep a service's spec needs, on the managers and on the nodes that run its
+// tasks.
 //
 // An older program drops the fields that it doesn't know (feature_level.hpp). The managers refuse a
 // spec until all of them can read it, and the scheduler keeps its tasks off nodes that can't. Both

@@ -1,4 +1,5 @@
-// Each term is rounded down by itself, so that a spec with a little of everything weighs 1.
+// Computes a spec's weight. Each term is rounded down by itself, so that a spec with a little of
+// everything weighs 1.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/spec_weight.hpp"
 
@@ -21,10 +22,12 @@ size_t spec_weight(const model::ServiceSpec& spec) {
   for (const model::NetworkAttachment& network : task.networks)
     weight += network.aliases.size() / 16;
   if (spec.endpoint) weight += spec.endpoint->ports.size() / 64 + task.host_ports.size() / 16;
-  // A longer history than the usual five tasks; a node has the spec once for each of them.
+  // A high restart limit keeps more than the usual five ended tasks, and a node has a copy of the
+  // spec for each.
   if (task.restart) weight += (1 + of_size) * (model::attempts_limit(*task.restart) / 32);
   if (task.placement) weight += task.placement->constraints.size() / 8;
-  weight += model::template_steps_max(container) / 128;  // a node begins its new tasks in one turn
+  // A node expands the templates of all its new tasks at once.
+  weight += model::template_steps_max(container) / 128;
   // Each expansion parses its text and copies the labels. A loop can use all its steps.
   for (const std::string_view text : model::templates_of_leader(container)) {
     const size_t of_loop = text.find("range") == text.npos ? 0 : 32;

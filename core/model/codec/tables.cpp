@@ -2,7 +2,7 @@
 //
 // A new field is one row here, beside its line in the struct and in the .proto file. Encoding,
 // decoding and the count of its memory follow from the row (fields.hpp). A new field of a service's
-// spec takes SKEP_NEW_FIELD: with a plain row, an older node would drop it without a word.
+// spec takes SKEP_NEW_FIELD: with a plain row, an older node would silently drop the field.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/cluster.pb.h"
 #include "core/model/codec/codec.hpp"
@@ -446,7 +446,7 @@ void fields(auto& visit, Is<model::EndpointSpec> auto& value) {
   SKEP_FIELD(ports);
 }
 
-// Flat, so that a replicated service is stored as it was before there were other modes.
+// Stores the variant Mode as flat fields of the spec's message.
 void mode_fields(auto& visit, Is<model::Mode> auto& mode) {
   const auto* replicated = std::get_if<model::Replicated>(&mode);
   const auto* batch = std::get_if<model::ReplicatedJob>(&mode);

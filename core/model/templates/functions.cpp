@@ -1,5 +1,6 @@
-// The functions, and the tables that name them. A function whose result can be much larger than its
-// arguments has a limit of its own, because the engine pays for a result only once it exists.
+// The functions that templates can call, and the tables that name them. A function whose result can
+// be much larger than its arguments has a limit of its own, because the engine charges its budget
+// for a result only once it exists.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/templates/functions.hpp"
 
@@ -15,7 +16,7 @@ namespace {
 
 constexpr size_t kWidthMax = 1024;  // of printf and pad
 constexpr size_t kPartsMax = 4096;  // of split
-// Of split, whose search takes the product of both lengths.
+// The limit for the separator of `split`, whose search takes the product of both lengths.
 constexpr size_t kSeparatorBytesMax = 64;
 constexpr size_t kJoinedBytesMax = 4 * 1024 * 1024;
 
@@ -115,7 +116,7 @@ Result<Value> joined(const List& items, size_t first, const std::string& separat
   return out + end;
 }
 
-// Keeps the characters that `replace` returns no text for.
+// Returns a function that escapes text. It keeps each character for which `replace` returns "".
 Function escaper(std::string (*replace)(unsigned char)) {
   const auto others = std::make_shared<std::array<std::string, 256>>();
   for (size_t c = 0; c < others->size(); ++c) (*others)[c] = replace(static_cast<unsigned char>(c));
@@ -157,7 +158,7 @@ Result<std::string> by_verb(char verb, std::optional<size_t> precision, const Va
     return value.shown().substr(0, precision.value_or(std::string::npos));
   }
   if ((verb == 'q' && value.text()) || (verb == 't' && value.flag())) return value.json();
-  std::array<char, kWidthMax + 320> digits{};  // a double has up to 309 before its point
+  std::array<char, kWidthMax + 320> digits{};  // a double has up to 309 digits before its point
   char* const begin = digits.data();
   char* const end = begin + digits.size();
   if ((verb == 'd' || verb == 'x') && value.integer() && !precision) {
@@ -176,7 +177,8 @@ Result<std::string> by_verb(char verb, std::optional<size_t> precision, const Va
   return hex;
 }
 
-// Go prints a complaint into the result where verbs and arguments don't match. Here it is an error.
+// The function printf. If verbs and arguments don't match, Go prints an error into the result; here
+// the call fails.
 Result<Value> formatted(const List& all) {
   if (all.empty() || !all[0].text()) return wrong_arguments("a format");
   std::string out;

@@ -316,7 +316,7 @@ class Parser {
     return text;
   }
 
-  // What follows a backslash.
+  // Reads the escape sequence after a backslash, and appends its character to `text`.
   Status escape(std::string& text) {
     constexpr std::string_view kLetters = "abfnrtv\\\"";
     constexpr std::string_view kMeanings = "\a\b\f\n\r\t\v\\\"";
@@ -347,7 +347,7 @@ class Parser {
   const Functions& functions_;
   std::vector<std::string> variables_ = {""};  // in scope, without their `$`
   std::string stop_;
-  size_t loops_ = 0;  // around the current action
+  size_t loops_ = 0;  // how many loops enclose the current action
   size_t operands_ = 0;
   size_t deepest_ = 0;  // the depth of the current pipeline's deepest term
 };

@@ -166,7 +166,7 @@ class Printer {
   Budget& budget_;
   std::string out_;
   size_t line_ = 1;
-  Jump jump_ = Jump::none;  // on its way to the innermost loop
+  Jump jump_ = Jump::none;  // a break or continue that has yet to reach its loop
 };
 
 // The fields of the last operand that has any: "Spec.Name".

@@ -24,8 +24,8 @@ namespace skep::templates {
 
 // What running may still cost. Each run subtracts what it used, so several can share one budget.
 struct Budget {
-  // One for each piece of text, operand, call and turn of a loop, and one for every 64 bytes of the
-  // values that they yield.
+  // One step for each piece of text, operand, call and iteration of a loop, and one for every 64
+  // bytes of the values that they yield.
   size_t steps = 100'000;
   size_t output_bytes = 2 * 1024 * 1024;  // twice the largest config
 };

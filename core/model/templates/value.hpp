@@ -31,7 +31,7 @@ class Value {
   explicit Value(List list);
   explicit Value(Object object);
 
-  // Each is null if the value has another type, and lives as long as the value.
+  // Each accessor returns null if the value has another type, and lives as long as the value.
   const std::string* text() const { return std::get_if<std::string>(&held_); }
   const bool* flag() const { return std::get_if<bool>(&held_); }
   const int64_t* integer() const { return std::get_if<int64_t>(&held_); }

@@ -1,4 +1,5 @@
-// One pair of functions per body; a new alternative of MessageBody fails to compile here.
+// Converts raft messages to and from protobuf. One pair of functions per body; a new alternative of
+// MessageBody fails to compile here.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/codec/message_codec.hpp"
 
