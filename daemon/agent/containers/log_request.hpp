@@ -21,9 +21,6 @@ Status check_log_patterns(const std::string& field, const model::LogDriver& driv
 Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& facts,
                       drivers::ContainerRequest* request);
 
-// How a warning about the following begins.
-inline constexpr const char* kLogProblemBegins = "log driver: ";
-
 // Why lines don't reach the log server, or "" if they do. Reads one small file.
 std::string read_log_problem(const std::string& log_folder);
 

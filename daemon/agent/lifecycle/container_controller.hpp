@@ -77,6 +77,10 @@ class ContainerController {
   bool is_hidden() const;
   // What it doesn't get as it was asked for. Usually empty.
   std::string warnings() const;
+  // The source to store for a task that shows the latest result of warnings().
+  ErrorSource warnings_source() const {
+    return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
+  }
   // Notified when one of the above changes. The owner notifies it when its intent does.
   async::Signal& changed() { return shared_.changed; }
   // Announces an event of the container, if it has a row.

@@ -47,7 +47,8 @@ class FilesStep final : public ContainerStep {
   std::string warning() const override {
     const std::string problem =
         read_log_problem(container_log_folder(container_.node.options, container_.config.id));
-    return problem.empty() ? "" : kLogProblemBegins + problem;
+    container_.has_log_problem = !problem.empty();
+    return problem.empty() ? "" : "log driver: " + problem;
   }
 };
 

@@ -167,6 +167,11 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
   if (adopted) return;
   // If our database was lost, the managers may know more. Start from their status and verify it.
   stored_.status = stored_.assigned.task.status;
+  if (has_process(stored_.status) && !stored_.status.error.empty()) {
+    // The managers don't know the error's source. This guess has the error checked again.
+    stored_.error_source =
+        stored_.status.health_checked ? ErrorSource::health_check : ErrorSource::log_driver;
+  }
   const TaskState state = stored_.status.state;
   stored_.container.intended = state >= TaskState::preparing && state <= TaskState::running;
   // Its progress is unknown and it may have run, so don't treat it as half-created.
@@ -402,6 +407,7 @@ asio::awaitable<void> TaskController::starting_step() {
   // The error is the only text that `service ps` shows.
   const std::string warnings = container_.warnings();
   advance(TaskState::running, "started", warnings.empty() ? not_listening : warnings);
+  set_error_source(container_.warnings_source());
 }
 
 asio::awaitable<std::string> TaskController::await_listening() {
@@ -439,14 +445,20 @@ asio::awaitable<void> TaskController::running_step() {
 void TaskController::note_log_problem() {
   std::string& shown = stored_.status.error;
   const std::string warnings = container_.warnings();
-  if (shown == warnings || shown.starts_with(health::kFailureBegins)) return;
-  if (warnings.find(kLogProblemBegins) != std::string::npos) {
+  if (shown == warnings || stored_.error_source == ErrorSource::health_check) return;
+  if (container_.warnings_source() == ErrorSource::log_driver) {
     warn({ErrorKind::unavailable, warnings});
-  } else if (shown.find(kLogProblemBegins) == std::string::npos) {
+  } else if (stored_.error_source != ErrorSource::log_driver) {
     return;
   }
   shown = warnings;
+  set_error_source(container_.warnings_source());
   publish_status();
+}
+
+void TaskController::set_error_source(ErrorSource source) {
+  if (std::exchange(stored_.error_source, source) == source) return;
+  warn_on_error(node_.db->put(stored_), "task " + id().str());
 }
 
 bool TaskController::goes_on() const {
@@ -460,12 +472,13 @@ void TaskController::note_health() {
   std::string failure = container_.probe_error();
   if (failure.empty() || is_unhealthy) failure = health::last_failure(*checked);
   model::TaskStatus& status = stored_.status;
-  const std::string shown = status.error.starts_with(health::kFailureBegins) ? status.error : "";
+  const std::string shown = stored_.error_source == ErrorSource::health_check ? status.error : "";
   status.unhealthy = is_unhealthy;
   if (status.unhealthy) {
     status.error = "unhealthy container: " + failure;
   } else if (failure != shown && base::mono_time() >= next_probe_report_) {
     status.error = failure.empty() ? container_.warnings() : failure;
+    set_error_source(failure.empty() ? container_.warnings_source() : ErrorSource::health_check);
   } else {
     return;
   }

@@ -93,6 +93,8 @@ class TaskController final : private ContainerOwner {
   void note_health();
   // The same for whether its lines reach its log server. A failing health check is shown instead.
   void note_log_problem();
+  // Stores where the status's error comes from, so that the next skepd can withdraw that error.
+  void set_error_source(ErrorSource source);
   asio::awaitable<Status> drain_and_stop();
   asio::awaitable<Status> erase_once();
 
