@@ -84,13 +84,14 @@ asio::awaitable<Status> NodeCopies::run(VolumeCopy copy) {
       copy.action == VolumeCopy::Action::measure || copy.action == VolumeCopy::Action::backup;
   asio::awaitable<Status> work = reads ? read(copy, record) : write(copy, record);
   const Status done = co_await async::catching(std::move(work));
+  const bool names_volume = record.mount_failed;
   const Status ended = co_await recover(record);
   if (ended) {
     forget(name);
   } else {
     node_.background.start(recover_later(record));
   }
-  if (!done && done.error().message.starts_with("volume " + name)) co_return done;
+  if (!done && names_volume) co_return done;
   if (!done) co_return fail(done.error().within("volume " + name));
   if (!ended) co_return fail(ended.error().within("after volume " + name + " was copied"));
   co_return Status();
@@ -153,7 +154,7 @@ asio::awaitable<Result<std::string>> NodeCopies::prepare_target(const VolumeCopy
   co_return path;
 }
 
-asio::awaitable<Result<std::string>> NodeCopies::mount(const CopyRecord& record, Access access) {
+asio::awaitable<Result<std::string>> NodeCopies::mount(CopyRecord& record, Access access) {
   model::Mount wanted;
   wanted.type = record.of_cluster ? model::MountType::cluster : model::MountType::volume;
   wanted.source = record.volume;
@@ -163,7 +164,8 @@ asio::awaitable<Result<std::string>> NodeCopies::mount(const CopyRecord& record,
     const Result<PublishedVolume> volume = co_await node_.volumes.publish(record.holder, wanted);
     if (volume) co_return volume->path;
     const bool may_come = record.of_cluster && volume.error().kind == ErrorKind::busy;
-    if (!may_come || base::mono_time() > limit) co_return fail(volume.error());
+    record.mount_failed = !may_come || base::mono_time() > limit;
+    if (record.mount_failed) co_return fail(volume.error());
     co_await async::sleep_for(kGrantPoll);
   }
 }

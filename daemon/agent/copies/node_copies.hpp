@@ -26,6 +26,7 @@ struct CopyRecord {
   bool staging = false;             // the volume may have a staging folder
   std::set<std::string> paused{};   // container ids
   std::set<std::string> stopped{};  // the same
+  bool mount_failed = false;        // not stored; the error of a mount names the volume already
 };
 
 class NodeCopies final : public VolumeCopies {
@@ -51,7 +52,7 @@ class NodeCopies final : public VolumeCopies {
   asio::awaitable<Result<std::string>> prepare_target(const VolumeCopy& copy, CopyRecord& record);
   enum class Access : uint8_t { read, write };
   // Returns the volume's path. Idempotent.
-  asio::awaitable<Result<std::string>> mount(const CopyRecord& record, Access access);
+  asio::awaitable<Result<std::string>> mount(CopyRecord& record, Access access);
   // Removes the copy's staging folder, and returns the `room` message.
   asio::awaitable<Result<archiver::Head>> tidy(const CopyRecord& record, std::string path);
 
