@@ -8,7 +8,7 @@ skep_library(skep_dns_names SOURCES control.cpp name_table.cpp
   LINK skep_model PRIVATE_LINK nlohmann_json::nlohmann_json)
 skep_library(skep_dns_answer SOURCES answer.cpp LINK skep_dns_names)
 skep_library(skep_dns_client SOURCES process_link.cpp resolver.cpp
-  LINK skep_model Boost::headers Threads::Threads PRIVATE_LINK skep_dns_names skep_base)
+  LINK skep_model Boost::headers Threads::Threads PRIVATE_LINK skep_dns_names skep_async skep_base)
 
 add_executable(skep-dns main.cpp root_process.cpp task_namespace.cpp task_server.cpp upstream.cpp)
 target_link_libraries(skep-dns PRIVATE skep_dns_answer skep_base Boost::headers Threads::Threads fmt::fmt

@@ -13,6 +13,7 @@
 #include <map>
 #include <utility>
 
+#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/dns/name_table.hpp"
 #include "daemon/dns/process_link.hpp"
@@ -54,7 +55,7 @@ class ProcessResolver final : public Resolver {
       : loop_(std::move(loop)),
         program_(options.program),
         socket_path_(options.run_dir + "/dns.sock"),
-        restart_(std::make_shared<asio::steady_timer>(loop_)) {
+        restart_(loop_) {
     open(Process::running_or_new);
   }
 
@@ -243,11 +244,10 @@ class ProcessResolver final : public Resolver {
   }
 
   void reopen_soon(Process process) {
-    restart_->expires_after(restart_delay_.next());
-    restart_->async_wait([this, process, alive = std::weak_ptr(restart_)](auto error) {
-      if (error || alive.expired() || link_) return;
-      open(process);
-    });
+    restart_.expires_after(restart_delay_.next());
+    restart_.async_wait(callbacks_.guard([this, process](const boost::system::error_code& error) {
+      if (!error && !link_) open(process);
+    }));
   }
 
   asio::any_io_executor loop_;
@@ -261,8 +261,9 @@ class ProcessResolver final : public Resolver {
   std::shared_ptr<ProcessLink> link_;
   std::shared_ptr<ProcessLink> predecessor_;  // to the process that is being replaced
   uint64_t links_ = 0;
-  uint64_t current_link_ = 0;                    // events of other links are ignored
-  std::shared_ptr<asio::steady_timer> restart_;  // shared, so its handler sees if we are gone
+  uint64_t current_link_ = 0;  // events of other links are ignored
+  asio::steady_timer restart_;
+  async::CoroutineGroup callbacks_{loop_};  // the timer's handler may run after this object is gone
   Backoff restart_delay_{kRestartDelayMin, kRestartDelayMax};
 };
 
