@@ -37,19 +37,8 @@ struct Image {
   bool kept = false;  // loaded or named by hand
 };
 
-struct PullProgress {
-  std::string layer;
-  std::string status;
-  uint64_t current = 0;
-  uint64_t total = 0;
-};
-
-struct RegistryAuth {
-  std::string username;
-  std::string password;
-  std::string server_address;
-  std::string identity_token;
-};
+using PullProgress = drivers::PullProgress;
+using RegistryAuth = drivers::RegistryAuth;
 
 // What a registry says of a reference.
 struct RemoteImage {

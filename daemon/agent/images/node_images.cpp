@@ -42,13 +42,8 @@ tl::unexpected<Error> no_such_image(const std::string& reference) {
 
 std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry,
                                                      const std::optional<RegistryAuth>& auth) {
-  if (!auth) return std::nullopt;
-  if (!auth->server_address.empty() &&
-      model::registry_of_server(auth->server_address) != registry) {
-    return std::nullopt;
-  }
-  return drivers::RegistryAuth{auth->username, auth->password, auth->server_address,
-                               auth->identity_token};
+  if (!auth || auth->server_address.empty()) return auth;
+  return model::registry_of_server(auth->server_address) == registry ? auth : std::nullopt;
 }
 
 // The extra tags go first. Removing all at once needs force, and that would ignore its containers.
@@ -166,20 +161,8 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
     publish("pull", model::familiar_image_name(full));
     co_return co_await find(full);
   }
-  std::optional<drivers::RegistryAuth> credentials = credentials_for(name.registry, auth);
-  std::function<void(drivers::PullProgress)> pass;
-  if (progress) {
-    pass = [progress](drivers::PullProgress item) {
-      PullProgress out;
-      out.layer = std::move(item.layer);
-      out.status = std::move(item.status);
-      out.current = static_cast<uint64_t>(item.current);
-      out.total = static_cast<uint64_t>(item.total);
-      progress(out);
-    };
-  }
   Result<drivers::ImageInfo> info =
-      co_await runtime_.image_pull(full, std::move(credentials), std::move(pass));
+      co_await runtime_.image_pull(full, credentials_for(name.registry, auth), std::move(progress));
   if (!info && held == HeldByManagers::unknown) {  // so a task tries again
     co_return fail(ErrorKind::unavailable,
                    info.error().message + "; no manager can be asked whether it holds the image");

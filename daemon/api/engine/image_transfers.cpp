@@ -137,8 +137,7 @@ asio::awaitable<Status> push_tag(Context& context, const std::string& full,
   const std::function<void(drivers::PullProgress)> note = [&lines](drivers::PullProgress item) {
     // Without a terminal, the client prints only the lines that have no progress bar.
     const int64_t total = item.status == "Pushing" ? item.total : 0;
-    lines.note({item.layer.substr(item.layer.find(':') + 1, 12), item.status,
-                static_cast<uint64_t>(item.current), static_cast<uint64_t>(total)});
+    lines.note({item.layer.substr(item.layer.find(':') + 1, 12), item.status, item.current, total});
   };
   drivers::ContentDriver& content = context.images.content();
   SKEP_CO_TRY_ASSIGN(

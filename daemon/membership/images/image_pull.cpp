@@ -38,8 +38,8 @@ asio::awaitable<Status> ImagePull::download(model::HeldImage image,
   SKEP_CO_TRY_ASSIGN(const std::vector<drivers::Blob> blobs, co_await from.blobs());
   if (progress) {
     from.on_progress = [&progress](const drivers::Blob& blob, int64_t bytes) {
-      progress({blob.digest, bytes < blob.size ? "Downloading" : "Download complete",
-                static_cast<uint64_t>(bytes), static_cast<uint64_t>(blob.size)});
+      progress(
+          {blob.digest, bytes < blob.size ? "Downloading" : "Download complete", bytes, blob.size});
     };
   }
   for (const drivers::Blob& blob : blobs) {
