@@ -28,19 +28,12 @@ using std::chrono::milliseconds;
 constexpr milliseconds kProbePeriod{10'000};  // for a ready driver
 constexpr milliseconds kProbePauseMin{100};   // for a new driver not yet ready
 
-struct Probe {
-  ProbeState state = ProbeState::unknown;
-  std::string reason;
-};
-
-Probe read_probe(const json& document) {
-  Probe probe;
-  const std::string state = document.at("state").get<std::string>();
-  probe.state = state == "ready"       ? ProbeState::ready
-                : state == "not_ready" ? ProbeState::not_ready
-                                       : ProbeState::broken;
-  probe.reason = document.value("reason", "");
-  return probe;
+void read_probe(const json& document, DriverState& state) {
+  const std::string name = document.at("state").get<std::string>();
+  state.probe = name == "ready"       ? ProbeState::ready
+                : name == "not_ready" ? ProbeState::not_ready
+                                      : ProbeState::broken;
+  state.reason = document.value("reason", "");
 }
 
 // Two kinds of objects would need two owners, and neither would fully know what may be removed.
@@ -86,7 +79,6 @@ struct DriverSet::Member : std::enable_shared_from_this<DriverSet::Member> {
   std::optional<uint64_t> probed_start;  // the restart count at the last probe
   milliseconds probe_pause = kProbePauseMin;
 
-  bool is_lb() const { return plugin && plugin->has(std::string_view(SKEP_LB_1)); }
   // Whether the node needs this driver to run tasks.
   bool is_needed() const { return runtime || network; }
   // Whether the driver is serving and hasn't been probed since it started.
@@ -126,16 +118,10 @@ asio::awaitable<void> DriverSet::Member::begin(PluginConfig config, PluginEnviro
     refuse(opened.error());
     co_return;
   }
-  if (plugin->has(std::string_view(SKEP_RUNTIME_1))) {
-    runtime = std::make_unique<RuntimeDriver>(*plugin);
-  }
-  if (plugin->has(std::string_view(SKEP_NETWORK_1))) {
-    network = std::make_unique<NetworkDriver>(*plugin);
-  }
-  if (plugin->has(std::string_view(SKEP_VOLUME_1))) {
-    volume = std::make_unique<VolumeDriver>(*plugin);
-  }
-  if (is_lb()) balancer = std::make_unique<BalancerDriver>(*plugin);
+  if (plugin->has(SKEP_RUNTIME_1)) runtime = std::make_unique<RuntimeDriver>(*plugin);
+  if (plugin->has(SKEP_NETWORK_1)) network = std::make_unique<NetworkDriver>(*plugin);
+  if (plugin->has(SKEP_VOLUME_1)) volume = std::make_unique<VolumeDriver>(*plugin);
+  if (plugin->has(SKEP_LB_1)) balancer = std::make_unique<BalancerDriver>(*plugin);
 }
 
 asio::awaitable<void> DriverSet::Member::await_start(std::optional<base::MonoTime> until,
@@ -186,13 +172,13 @@ asio::awaitable<void> DriverSet::Member::probe() {
   const Result<std::string> reply = co_await async::catching(
       plugin->call(operation, std::string(), std::string("{}"), std::move(options)));
   if (!plugin) co_return;
-  Probe probe;
-  Status understood =
-      reply ? read_document(*plugin, *reply,
-                            [&](const json& document) { probe = read_probe(document); })
-            : Status(fail(reply.error()));
-  state.probe = understood ? probe.state : ProbeState::broken;
-  state.reason = understood ? probe.reason : understood.error().message;
+  const auto keep = [this](const json& document) { read_probe(document, state); };
+  const Status understood =
+      reply ? read_document(*plugin, *reply, keep) : Status(fail(reply.error()));
+  if (!understood) {
+    state.probe = ProbeState::broken;
+    state.reason = understood.error().message;
+  }
   probe_pause =
       state.probe == ProbeState::ready ? kProbePeriod : std::min(probe_pause * 2, kProbePeriod);
 }

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <fmt/core.h>
 #include <chrono>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -41,16 +42,6 @@ Result<std::string> restore_request(const RestorePlan::Object& object) {
   return to_text(request);
 }
 
-}  // namespace
-
-Result<host::CheckedFile> open_file(const PluginConfig& config) {
-  using LoadBy = host::CheckedFile::LoadBy;
-  return host::CheckedFile::open(config.path, config.sha256,
-                                 config.debug ? LoadBy::path : LoadBy::descriptor);
-}
-
-namespace {
-
 // Whether a call started at `begun` hit the default deadline. A driver may return the same error
 // for a timeout of its own, which counts as a response.
 bool timed_out(const Error& error, base::MonoTime begun) {
@@ -63,6 +54,12 @@ bool is_lost(const Error& error, base::MonoTime begun) {
 }
 
 }  // namespace
+
+Result<host::CheckedFile> open_file(const PluginConfig& config) {
+  using LoadBy = host::CheckedFile::LoadBy;
+  return host::CheckedFile::open(config.path, config.sha256,
+                                 config.debug ? LoadBy::path : LoadBy::descriptor);
+}
 
 bool is_loss(const Error& error) {
   return error.kind == ErrorKind::plugin_lost || error.kind == ErrorKind::deadline ||
@@ -162,6 +159,15 @@ asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table, Re
   if (is_lost(ended.error(), begun)) co_return fail(ended.error());
   table->log.line(0, SKEP_LOG_WARNING, "did not finish its restore: " + ended.error().message);
   co_return Status();
+}
+
+asio::awaitable<void> shut_down_driver(CalleePtr callee, CallTablePtr table) {
+  const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, shutdown);
+  const CallOptions options{operation.deadline_ms};
+  const Result<std::string> ended = co_await make_call(std::move(callee), table, operation,
+                                                       std::string(), std::string("{}"), options);
+  if (!ended && ended.error().kind != ErrorKind::unimplemented)
+    table->log.line(0, SKEP_LOG_WARNING, "while stopping: " + ended.error().message);
 }
 
 }  // namespace skep::drivers

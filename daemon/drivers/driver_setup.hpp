@@ -44,4 +44,7 @@ boost::asio::awaitable<Status> reconfigure_driver(CalleePtr callee, CallTablePtr
 boost::asio::awaitable<Status> restore_objects(CalleePtr callee, CallTablePtr table,
                                                RestorePlan plan);
 
+// Calls skep.base/1 shutdown. A failure is only logged.
+boost::asio::awaitable<void> shut_down_driver(CalleePtr callee, CallTablePtr table);
+
 }  // namespace skep::drivers

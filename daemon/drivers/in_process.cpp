@@ -147,9 +147,7 @@ bool InProcess::has(const host::Operation& operation) const {
 }
 
 RunReport InProcess::report() const {
-  RunReport report;
-  if (!instance_) report.state = RunState::ended;
-  return report;
+  return {.state = instance_ ? RunState::serving : RunState::ended};
 }
 
 asio::awaitable<Status> InProcess::restore_from(RestoreSource source) {
@@ -186,14 +184,7 @@ asio::awaitable<Status> InProcess::reload(PluginConfig fresh) {
 }
 
 asio::awaitable<void> InProcess::end() {
-  const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, shutdown);
-  CallOptions options;
-  options.deadline_ms = operation.deadline_ms;
-  const Result<std::string> ended = co_await make_call(shared_from_this(), table_, operation,
-                                                       std::string(), std::string("{}"), options);
-  if (!ended && ended.error().kind != ErrorKind::unimplemented) {
-    table_->log.line(0, SKEP_LOG_WARNING, "while stopping: " + ended.error().message);
-  }
+  return shut_down_driver(shared_from_this(), table_);
 }
 
 }  // namespace skep::drivers

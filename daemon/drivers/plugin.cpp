@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <boost/asio/this_coro.hpp>
@@ -137,50 +138,13 @@ asio::awaitable<Result<std::string>> Plugin::call(const host::Operation& operati
                    std::move(options));
 }
 
-asio::awaitable<Status> Plugin::await_first_start(std::optional<base::MonoTime> until) {
-  return host_->await_first_start(until);
-}
-bool Plugin::has(std::string_view interface) const {
-  return names(host_->identity(), interface);
-}
-asio::awaitable<Status> Plugin::restore_from(RestoreSource source) {
-  return host_->restore_from(std::move(source));
-}
-void Plugin::forget_source() {
-  host_->forget_source();
-}
-asio::awaitable<Status> Plugin::reload(PluginConfig fresh) {
-  return host_->reload(std::move(fresh));
-}
-asio::awaitable<void> Plugin::end() {
-  return host_->end();
-}
-void Plugin::set_log_level(int32_t level) {
-  host_->set_log_level(level);
-}
-int32_t Plugin::log_level() const {
-  return table_->log.level();
-}
+// Not in the header, because tests/fuzz/driver_fuzz.cpp replaces it.
 PluginIdentity Plugin::identity() const {
   return host_->identity();
 }
-PluginConfig Plugin::config() const {
-  return host_->config();
-}
-DriverFacts Plugin::facts() const {
-  return host_->facts();
-}
-RunReport Plugin::report() const {
-  return host_->report();
-}
-const CallMetrics& Plugin::metrics() const {
-  return table_->metrics;
-}
-const DriverMetrics& Plugin::driver_metrics() const {
-  return table_->driver_metrics;
-}
-const std::string& Plugin::name() const {
-  return table_->log.name();
+
+bool Plugin::has(std::string_view interface) const {
+  return names(host_->identity(), interface);
 }
 
 }  // namespace skep::drivers

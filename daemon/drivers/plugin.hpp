@@ -53,7 +53,9 @@ class Plugin {
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the
   // plugin unusable. Reaching `until` is not an error: startup continues, calls wait for it, and a
   // later rejection appears in report() as an ordinary loss.
-  boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until = {});
+  boost::asio::awaitable<Status> await_first_start(std::optional<base::MonoTime> until = {}) {
+    return host_->await_first_start(until);
+  }
 
   // Cancels what is in flight (its callers get ErrorKind::cancelled). May block for seconds, see
   // DriverHost::stop().
@@ -76,28 +78,32 @@ class Plugin {
 
   // Registers the source of the driver's objects, replacing any previous one, and restores them
   // now. See restore_plan.hpp.
-  boost::asio::awaitable<Status> restore_from(RestoreSource source);
+  boost::asio::awaitable<Status> restore_from(RestoreSource source) {
+    return host_->restore_from(std::move(source));
+  }
   // Call when the source's owner goes away. Afterwards nothing is restored and nothing may be
   // cleaned up.
-  void forget_source();
+  void forget_source() { host_->forget_source(); }
   // Reloads the file and the configuration. ErrorKind::conflict means that skepd must be restarted.
-  boost::asio::awaitable<Status> reload(PluginConfig fresh);
+  boost::asio::awaitable<Status> reload(PluginConfig fresh) {
+    return host_->reload(std::move(fresh));
+  }
   // Notifies the driver that the node is shutting down, and gracefully stops its process if it has
   // one.
-  boost::asio::awaitable<void> end();
+  boost::asio::awaitable<void> end() { return host_->end(); }
 
-  void set_log_level(int32_t level);
-  int32_t log_level() const;
+  void set_log_level(int32_t level) { host_->set_log_level(level); }
+  int32_t log_level() const { return table_->log.level(); }
 
   PluginIdentity identity() const;
-  PluginConfig config() const;
-  DriverFacts facts() const;
+  PluginConfig config() const { return host_->config(); }
+  DriverFacts facts() const { return host_->facts(); }
   Isolation isolation() const { return isolation_; }
-  RunReport report() const;
-  const CallMetrics& metrics() const;
-  const DriverMetrics& driver_metrics() const;
-  // The name that the operator gave it.
-  const std::string& name() const;
+  RunReport report() const { return host_->report(); }
+  const CallMetrics& metrics() const { return table_->metrics; }
+  const DriverMetrics& driver_metrics() const { return table_->driver_metrics; }
+  // The plugin's name in the configuration.
+  const std::string& name() const { return table_->log.name(); }
 
  private:
   Plugin(std::shared_ptr<CallTable> table, std::shared_ptr<DriverHost> driver_host,

@@ -30,8 +30,4 @@ size_t RestartPolicy::losses(TimePoint now) const {
                                            [&](TimePoint loss) { return now - loss <= kWindow; }));
 }
 
-void RestartPolicy::reset() {
-  *this = RestartPolicy();
-}
-
 }  // namespace skep::drivers

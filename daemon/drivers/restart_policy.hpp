@@ -38,7 +38,7 @@ class RestartPolicy {
   // Records a successful start. Closes the breaker, on probation if it was open.
   void served() { open_ = false; }
   // Clears the failure history after an operator intervenes.
-  void reset();
+  void reset() { *this = RestartPolicy(); }
   size_t losses(TimePoint now) const;  // in the window that ends at `now`
 
  private:

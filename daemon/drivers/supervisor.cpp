@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/as_tuple.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -231,15 +232,11 @@ void Supervisor::resume() {
 
 void Supervisor::open_gate() {
   gate_closed_ = false;
-  std::deque<std::shared_ptr<PendingCall>> calls;
-  calls.swap(waiting_);
-  for (std::shared_ptr<PendingCall>& call : calls) start(std::move(call));
+  for (std::shared_ptr<PendingCall>& call : std::exchange(waiting_, {})) start(std::move(call));
 }
 
 void Supervisor::refuse_waiting() {
-  std::deque<std::shared_ptr<PendingCall>> calls;
-  calls.swap(waiting_);
-  for (const std::shared_ptr<PendingCall>& call : calls) {
+  for (const std::shared_ptr<PendingCall>& call : std::exchange(waiting_, {})) {
     table_->finish(call->number, fail(ErrorKind::unavailable, reason_));
   }
 }
@@ -292,13 +289,11 @@ bool Supervisor::has(const host::Operation& operation) const {
 }
 
 RunReport Supervisor::report() const {
-  RunReport report;
-  report.state = state_;
-  report.reason = reason_;
-  report.pid = process_ ? process_->pid() : 0;
-  report.restarts = starts_ == 0 ? 0 : starts_ - 1;
-  report.recent_losses = policy_.losses(base::mono_time());
-  return report;
+  return {.state = state_,
+          .reason = reason_,
+          .pid = process_ ? process_->pid() : 0,
+          .restarts = starts_ == 0 ? 0 : starts_ - 1,
+          .recent_losses = policy_.losses(base::mono_time())};
 }
 
 void Supervisor::set_log_level(int32_t level) {
@@ -383,16 +378,7 @@ asio::awaitable<Status> Supervisor::exchange(ProcessPtr fresh, ProgramPtr progra
 asio::awaitable<void> Supervisor::end() {
   const std::shared_ptr<Supervisor> self = shared_from_this();
   const ProcessPtr process = process_;
-  if (process) {
-    const host::Operation& operation = SKEP_OPERATION(SKEP_BASE_1, skep_base_1, shutdown);
-    CallOptions options;
-    options.deadline_ms = operation.deadline_ms;
-    const Result<std::string> ended =
-        co_await make_call(process, table_, operation, std::string(), std::string("{}"), options);
-    if (!ended && ended.error().kind != ErrorKind::unimplemented) {
-      table_->log.line(0, SKEP_LOG_WARNING, "while stopping: " + ended.error().message);
-    }
-  }
+  if (process) co_await shut_down_driver(process, table_);
   stopped_ = true;
   pause_.cancel();
   if (process) co_await process->end("the node is stopping", kExitTimeout);
