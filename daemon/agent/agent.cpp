@@ -145,13 +145,9 @@ class Sweeper {
 
   // Calls `remove` for each entry of `folder` that is named by a container without an owner.
   void sweep_folders(const std::string& folder, Status (*remove)(const std::string&)) const {
-    std::error_code error;
-    std::vector<std::string> stale;
-    for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
-         at.increment(error)) {
-      if (is_orphan(at->path().filename().string())) stale.push_back(at->path().string());
+    for (const std::filesystem::path& path : entries_of(folder)) {
+      if (is_orphan(path.filename().string())) warn_on_error(remove(path.string()));
     }
-    for (const std::string& path : stale) warn_on_error(remove(path));
   }
 
   NodeContext& node_;

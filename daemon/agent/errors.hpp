@@ -17,6 +17,11 @@ inline bool is_temporary(ErrorKind kind) {
          kind == ErrorKind::cancelled;
 }
 
+// Whether the runtime refused a call because the container has no process, or is gone.
+inline bool says_no_process(const Error& error) {
+  return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
+}
+
 // Logs a failure as the warning "SUBJECT: REASON", or only its reason if `subject` is empty.
 inline void warn_on_error(const Status& done, const std::string& subject = "") {
   if (done) return;

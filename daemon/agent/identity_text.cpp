@@ -5,9 +5,8 @@
 #include <openssl/evp.h>
 #include <openssl/rand.h>
 
+#include <fmt/core.h>
 #include <array>
-#include <cinttypes>
-#include <cstdio>
 
 #include "core/model/words.hpp"
 
@@ -41,10 +40,7 @@ Result<std::string> random_hex_id() {
 
 Result<std::string> new_exec_id(model::NodeId node) {
   SKEP_TRY_ASSIGN(const std::string random, random_hex_id());
-  std::array<char, 33> digits{};
-  std::snprintf(digits.data(), digits.size(), "%016" PRIx64 "%016" PRIx64, node.bits.high,
-                node.bits.low);
-  return random.substr(0, 32) + digits.data();
+  return fmt::format("{}{:016x}{:016x}", random.substr(0, 32), node.bits.high, node.bits.low);
 }
 
 model::IdBits bits_of_hex(std::string_view digits) {

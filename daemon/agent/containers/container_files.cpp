@@ -105,4 +105,14 @@ Status remove_folder(const std::string& folder) {
   return {};
 }
 
+std::vector<std::filesystem::path> entries_of(const std::string& folder) {
+  std::vector<std::filesystem::path> paths;
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
+       at.increment(error)) {
+    paths.push_back(at->path());
+  }
+  return paths;
+}
+
 }  // namespace skep::agent

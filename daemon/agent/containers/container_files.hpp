@@ -7,6 +7,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <filesystem>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,8 @@ Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& sp
 Status copy_node_hosts(const ContainerFiles& files, const model::ContainerSpec& spec);
 // Removes a folder recursively. Succeeds if it doesn't exist.
 Status remove_folder(const std::string& folder);
+// The paths of a folder's entries, as far as it can be read.
+std::vector<std::filesystem::path> entries_of(const std::string& folder);
 
 // Copies /etc/hosts and resolv.conf in place. Blocks. Errors: invalid if one is too large; internal.
 Status copy_network_files(const ContainerFiles& from, const ContainerFiles& to);

@@ -18,13 +18,6 @@ namespace {
 constexpr size_t kShortId = 12;
 constexpr std::chrono::nanoseconds kGraceDefault = std::chrono::seconds(10);
 
-drivers::ContainerMount bind_mount(const std::string& source, const char* target) {
-  drivers::ContainerMount mount;
-  mount.source = source;
-  mount.target = target;
-  return mount;
-}
-
 }  // namespace
 
 std::string container_hostname(const ContainerConfig& config) {
@@ -54,9 +47,9 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
   request.keep_files = config.keeps_files;
   request.cgroup_parent = options.cgroup_parent;
   const ContainerFiles files{container_files_folder(options, request.id)};
-  request.mounts = {bind_mount(files.hosts(), "/etc/hosts"),
-                    bind_mount(files.hostname(), "/etc/hostname"),
-                    bind_mount(files.resolv(), "/etc/resolv.conf")};
+  request.mounts = {{.source = files.hosts(), .target = "/etc/hosts"},
+                    {.source = files.hostname(), .target = "/etc/hostname"},
+                    {.source = files.resolv(), .target = "/etc/resolv.conf"}};
   for (drivers::ContainerMount& file : request.mounts) file.read_only = spec.read_only;
   request.log_dir = container_log_folder(options, request.id);
   request.log_max_bytes = options.log_max_bytes;

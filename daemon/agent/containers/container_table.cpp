@@ -73,11 +73,8 @@ asio::awaitable<void> ContainerTable::changed(std::string id) {
 }
 
 void ContainerTable::publish(const Container& container, std::string action, model::Labels more) {
-  NodeEvent event;
-  event.type = "container";
   constexpr size_t kTextBytesMax = 64 << 10;  // thousands of events may wait for a reader
-  event.action = action.substr(0, kTextBytesMax);
-  event.id = container.id;
+  NodeEvent event{"container", action.substr(0, kTextBytesMax), container.id};
   size_t left = kTextBytesMax;
   for (const auto& label : container.labels) {
     const size_t bytes = sizeof label + label.first.size() + label.second.size();

@@ -21,6 +21,7 @@
 #include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/errors.hpp"
 #include "daemon/base/folders.hpp"
+#include "sdk/os/fail.hpp"
 
 namespace skep::agent {
 
@@ -32,11 +33,9 @@ constexpr size_t kChunk = size_t{60} << 10;  // with its header it fits one mess
 constexpr mode_t kFifoMode = 0600;
 
 Status open_fifo(const std::string& path, int flags, asio::posix::stream_descriptor* stream) {
-  if (mkfifo(path.c_str(), kFifoMode) != 0) {
-    return fail(ErrorKind::internal, "can't make " + path + ": " + std::strerror(errno));
-  }
+  if (mkfifo(path.c_str(), kFifoMode) != 0) return fail_errno("can't make " + path);
   const int fd = open(path.c_str(), flags | O_NONBLOCK | O_CLOEXEC);
-  if (fd < 0) return fail(ErrorKind::internal, "can't open " + path + ": " + std::strerror(errno));
+  if (fd < 0) return fail_errno("can't open " + path);
   stream->assign(fd);
   stream->non_blocking(true);
   return {};
@@ -94,12 +93,7 @@ std::optional<ExecStreams::Chunk> FifoExecStreams::read_now(Stream& stream, bool
   if (!stream.is_open()) return std::nullopt;
   std::array<char, kChunk> bytes;
   const ssize_t count = ::read(stream.native_handle(), bytes.data(), bytes.size());
-  if (count > 0) {
-    Chunk chunk;
-    chunk.is_stderr = is_stderr;
-    chunk.bytes.assign(bytes.data(), static_cast<size_t>(count));
-    return chunk;
-  }
+  if (count > 0) return Chunk{is_stderr, std::string(bytes.data(), static_cast<size_t>(count))};
   const bool later = count < 0 && (errno == EAGAIN || errno == EINTR);
   boost::system::error_code ignored;  // closing a FIFO has nothing to report
   if (!later) stream.close(ignored);
@@ -119,15 +113,6 @@ asio::awaitable<void> discard(asio::posix::stream_descriptor& stream) {
   }
 }
 
-}  // namespace
-
-asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains) {
-  co_await (discard(remains->out) && discard(remains->err));
-  static_cast<void>(remove_folder(remains->folder).has_value());  // else at the next start
-}
-
-namespace {
-
 void reopen_fifo(const std::string& path, asio::posix::stream_descriptor* stream) {
   const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   if (fd < 0) return;  // not requested
@@ -142,6 +127,11 @@ void reopen_fifo(const std::string& path, asio::posix::stream_descriptor* stream
 }
 
 }  // namespace
+
+asio::awaitable<void> discard_output(std::shared_ptr<DetachedStreams> remains) {
+  co_await (discard(remains->out) && discard(remains->err));
+  static_cast<void>(remove_folder(remains->folder).has_value());  // else at the next start
+}
 
 std::shared_ptr<DetachedStreams> reopen_output(const asio::any_io_executor& loop,
                                                std::string folder) {

@@ -28,9 +28,11 @@
 
 #include "core/model/time_text.hpp"
 #include "core/model/words.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
 #include "sdk/os/json.hpp"
 #include "sdk/os/truncation.hpp"
 
@@ -81,10 +83,8 @@ ino_t inode_of(const std::string& path) {
 // Oldest first.
 std::vector<LogFile> list_files(const std::string& folder) {
   std::map<int, LogFile, std::greater<>> by_number;
-  std::error_code error;
-  for (std::filesystem::directory_iterator at(folder, error), end; !error && at != end;
-       at.increment(error)) {
-    std::string name = at->path().filename().string();
+  for (const std::filesystem::path& path : entries_of(folder)) {
+    std::string name = path.filename().string();
     if (name.ends_with(".gz")) name.resize(name.size() - 3);
     constexpr std::string_view kEnding = "json.log";
     const size_t ending = name.rfind(kEnding);
@@ -294,8 +294,7 @@ class Reader {
       count = unpacked_ ? gzread(unpacked_->get(), bytes, sizeof bytes)
                         : read(file_->get(), bytes, sizeof bytes);
     } while (count < 0 && errno == EINTR && !unpacked_);
-    if (count < 0 && !unpacked_)
-      return fail(ErrorKind::internal, std::string("can't read the log: ") + std::strerror(errno));
+    if (count < 0 && !unpacked_) return fail_errno("can't read the log");
     if (count <= 0) return false;  // the rest of a damaged compressed file is skipped
     if (!unpacked_) bytes_read_ += static_cast<uint64_t>(count);
     rest_.append(bytes, static_cast<size_t>(count));
@@ -415,15 +414,14 @@ asio::awaitable<Result<bool>> drain(Reader& reader, Take take, Between between =
   const uint64_t end = reader.bytes_read() + reader.bytes_ahead();
   bool rotated = false;  // this file no longer grows
   while (true) {
-    Result<bool> more = reader.read_chunk(&lines);
-    if (!more) co_return fail(std::move(more).error());
+    SKEP_CO_TRY_ASSIGN(const bool more, reader.read_chunk(&lines));
     for (LogLine& line : lines) {
       const bool go_on = co_await take(std::move(line));
       if (!go_on) co_return false;
     }
     lines.clear();
     between();
-    if (*more) {
+    if (more) {
       if (reader.bytes_read() >= end && !reader.is_compressed()) co_return true;
       co_await yield_to_loop();
     } else if (!rotated) {
@@ -462,8 +460,7 @@ asio::awaitable<Result<uint64_t>> find_last(Reader& reader, const std::string& f
     if (!reader.open_back(back)) co_return 0;  // there is no log yet
     const bool skipped = back == 0 && reader.skip_to_last(bytes);
     mark();
-    Result<bool> read = co_await drain(reader, look, mark);
-    if (!read) co_return fail(std::move(read).error());
+    SKEP_CO_TRY(co_await drain(reader, look, mark));
     for (const LogLine& line : reader.unfinished()) choice.takes(line);
     // What was read may start with one partial line per stream. Those don't count.
     const bool enough = choice.count() >= kStreams && choice.count() - kStreams >= count;
@@ -523,8 +520,7 @@ asio::awaitable<Status> read_log(LogSource source, LogQuery query, LogSink sink)
     if (!choice.takes(line)) co_return true;
     // Only a follower gets lines written after the count.
     if (query.tail && !query.follow && choice.count() > *query.tail) co_return false;
-    const bool go_on = co_await sink(line);
-    co_return go_on;
+    co_return co_await sink(line);
   };
   Result<bool> read =
       query.follow ? co_await follow(reader, source, query, give) : co_await drain(reader, give);

@@ -9,6 +9,7 @@
 
 #include "core/model/attachments.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "sdk/os/files.hpp"
 
 namespace skep::agent {
@@ -65,9 +66,7 @@ void use_resolver(Settings& settings) {
 }
 
 std::string line_of(std::string keyword, const Words& words) {
-  if (words.empty()) return "";
-  for (const std::string& word : words) keyword += " " + word;
-  return keyword + "\n";
+  return words.empty() ? "" : keyword + " " + model::join(words, " ") + "\n";
 }
 
 }  // namespace

@@ -22,6 +22,7 @@
 #include "daemon/agent/plain/plain_spec.hpp"
 #include "daemon/base/async/signal.hpp"
 #include "daemon/base/log.hpp"
+#include "sdk/os/fail.hpp"
 #include "sdk/os/sockets.hpp"
 
 namespace skep::agent {
@@ -32,10 +33,6 @@ constexpr size_t kPacketBytes = 1 + (size_t{64} << 10);
 // A process that reads to the end of its input would wait for ever if an outage swallowed that end.
 constexpr int kEndOfInputTriesMax = 120;
 constexpr std::chrono::milliseconds kEndOfInputPause{500};
-
-bool says_no_process(const Error& error) {
-  return error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found;
-}
 
 // Goes through a descriptor, because the path may be too long for an address.
 Result<Descriptor> dial_output(const std::string& path) {
@@ -142,8 +139,7 @@ asio::awaitable<Status> StdioStreams::connect(Link& link) {
     SKEP_CO_TRY(mark_input_taken(link.id));
     // For reading too, so that neither the open nor a write depends on the runtime's end.
     const int input = ::open(points->stdin_fifo.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    if (input < 0)
-      co_return fail(ErrorKind::internal, points->stdin_fifo + ": " + std::strerror(errno));
+    if (input < 0) co_return fail_errno(points->stdin_fifo);
     link.input.assign(input);
   }
   link.output.assign(output.release());
@@ -174,7 +170,7 @@ Status StdioStreams::mark_input_taken(const std::string& id) const {
   if (!row || !row->plain || !row->plain->spec.stdin_once || row->spec.tty) return {};
   const std::string path = input_mark(id);
   const Descriptor mark(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
-  if (mark.get() < 0) return fail(ErrorKind::internal, path + ": " + std::strerror(errno));
+  if (!mark) return fail_errno(path);
   return {};
 }
 

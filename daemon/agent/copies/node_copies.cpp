@@ -8,6 +8,7 @@
 
 #include "core/model/mounts.hpp"
 #include "core/model/words.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "daemon/agent/volumes/volumes.hpp"
@@ -242,9 +243,7 @@ asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
   const Status done = co_await node_.runtime.pause(id, paused);
   const std::shared_ptr<const Container> row = node_.table.get(id);
   if (!row) co_return Status();
-  if (!done && done.error().kind != ErrorKind::precondition &&
-      done.error().kind != ErrorKind::not_found)
-    co_return fail(done.error().within(row->name));
+  if (!done && !says_no_process(done.error())) co_return fail(done.error().within(row->name));
   if (done && row->state == (paused ? ContainerState::running : ContainerState::paused)) {
     node_.table.change(id, [paused](Container& one) {
       one.state = paused ? ContainerState::paused : ContainerState::running;

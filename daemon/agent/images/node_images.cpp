@@ -10,6 +10,7 @@
 #include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/log.hpp"
 
 namespace skep::agent {
@@ -74,12 +75,7 @@ NodeImages::~NodeImages() {
 }
 
 void NodeImages::publish(std::string_view action, const std::string& name) {
-  NodeEvent event;
-  event.type = "image";
-  event.action = action;
-  event.id = name;
-  event.attributes["name"] = name;
-  events_.publish(std::move(event));
+  events_.publish({"image", std::string(action), name, {{"name", name}}});
 }
 
 asio::awaitable<Result<std::vector<Image>>> NodeImages::list() {
@@ -220,8 +216,6 @@ asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, 
 
 // One round: measure, ask, remove, and report a change.
 asio::awaitable<void> ImageCollector::run() {
-  const asio::any_io_executor loop = co_await asio::this_coro::executor;
-  async::Signal never(loop);
   while (true) {
     Status done = co_await measure();
     if (done && pressure_ != images::Pressure::none) done = co_await remove_some();
@@ -239,7 +233,7 @@ asio::awaitable<void> ImageCollector::run() {
                                        : "the disk has room again");
       options_.description_changed();
     }
-    co_await never.changed_within(options_.disk_period);
+    co_await async::sleep_for(options_.disk_period);
   }
 }
 

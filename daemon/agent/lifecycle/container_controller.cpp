@@ -141,11 +141,8 @@ asio::awaitable<Status> ContainerController::stop(std::string signal,
   const model::ContainerSpec& spec = config().spec.container;
   if (signal.empty()) signal = spec.stop_signal;
   const int64_t grace_ms = grace ? *grace / std::chrono::milliseconds(1) : stop_grace_ms(spec);
-  if (const auto row = node_.table.get(id_); row && row->pid != 0) {
-    model::Labels more;
-    more["signal"] = signal.empty() ? "SIGTERM" : signal;
-    publish("kill", std::move(more));
-  }
+  if (const auto row = node_.table.get(id_); row && row->pid != 0)
+    publish("kill", {{"signal", signal.empty() ? "SIGTERM" : signal}});
   Status stopped = co_await node_.runtime.stop(id_, signal, grace_ms);
   if (!stopped && stopped.error().kind == ErrorKind::invalid) {
     // The runtime doesn't recognize the service's or image's stop signal.

@@ -216,8 +216,7 @@ void set_health(StepContext& container, std::optional<health::State> state) {
 }
 
 void note_no_result(StepContext& container, const Error& error) {
-  // The container has just ended, or is paused.
-  if (error.kind == ErrorKind::precondition || error.kind == ErrorKind::not_found) return;
+  if (says_no_process(error)) return;  // the container has just ended, or is paused
   const std::string text = std::string(health::kFailureBegins) + "has no result: " + error.message;
   if (std::exchange(container.probe_error, text).empty())
     base::log_warning("agent", container.config.name + ": " + text);

@@ -11,9 +11,11 @@
 #include <utility>
 
 #include "core/model/words.hpp"
+#include "daemon/agent/containers/container_files.hpp"
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/containers/exec_streams.hpp"
 #include "daemon/agent/containers/log_reader.hpp"
+#include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
 #include "daemon/agent/node_context.hpp"
 #include "daemon/base/async/sleep.hpp"
@@ -53,21 +55,10 @@ tl::unexpected<Error> no_such_exec(std::string_view id) {
 
 class NodeContainers final : public Containers {
  public:
-  explicit NodeContainers(NodeContext& node) : node_(node) { release_old_execs(); }
-
-  // Starts draining the output of old exec processes, which outlive the agent and would block
-  // without a reader.
-  void release_old_execs() {
-    std::error_code error;
-    const std::filesystem::path all = node_.options.run_dir + "/exec";
-    std::vector<std::string> folders;
-    for (std::filesystem::directory_iterator at(all, error), end; !error && at != end;
-         at.increment(error)) {
-      folders.push_back(at->path().string());
-    }
-    for (std::string& folder : folders) {
-      node_.background.start(discard_output(reopen_output(node_.loop, std::move(folder))));
-    }
+  explicit NodeContainers(NodeContext& node) : node_(node) {
+    // Exec processes outlive the agent, and would block if nobody read their output.
+    for (const std::filesystem::path& folder : entries_of(node_.options.run_dir + "/exec"))
+      node_.background.start(discard_output(reopen_output(node_.loop, folder.string())));
   }
 
   std::vector<std::shared_ptr<const Container>> list() const override { return node_.table.list(); }
@@ -84,9 +75,7 @@ class NodeContainers final : public Containers {
     const int64_t grace_ms =
         grace ? std::chrono::duration_cast<std::chrono::milliseconds>(*grace).count()
               : stop_grace_ms(row->spec);
-    model::Labels more;
-    more["signal"] = signal.empty() ? "SIGTERM" : signal;
-    node_.table.publish(*row, "kill", std::move(more));
+    node_.table.publish(*row, "kill", {{"signal", signal.empty() ? "SIGTERM" : signal}});
     SKEP_CO_TRY(co_await node_.runtime.stop(row->id, signal, grace_ms));
     node_.table.publish(*row, "stop", {});
     co_return true;
@@ -97,15 +86,9 @@ class NodeContainers final : public Containers {
     if (!row->has_process()) co_return not_running(row->id);
     if (signal.empty()) signal = "SIGKILL";
     const Status sent = co_await node_.runtime.signal(row->id, signal);
-    if (!sent) {
-      const bool gone =
-          sent.error().kind == ErrorKind::precondition || sent.error().kind == ErrorKind::not_found;
-      if (!gone) co_return sent;
-      co_return not_running(row->id);
-    }
-    model::Labels more;
-    more["signal"] = signal;
-    node_.table.publish(*row, "kill", std::move(more));
+    if (!sent && says_no_process(sent.error())) co_return not_running(row->id);
+    if (!sent) co_return sent;
+    node_.table.publish(*row, "kill", {{"signal", signal}});
     co_return Status();
   }
 
@@ -246,10 +229,8 @@ class NodeContainers final : public Containers {
     exec->changed.notify();
     const auto row = node_.table.get(container);
     if (!row) co_return;
-    model::Labels more;
-    more["execID"] = exec_id;
-    more["exitCode"] = std::to_string(*exec->state.exit_code);
-    node_.table.publish(*row, "exec_die", std::move(more));
+    const std::string exit_code = std::to_string(*exec->state.exit_code);
+    node_.table.publish(*row, "exec_die", {{"execID", exec_id}, {"exitCode", exit_code}});
   }
 
   asio::awaitable<Result<std::unique_ptr<ExecStreams>>> start_created_exec(
@@ -282,12 +263,9 @@ class NodeContainers final : public Containers {
           co_await node_.runtime.exec_resize(container, exec_id, config.rows, config.columns);
       if (!told) base::log_debug("agent", "exec " + exec_id + ": " + told.error().message);
     }
-    if (const auto row = node_.table.get(container)) {
-      model::Labels more;
-      more["execID"] = exec_id;
-      node_.table.publish(*row, "exec_start: " + model::join(exec->state.config.argv, " "),
-                          std::move(more));
-    }
+    if (const auto row = node_.table.get(container))
+      node_.table.publish(*row, "exec_start: " + model::join(config.argv, " "),
+                          {{"execID", exec_id}});
     co_return std::unique_ptr<ExecStreams>(std::move(streams));
   }
 

@@ -24,17 +24,13 @@
 namespace skep::agent {
 namespace {
 
-tl::unexpected<Error> secrets_failure(const std::string& what) {
-  return fail(ErrorKind::internal, "can't " + what + ": " + std::generic_category().message(errno));
-}
-
 // The tmpfs allows execution, because configs are often scripts.
 Status mount_memory(const std::string& folder) {
   // Linux has known "noswap" since 6.4.
   for (const char* options : {"mode=0700,noswap", "mode=0700"}) {
     if (mount("tmpfs", folder.c_str(), "tmpfs", MS_NOSUID | MS_NODEV, options) == 0) return {};
   }
-  return secrets_failure("mount a tmpfs at " + folder);
+  return fail_errno("can't mount a tmpfs at " + folder);
 }
 
 // The files are numbered, so nothing that a user names becomes a path on the node.
@@ -54,7 +50,7 @@ Status write_secret_files(const std::string& folder, const std::vector<SecretFil
     if (const os::Result<> written = os::write_file(path, *file.data); !written)
       return fail_errno("can't make the file for " + file.target, written.error().number);
     if (chown(path.c_str(), file.uid, file.gid) != 0 || chmod(path.c_str(), file.mode) != 0) {
-      return secrets_failure("make the file for " + file.target);
+      return fail_errno("can't make the file for " + file.target);
     }
   }
   return {};

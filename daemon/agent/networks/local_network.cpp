@@ -21,10 +21,7 @@ LocalNetwork::LocalNetwork(asio::any_io_executor loop, drivers::NetworkDriver& d
       made_(std::move(loop)) {}
 
 StoredEndpoint LocalNetwork::planned(SandboxId sandbox) const {
-  StoredEndpoint endpoint;
-  endpoint.network = id_;
-  endpoint.endpoint = sha256_hex("endpoint " + std::string(kName) + " of " + sandbox.str());
-  return endpoint;
+  return {id_, sha256_hex("endpoint " + std::string(kName) + " of " + sandbox.str())};
 }
 
 asio::awaitable<Status> LocalNetwork::make() {
@@ -157,9 +154,7 @@ asio::awaitable<void> LocalNetwork::sweep(std::function<std::set<std::string>()>
   for (const drivers::ListedEndpoint& endpoint : all->endpoints) {
     if (endpoint.network != id_ || kept.contains(endpoint.endpoint)) continue;
     base::log_info("agent", "endpoint " + endpoint.endpoint + " belongs to no task and is removed");
-    StoredEndpoint stale;
-    stale.network = endpoint.network;
-    stale.endpoint = endpoint.endpoint;
+    const StoredEndpoint stale{endpoint.network, endpoint.endpoint};
     warn_on_error(co_await detach(stale, ""));
   }
 }

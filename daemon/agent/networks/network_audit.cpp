@@ -6,6 +6,7 @@
 
 #include <algorithm>
 
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/netcheck/view_digest.hpp"
@@ -172,8 +173,7 @@ asio::awaitable<void> NetworkAudit::audit() {
   const auto differs = [](const Finding& one) { return one.state == Finding::State::present; };
   Findings found = co_await check_all();
   if (std::ranges::any_of(found, differs)) {
-    async::Signal never(co_await asio::this_coro::executor);
-    co_await never.changed_within(kConfirmPause);
+    co_await async::sleep_for(kConfirmPause);
     const Findings first = std::move(found);
     found = co_await check_all();
     std::erase_if(found, [&](const Finding& one) { return differs(one) && !first.contains(one); });

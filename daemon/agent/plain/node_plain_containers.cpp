@@ -11,6 +11,7 @@
 #include "core/model/image_reference.hpp"
 #include "core/model/mounts.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/identity_text.hpp"
 
 namespace skep::agent {
@@ -123,10 +124,9 @@ asio::awaitable<Result<CreatedPlain>> NodePlainContainers::create(PlainRequest r
   PlainContainer& container = add(std::move(stored));
   const Status made = co_await container.create();
   created.warning = container.warnings();
-  if (loses_ports) {
-    if (!created.warning.empty()) created.warning += "; ";
-    created.warning += "on the host network, published ports have no effect";
-  }
+  if (loses_ports)
+    model::append_item(created.warning, "; ",
+                       "on the host network, published ports have no effect");
   node_.background.start(run(created.id));
   if (!made) co_return fail(made.error());
   co_return created;

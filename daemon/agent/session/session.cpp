@@ -756,16 +756,13 @@ asio::awaitable<Status> AgentSession::away(uint32_t keep_ms) {
   if (state_->connected()) request.set_session(state_->current->session);
   request.set_keep_ms(keep_ms);
   std::string payload = request.SerializeAsString();
-  const Result<std::string> answer = co_await call(Method::away, std::move(payload), kAwayDeadline);
-  if (!answer) co_return fail(answer.error());
+  SKEP_CO_TRY(co_await call(Method::away, std::move(payload), kAwayDeadline));
   co_return Status{};
 }
 
 asio::awaitable<Status> AgentSession::leave() {
   std::string payload = rpc::LeaveRequest().SerializeAsString();
-  const Result<std::string> answer =
-      co_await call(Method::leave, std::move(payload), kCallDeadline);
-  if (!answer) co_return fail(answer.error());
+  SKEP_CO_TRY(co_await call(Method::leave, std::move(payload), kCallDeadline));
   co_return Status{};
 }
 

@@ -17,9 +17,7 @@ namespace skep::agent {
 namespace {
 
 std::string joined(const std::set<std::string>& ids) {
-  std::string text;
-  for (const std::string& id : ids) model::append_item(text, ", ", id);
-  return text;
+  return model::join(std::vector<std::string>(ids.begin(), ids.end()), ", ");
 }
 
 bool outcome_unknown(ErrorKind kind) {
@@ -184,12 +182,7 @@ asio::awaitable<Result<StoredVolume>> NodeVolumes::ensure(VolumeSpec wish, std::
     if (table_.find(name)) co_return fail(made.error());
     // The earlier request can't be fulfilled. Treat this one as new.
   }
-  StoredVolume row;
-  row.name = name;
-  row.driver = chosen->named.name;
-  row.options = std::move(wish.options);
-  row.labels = std::move(wish.labels);
-  row.created_at = options_.clock();
+  StoredVolume row{name, chosen->named.name, wish.options, wish.labels, options_.clock()};
   row.owner = std::move(owner);
   SKEP_CO_TRY(table_.keep(std::move(row)));
   SKEP_CO_TRY(co_await make(name, *chosen, Attempt::first));
@@ -420,10 +413,8 @@ asio::awaitable<Status> NodeVolumes::leave(std::string name, std::string contain
     row.holders.erase(container);
     if (why == Leaving::stopped && !row.cluster) row.stopped.insert(container);
     SKEP_CO_TRY(table_.keep(row));
-    model::Labels more;
-    more["container"] = container;
     const bool never_came = arriving_.erase(std::pair(name, container)) > 0;
-    if (!never_came) publish_event(row, "unmount", std::move(more));
+    if (!never_came) publish_event(row, "unmount", {{"container", container}});
   }
   if (row.owner != container || !row.holders.empty()) co_return Status();
   SKEP_CO_TRY(co_await drivers_.ready(**owner, name));  // the driver may have restarted meanwhile

@@ -80,10 +80,6 @@ void end_process(int descriptor) {
   host::reap_later(descriptor);
 }
 
-Error unavailable_error(std::string why) {
-  return Error{ErrorKind::unavailable, std::move(why)};
-}
-
 Result<PathKind> answer_of(int number) {
   switch (number) {
     case 0:
@@ -103,7 +99,7 @@ Result<PathKind> answer_of(int number) {
     case ENAMETOOLONG:
       return fail(ErrorKind::invalid, std::strerror(number));
     default:  // a disk or server error, possibly transient
-      return fail(unavailable_error(std::strerror(number)));
+      return fail(ErrorKind::unavailable, std::strerror(number));
   }
 }
 
@@ -113,7 +109,7 @@ std::optional<Result<PathKind>> answer_of_process(int descriptor) {
   const bool known = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
   if (known && end.si_pid == 0) return std::nullopt;
   if (known && end.si_code == CLD_EXITED) return answer_of(end.si_status);
-  return Result<PathKind>(fail(unavailable_error("the process that checked it was killed")));
+  return Result<PathKind>(fail(ErrorKind::unavailable, "the process that checked it was killed"));
 }
 
 }  // namespace
@@ -147,16 +143,16 @@ PathProbes::~PathProbes() {
 Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const Query& query) {
   const int descriptor = start_process(query.first.c_str(), query.second);
   if (descriptor < 0) {
-    return fail(unavailable_error("can't start a process to check it: " +
-                                  std::string(std::strerror(errno))));
+    return fail(ErrorKind::unavailable,
+                "can't start a process to check it: " + std::string(std::strerror(errno)));
   }
   auto probe = std::make_shared<Probe>(state_->loop);
   boost::system::error_code refused;
   probe->process.assign(descriptor, refused);
   if (refused) {
     end_process(descriptor);
-    return fail(
-        unavailable_error("can't wait for the process that checks it: " + refused.message()));
+    return fail(ErrorKind::unavailable,
+                "can't wait for the process that checks it: " + refused.message());
   }
   state_->running[query] = probe;
   watch(state_, probe, query);
@@ -184,8 +180,9 @@ asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path, PathQues
   auto& running = state_->running;
   while (running.size() >= kProbesMax && !running.contains(query)) {
     if (left() <= left().zero()) {
-      co_return fail(unavailable_error("it can't be checked, because " +
-                                       std::to_string(kProbesMax) + " other paths do not answer"));
+      co_return fail(ErrorKind::unavailable, "it can't be checked, because " +
+                                                 std::to_string(kProbesMax) +
+                                                 " other paths do not answer");
     }
     co_await state_->freed.changed_within(left());
   }
@@ -193,14 +190,12 @@ asio::awaitable<Result<PathKind>> PathProbes::kind_of(std::string path, PathQues
   if (const auto at = running.find(query); at != running.end()) {
     probe = at->second;
   } else {
-    Result<std::shared_ptr<Probe>> begun = begin(query);
-    if (!begun) co_return fail(std::move(begun).error());
-    probe = std::move(*begun);
+    SKEP_CO_TRY_ASSIGN(probe, begin(query));
   }
   while (!probe->answer && left() > left().zero()) co_await probe->ended.changed_within(left());
   if (!probe->answer) {
     pidfd_send_signal(probe->process.native_handle(), SIGKILL, nullptr, 0);
-    co_return fail(unavailable_error("its file system does not answer"));
+    co_return fail(ErrorKind::unavailable, "its file system does not answer");
   }
   co_return *probe->answer;
 }

@@ -10,7 +10,9 @@
 #include <utility>
 
 #include "core/model/mounts.hpp"
+#include "core/model/words.hpp"
 #include "daemon/agent/errors.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "sdk/os/backoff.hpp"
 
@@ -50,7 +52,7 @@ Result<VolumeDrivers::Driver*> VolumeDrivers::find(std::string_view name) {
     names.insert(driver->named.name);
   }
   std::string present = names.empty() ? "none" : "";
-  for (const std::string& other : names) present += (present.empty() ? "" : ", ") + other;
+  for (const std::string& other : names) model::append_item(present, ", ", other);
   return fail(ErrorKind::not_found, "error looking up volume plugin " + wanted + ": plugin \"" +
                                         wanted + "\" not found; this node has: " + present);
 }
@@ -139,8 +141,7 @@ asio::awaitable<void> VolumeDrivers::restore(Driver& driver) {
       backoff.reset();
       while (driver.withheld.empty()) co_await driver.more_withheld.changed();
     }
-    async::Signal never(loop_);
-    co_await never.changed_within(backoff.next());
+    co_await async::sleep_for(backoff.next());
   }
 }
 
