@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/copies/node_copies.hpp"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -57,9 +58,9 @@ const char* objection(VolumeUsers rule, const Container& user) {
 
 Status check_room(const VolumeSize& needs, const archiver::Head& room) {
   const auto lacks = [](uint64_t wanted, uint64_t free, const char* unit) {
-    return fail(ErrorKind::exhausted, "there is no room for it: it needs " +
-                                          std::to_string(wanted) + unit + ", and " +
-                                          std::to_string(free) + " are free");
+    return fail(
+        ErrorKind::exhausted,
+        fmt::format("there is no room for it: it needs {}{}, and {} are free", wanted, unit, free));
   };
   if (needs.bytes > room.bytes) return lacks((needs.bytes >> 20) + 1, room.bytes >> 20, " MiB");
   if (needs.files > room.files) return lacks(needs.files, room.files, " inodes");

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <array>
 #include <boost/asio/posix/stream_descriptor.hpp>
@@ -111,8 +112,7 @@ class Prober {
       // Without a number, the start shows what is wrong.
       const Result<int64_t> count = co_await runtime_.process_count(request_.id);
       if (count.value_or(0) >= pids_max)
-        co_return Reason("the container is at its limit of " + std::to_string(pids_max) +
-                         " processes");
+        co_return Reason(fmt::format("the container is at its limit of {} processes", pids_max));
     }
     const Status made = co_await runtime_.exec_create(request_);
     if (!made && made.error().kind == ErrorKind::not_found) co_return fail(made.error());

@@ -3,6 +3,7 @@
 // A volume that another node may need is unmounted as soon as the container has stopped. The
 // container stays a user of its volumes, so that nobody removes them, until it is removed itself.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
 #include <algorithm>
 #include <filesystem>
 #include <functional>
@@ -99,12 +100,12 @@ class MountsStep final : public ContainerStep {
     if (mount.type != model::MountType::volume || !is_awaited(name) ||
         container_.node.volumes.find(name))
       return {};
-    return fail(ErrorKind::unavailable, "waiting for volume " + name + ", which " + node +
-                                            " lacks since it joined again; to start from a backup: "
-                                            "skep volume restore --stop --node " +
-                                            node + " " + name +
-                                            " FILE; to start empty: skep --node " + node +
-                                            " volume create " + name);
+    return fail(
+        ErrorKind::unavailable,
+        fmt::format("waiting for volume {0}, which {1} lacks since it joined again; to start "
+                    "from a backup: skep volume restore --stop --node {1} {0} FILE; to "
+                    "start empty: skep --node {1} volume create {0}",
+                    name, node));
   }
 
   // The managers expect the data in a spare copy at the end of a move, and after `move --no-copy`.

@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/network_audit.hpp"
 
+#include <fmt/core.h>
 #include <algorithm>
 
 #include "daemon/base/async/sleep.hpp"
@@ -52,7 +53,7 @@ void log_drift(const std::vector<Finding>& changes) {
     }
   }
   if (changes.size() > kLoggedMax)
-    base::log_info("agent", "and " + std::to_string(changes.size() - kLoggedMax) + " more");
+    base::log_info("agent", fmt::format("and {} more", changes.size() - kLoggedMax));
 }
 
 // A failure is only logged: the next check reports the remaining drift.

@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/assignment_state.hpp"
 
+#include <fmt/core.h>
 #include <set>
 
 #include "core/model/codec/codec.hpp"
@@ -39,9 +40,10 @@ uint64_t HeldTopics::digest(endpoints::Topic topic) const {
 
 Status AssignmentState::apply(const rpc::AssignmentsItem& item) {
   if (!item.full() && (!has_full_ || item.base() != generation_)) {
-    return fail(ErrorKind::conflict,
-                "an update based on generation " + std::to_string(item.base()) +
-                    " arrived while generation " + std::to_string(generation_) + " is current");
+    return fail(
+        ErrorKind::conflict,
+        fmt::format("an update based on generation {} arrived while generation {} is current",
+                    item.base(), generation_));
   }
   SKEP_TRY(apply_topics(item));
   SKEP_TRY(apply_files(item));

@@ -12,6 +12,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/session/session.hpp"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/use_awaitable.hpp>
@@ -428,8 +429,8 @@ asio::awaitable<void> AgentSession::State::renewals(LinkPtr link) {
     const model::WallTime now = plan.now();
     plan.renewal.failed(now);
     const auto seconds_left = std::chrono::ceil<std::chrono::seconds>(plan.renewal.due() - now);
-    warn("can't renew this node's certificate (" + why + "): " + renewed.error().message +
-         "; next try in " + std::to_string(seconds_left.count()) + " s");
+    warn(fmt::format("can't renew this node's certificate ({}): {}; next try in {} s", why,
+                     renewed.error().message, seconds_left.count()));
   }
 }
 
@@ -618,8 +619,8 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
     const ErrorKind kind = answer.error().kind;
     if (kind == ErrorKind::invalid || kind == ErrorKind::too_large) {
       // Retrying wouldn't help and would block all later reports.
-      log("a manager refused " + std::to_string(request.updates_size()) +
-          " status reports: " + answer.error().message);
+      log(fmt::format("a manager refused {} status reports: {}", request.updates_size(),
+                      answer.error().message));
       queue.committed();
       continue;
     }

@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/tasks/task_controller.hpp"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <utility>
@@ -35,7 +36,7 @@ std::string exit_error(const ProcessExit& exit) {
   if (!exit.failure.empty()) return exit.failure;
   if (!exit.lost.empty()) return exit.lost;
   if (exit.exit_code == 0) return {};
-  std::string text = "task: non-zero exit (" + std::to_string(exit.exit_code) + ")";
+  std::string text = fmt::format("task: non-zero exit ({})", exit.exit_code);
   if (exit.oom_killed) text += ": killed for lack of memory";
   return text;
 }
@@ -423,8 +424,8 @@ asio::awaitable<std::string> TaskController::await_listening() {
                            : node_.options.listen_wait_max;
     if (base::mono_time() - begun >= limit) {
       if (!not_listening) break;
-      co_return "listened on none of its published ports within " +
-          std::to_string(limit.count() / 1000) + " s";
+      co_return fmt::format("listened on none of its published ports within {} s",
+                            limit.count() / 1000);
     }
     co_await container_.changed().changed_within(backoff.next());
   }

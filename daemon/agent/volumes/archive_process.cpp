@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
+#include <fmt/core.h>
 #include <array>
 #include <boost/asio/experimental/awaitable_operators.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
@@ -31,8 +32,8 @@ constexpr int kArchiveSocketBytes = 1 << 20;  // lets the program work while the
 asio::awaitable<Status> unless_silent(asio::awaitable<Status> work, std::chrono::minutes limit,
                                       const char* who = "its storage") {
   if (std::optional<Status> done = co_await async::within(limit, std::move(work))) co_return *done;
-  co_return fail(ErrorKind::deadline, std::string(who) + " hasn't responded for " +
-                                          std::to_string(limit.count()) + " minutes");
+  co_return fail(ErrorKind::deadline,
+                 fmt::format("{} hasn't responded for {} minutes", who, limit.count()));
 }
 
 asio::awaitable<void> reap_archive(Descriptor process, pid_t pid) {

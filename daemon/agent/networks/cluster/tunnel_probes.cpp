@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/tunnel_probes.hpp"
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <limits>
 #include <utility>
@@ -236,10 +237,9 @@ std::string TunnelProbes::sentence(const Lane& lane,
     mtu = std::min(mtu, fault.mtu);
   }
   const int64_t port = lane.encrypted ? model::kEncryptionPort : lane.wanted->tunnel->port;
-  std::string text = context_.options.hostname + " can't reach " + *names.begin() +
-                     (faults.size() > 1 ? " and other nodes" : "") + " on UDP " +
-                     std::to_string(port);
-  if (mtu != 0) text += " with large packets: an MTU of " + std::to_string(mtu) + " works";
+  std::string text = fmt::format("{} can't reach {}{} on UDP {}", context_.options.hostname,
+                                 *names.begin(), faults.size() > 1 ? " and other nodes" : "", port);
+  if (mtu != 0) text += fmt::format(" with large packets: an MTU of {} works", mtu);
   return text;
 }
 
