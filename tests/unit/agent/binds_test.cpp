@@ -5,7 +5,6 @@
 
 #include "tests/unit/agent/silent_folder.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -30,7 +29,6 @@ bool stops(World& world) {
 }
 
 TEST_CASE("a bind on an unresponsive server blocks only its own task") {
-  skep::testing::need_root();
   World world;
   fs::create_directories(world.folder + "/silent/data");
   SilentFolder silent(world.folder + "/silent");
@@ -41,21 +39,17 @@ TEST_CASE("a bind on an unresponsive server blocks only its own task") {
   world.assign({other, task});
   REQUIRE(world.is(other, TaskState::running));
   REQUIRE(world.until([&] { return silent.take() > 0; }));
-  CHECK(create(world, {"data", "", {}, {}}));
+  CHECK(create(world, {"data"}));
   world.assign({task});
   REQUIRE(world.until([&] { return world.agent->reports().size() == 1; }));
-  REQUIRE(world.until([&] {
-    return world.last(task).error ==
-           "bind source path " + source + ": its file system does not answer";
-  }));
+  REQUIRE(world.shows(task, "bind source path " + source + ": its file system does not answer"));
   CHECK(world.last(task).state == TaskState::preparing);
   SECTION("it continues when the folder is available") {
     silent.end();
     CHECK(world.is(task, TaskState::running));
   }
   SECTION("it can be unassigned") {
-    world.assign({});
-    CHECK(world.until([&] { return world.agent->reports().empty(); }));
+    CHECK(world.unassign_all());
   }
   SECTION("the agent stops during a path check") {
     REQUIRE(stops(world));
@@ -67,9 +61,7 @@ TEST_CASE("a bind on an unresponsive server blocks only its own task") {
 }
 
 TEST_CASE("a task reports whether its writable binds are only files") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const model::Mount file = bind_of("/dev/null");
   model::Mount folder = bind_of(world.folder);
   folder.target = "/folder";
@@ -78,24 +70,20 @@ TEST_CASE("a task reports whether its writable binds are only files") {
   const std::vector<AssignedTask> tasks = {with_mounts(World::task(1), {file, read_only_folder}),
                                            with_mounts(World::task(2), {folder, file}),
                                            World::task(3)};
-  world.assign(tasks);
-  for (const AssignedTask& task : tasks) REQUIRE(world.is(task, TaskState::running));
+  world.bring_up(tasks);
   CHECK(world.last(tasks[0]).binds_files_only);
   CHECK_FALSE(world.last(tasks[1]).binds_files_only);
   CHECK_FALSE(world.last(tasks[2]).binds_files_only);
 }
 
 TEST_CASE("a nested mount comes after its parent, however the path is written") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   model::Mount hosts = bind_of(world.folder);
   hosts.target = "/etc/./hosts/";
-  const AssignedTask task =
+  const AssignedTask task = world.with_state(
+      TaskState::running,
       with_mounts(World::task(1), {hosts, volume_at("sub", "/a/sub"), volume_at("whole", "/z/../a"),
-                                   volume_at("config", "/etc")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+                                   volume_at("config", "/etc")}));
   std::vector<std::string> places;
   for (const auto& mount : world.runtime.containers.at(World::id(task)).request.mounts) {
     places.push_back(mount.target + (mount.volume.empty() ? "" : " of " + mount.volume));

@@ -32,13 +32,10 @@ struct GrantedTask {
   bool has_reported(size_t count) {
     return world.until([&] { return world.volume_reports.size() >= count; });
   }
-  bool shows(const std::string& error) {
-    return world.until([&] { return world.last(task).error == error; });
-  }
 
   World world;
   model::NodeId self{{1, 1}};
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  AssignedTask task = data_task();
   std::vector<model::ClusterVolume> rows = {
       {.id = {{2, 2}},
        .spec = {"data", "nfs"},
@@ -52,7 +49,7 @@ TEST_CASE_METHOD(GrantedTask, "a task shows what it waits for, and starts with i
   own().users[0].state = model::UserState::waiting;
   own().obstacle = "fencing node2";
   send();
-  REQUIRE(shows("waiting for volume data: fencing node2"));
+  REQUIRE(world.shows(task, "waiting for volume data: fencing node2"));
   CHECK(world.nfs.steps.empty());
   own().users[0].state = model::UserState::granted;
   start();
@@ -64,9 +61,8 @@ TEST_CASE_METHOD(GrantedTask, "a task shows what it waits for, and starts with i
 TEST_CASE_METHOD(GrantedTask, "a grant is void without a session, and after a restart") {
   send();
   world.agent->set_managed(false);
-  REQUIRE(shows("waiting for a manager to hand out volume data"));
-  world.stop_agent();
-  world.start_agent();
+  REQUIRE(world.shows(task, "waiting for a manager to hand out volume data"));
+  world.restart_agent();
   CHECK(create(world, {"plain"}));  // the drivers are restored by now
   CHECK(world.nfs.steps.empty());
   start();
@@ -101,7 +97,8 @@ TEST_CASE("a mount that may preempt starts no container until a manager has answ
   GrantedTask one(model::VolumeFence::volume);
   one.world.volume_report_answer = fail(ErrorKind::not_found, "no such session");
   one.send();
-  REQUIRE(one.shows("volume data: waiting for a manager to confirm that this node still has it"));
+  REQUIRE(one.world.shows(
+      one.task, "volume data: waiting for a manager to confirm that this node still has it"));
   one.world.volume_report_answer = {};
   CHECK(one.world.is(one.task, TaskState::running));
 }

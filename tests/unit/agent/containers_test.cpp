@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "daemon/base/async/signal.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "tests/unit/agent/world.hpp"
 #include "tests/unit/skip.hpp"
 
@@ -17,19 +18,18 @@ namespace {
 using model::TaskState;
 
 struct Running {
-  Running() : task(World::task(1)) {
-    world.start_agent();
-    world.assign({task});
-    REQUIRE(world.is(task, TaskState::running));
-  }
   Containers& containers() { return world.agent->resources().containers; }
+  // Returns the id of a new exec in the task's container.
+  std::string create_exec(ExecConfig config) {
+    config.container_id = World::id(task);
+    return containers().exec_create(config).value();
+  }
 
-  World world;
-  AssignedTask task;
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
 };
 
 TEST_CASE("killing a container fails its task, and waiters get the exit code") {
-  skep::testing::need_root();
   Running node;
   const std::string id = World::id(node.task);
   const Status refused = node.world.run(node.containers().remove(id, /*force=*/false));
@@ -45,13 +45,10 @@ TEST_CASE("killing a container fails its task, and waiters get the exit code") {
 }
 
 TEST_CASE("waiting for a container that was never started returns at once") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = World::task(1);
   task.task.desired = TaskState::ready;  // created, but not started yet
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::ready));
+  world.bring_up({task}, TaskState::ready);
   Containers& containers = world.agent->resources().containers;
   REQUIRE((*containers.find(World::id(task)))->state == ContainerState::created);
   const Result<int64_t> code =
@@ -61,7 +58,6 @@ TEST_CASE("waiting for a container that was never started returns at once") {
 }
 
 TEST_CASE("images are counted when the agent starts and after every change") {
-  skep::testing::need_root();
   Running node;
   const size_t before = node.world.runtime.images.size();
   REQUIRE(node.world.until([&] { return node.world.agent->resources().images.count() == before; }));
@@ -73,7 +69,6 @@ TEST_CASE("images are counted when the agent starts and after every change") {
 }
 
 TEST_CASE("the error for an unknown container uses the requested name") {
-  skep::testing::need_root();
   Running node;
   const auto found = node.containers().find("nothing");
   REQUIRE_FALSE(found.has_value());
@@ -82,66 +77,46 @@ TEST_CASE("the error for an unknown container uses the requested name") {
 }
 
 TEST_CASE("exec delivers the output, and the exit code before the streams close") {
-  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_output = "hello\n";
   node.world.runtime.exec_exit = 7;
   // If the driver dies meanwhile, the wait is retried on its next process.
   node.world.runtime.exec_waits_lost = GENERATE(0, 2);
-  ExecConfig config;
-  config.container_id = World::id(node.task);
-  config.argv = {"echo", "hello"};
-  const Result<std::string> id = node.containers().exec_create(config);
-  REQUIRE(id.has_value());
-  auto streams = node.world.run(node.containers().exec_start(*id));
+  const std::string id = node.create_exec({.argv = {"echo", "hello"}});
+  auto streams = node.world.run(node.containers().exec_start(id));
   REQUIRE(streams.has_value());
   const auto chunk = node.world.run((*streams)->read());
   REQUIRE(chunk.has_value());
   CHECK(chunk->bytes == "hello\n");
   CHECK_FALSE(node.world.run((*streams)->read()).has_value());
-  CHECK(node.containers().exec_inspect(*id)->exit_code == 7);
+  CHECK(node.containers().exec_inspect(id)->exit_code == 7);
 }
 
 TEST_CASE("a process does not block when its reader goes away") {
-  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_keeps_running = true;
-  ExecConfig config;
-  config.container_id = World::id(node.task);
-  config.argv = {"yes"};
-  const Result<std::string> id = node.containers().exec_create(config);
-  REQUIRE(id.has_value());
-  { REQUIRE(node.world.run(node.containers().exec_start(*id)).has_value()); }  // dropped
+  const std::string id = node.create_exec({.argv = {"yes"}});
+  { REQUIRE(node.world.run(node.containers().exec_start(id)).has_value()); }  // dropped
   const std::string text(16 << 10, 'y');
-  const auto pause = [&node]() -> asio::awaitable<void> {
-    async::Signal never(node.world.loop.get_executor());
-    co_await never.changed_within(std::chrono::milliseconds(1));
-  };
   constexpr size_t kEnough = 1 << 20;  // many times what a FIFO holds
   size_t total = 0;
   for (int tries = 0; total < kEnough && tries < 5000; ++tries) {
     const ssize_t written = ::write(node.world.runtime.exec_file, text.data(), text.size());
     if (written > 0) total += static_cast<size_t>(written);
-    if (written < 0) node.world.run(pause());
+    if (written < 0) node.world.run(async::sleep_for(std::chrono::milliseconds(1)));
   }
   ::close(node.world.runtime.exec_file);
   CHECK(total >= kEnough);
 }
 
 TEST_CASE("a process whose output was being read survives an agent restart") {
-  skep::testing::need_root();
   Running node;
   node.world.runtime.exec_keeps_running = true;
-  ExecConfig config;
-  config.container_id = World::id(node.task);
-  config.argv = {"yes"};
-  config.attach_stderr = false;
-  const Result<std::string> id = node.containers().exec_create(config);
-  REQUIRE(id.has_value());
-  auto streams = node.world.run(node.containers().exec_start(*id));
+  const std::string id = node.create_exec({.argv = {"yes"}, .attach_stderr = false});
+  auto streams = node.world.run(node.containers().exec_start(id));
   REQUIRE(streams.has_value());
   const int out = node.world.runtime.exec_file;
-  const std::string folder = node.world.folder + "/run/exec/" + *id;
+  const std::string folder = node.world.folder + "/run/exec/" + id;
   // A shim holds the reading end as well, so that its process never sees a broken pipe.
   const int shim = ::open((folder + "/stdout").c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
   REQUIRE(shim >= 0);
@@ -168,18 +143,13 @@ TEST_CASE("the agent cleans up at startup after a process that exited while it w
 }
 
 TEST_CASE("a missing command fails with the reason and exit code 127") {
-  skep::testing::need_root();
   Running node;
-  ExecConfig config;
-  config.container_id = World::id(node.task);
-  config.argv = {"missing"};
-  const Result<std::string> id = node.containers().exec_create(config);
-  REQUIRE(id.has_value());
-  auto streams = node.world.run(node.containers().exec_start(*id));
+  const std::string id = node.create_exec({.argv = {"missing"}});
+  auto streams = node.world.run(node.containers().exec_start(id));
   REQUIRE_FALSE(streams.has_value());
   CHECK(streams.error().kind == ErrorKind::invalid);
   CHECK(streams.error().message == "missing: executable file not found in $PATH");
-  CHECK(node.containers().exec_inspect(*id)->exit_code == 127);
+  CHECK(node.containers().exec_inspect(id)->exit_code == 127);
 }
 
 }  // namespace

@@ -1,6 +1,7 @@
 // Each operation may fail or hang, before or after taking effect.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/agent/fake_volume_driver.hpp"
+#include "core/model/words.hpp"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -10,17 +11,7 @@ namespace skep::agent::test {
 template <class T>
 using Reply = drivers::VolumeDriver::Reply<T>;
 
-namespace {
-
 using Words = std::vector<std::string>;
-
-std::string joined(const Words& words) {
-  std::string text;
-  for (const std::string& word : words) text += (text.empty() ? "" : ",") + word;
-  return text;
-}
-
-}  // namespace
 
 boost::asio::awaitable<Status> FakeVolumeDriver::begin(std::string operation) {
   while (hangs_before.contains(operation)) co_await never_.changed();
@@ -75,24 +66,23 @@ Reply<drivers::KnownVolume> FakeVolumeDriver::get(std::string volume) {
   SKEP_CO_TRY(co_await begin("get"));
   const auto at = volumes.find(volume);
   if (at == volumes.end()) co_return fail(ErrorKind::not_found, "no volume " + volume);
+  co_return describe(volume);
+}
+
+drivers::KnownVolume FakeVolumeDriver::describe(const std::string& volume) const {
   drivers::KnownVolume known;
   known.volume = volume;
   known.handle = "{\"v\":\"" + volume + "\"}";
-  known.options = at->second.options;
+  known.options = volumes.at(volume).options;
   known.path = root_ + "/" + volume;
-  co_return known;
+  return known;
 }
 
 Reply<drivers::VolumePage> FakeVolumeDriver::list(int64_t max, std::string token) {
   SKEP_CO_TRY(co_await begin("list"));
   drivers::VolumePage page;
   for (auto at = volumes.upper_bound(token); at != volumes.end(); ++at) {
-    drivers::KnownVolume known;
-    known.volume = at->first;
-    known.handle = "{\"v\":\"" + at->first + "\"}";
-    known.options = at->second.options;
-    known.path = root_ + "/" + at->first;
-    page.volumes.push_back(std::move(known));
+    page.volumes.push_back(describe(at->first));
     if (static_cast<int64_t>(page.volumes.size()) < std::min(max, page_size)) continue;
     page.next = at->first;
     break;
@@ -102,7 +92,7 @@ Reply<drivers::VolumePage> FakeVolumeDriver::list(int64_t max, std::string token
 
 Reply<std::string> FakeVolumeDriver::publish(drivers::VolumeHolding holding) {
   calls.push_back("publish " + holding.volume + " by " + holding.holder + " with " +
-                  joined(holding.holders) + (holding.read_only ? " read-only" : ""));
+                  model::join(holding.holders, ",") + (holding.read_only ? " read-only" : ""));
   SKEP_CO_TRY(co_await begin("publish"));
   const auto at = volumes.find(holding.volume);
   if (at == volumes.end()) co_return fail(ErrorKind::not_found, "no volume " + holding.volume);
@@ -122,7 +112,7 @@ Reply<model::VolumeReport> FakeVolumeDriver::perform(const model::ClusterVolume&
 
 Reply<void> FakeVolumeDriver::unpublish(drivers::VolumeHolding holding) {
   calls.push_back("unpublish " + holding.volume + " by " + holding.holder + " with " +
-                  joined(holding.holders));
+                  model::join(holding.holders, ","));
   SKEP_CO_TRY(co_await begin("unpublish"));
   const auto at = volumes.find(holding.volume);
   if (at != volumes.end()) {
@@ -155,7 +145,7 @@ void FakeVolumeDriver::die() {
 void FakeVolumeDriver::restore(const drivers::RestorePlan& plan) {
   for (const drivers::RestorePlan::Object& object : plan.objects) {
     const auto holders = nlohmann::json::parse(object.more).at("holders").get<Words>();
-    restored.push_back(object.id + " with " + joined(holders));
+    restored.push_back(object.id + " with " + model::join(holders, ","));
     const auto at = volumes.find(object.id);
     const auto of_this = refusals.find("restore " + object.id);
     const auto refusal = of_this != refusals.end() ? of_this : refusals.find("restore");

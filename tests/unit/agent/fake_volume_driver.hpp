@@ -71,6 +71,7 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   boost::asio::awaitable<Status> begin(std::string operation);
   boost::asio::awaitable<Status> end(std::string operation);
   void restore(const drivers::RestorePlan& plan);
+  drivers::KnownVolume describe(const std::string& volume) const;
 
   std::string root_;
   drivers::RestoreSource source_;

@@ -22,9 +22,7 @@ struct CheckedNode {
     world.start_agent();
   }
   void assign() {
-    auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-    spec->container.health_check = own;
-    task.spec = spec;
+    edit_spec(task).container.health_check = own;
     world.assign({task});
   }
   void run() {
@@ -38,10 +36,6 @@ struct CheckedNode {
   void await_probes(int count) {
     const int wanted = runtime.exec_starts + count;
     REQUIRE(world.until([&] { return runtime.exec_starts > wanted; }));
-  }
-  void restart() {
-    world.stop_agent();
-    world.start_agent();
   }
   std::optional<health::State> shown() {
     const auto row = [&] { return world.agent->resources().containers.find(World::id(task)); };
@@ -85,7 +79,7 @@ TEST_CASE_METHOD(CheckedNode,
   CHECK(status().state == TaskState::running);
   CHECK(shown().value().condition == Condition::unhealthy);
   runtime.exec_exit = 0;  // too late
-  restart();
+  world.restart_agent();
   runtime.stop_hangs = false;
   runtime.changed.notify();
   REQUIRE(world.is(task, TaskState::failed));
@@ -149,7 +143,7 @@ TEST_CASE_METHOD(CheckedNode,
   const health::State before = shown().value();
   CHECK(before.log.back().output.size() == health::kOutputBytesMax);
   runtime.execs_hang = false;
-  restart();
+  world.restart_agent();
   CHECK(shown().value().condition == Condition::healthy);
   CHECK(shown().value().failures == before.failures);
   CHECK(shown().value().log.back().output == before.log.back().output);
@@ -189,16 +183,14 @@ TEST_CASE_METHOD(CheckedNode, "a check's output isn't shown while the node lacks
   model::FileSpec secret;
   secret.data = "hunter2";
   task.files.emplace().emplace("id", std::make_shared<const model::FileSpec>(secret));
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.secrets.push_back(
+  edit_spec(task).container.secrets.push_back(
       {.id = "id", .name = "key", .target = "key", .uid = "0", .gid = "0", .mode = 0400});
-  task.spec = spec;
   own.retries = 100'000;
   run();
   fail_with("wrong key hunter2");
   await_probes(2);
   CHECK(shown().value().log.back().output == "wrong key ***");
-  restart();  // agent.db has no secrets
+  world.restart_agent();  // agent.db has no secrets
   await_probes(2);
   CHECK(shown().value().log.back().output ==
         "(not shown until the node has the task's secrets again)");

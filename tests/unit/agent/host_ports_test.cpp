@@ -6,7 +6,6 @@
 
 #include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -21,10 +20,7 @@ model::PortConfig in_host_mode(uint16_t published) {
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a host-mode port outlasts a restart, and closes with its task") {
-  skep::testing::need_root();
-  model::TaskSpec spec = *task.spec;
-  spec.host_ports = {in_host_mode(0)};
-  task.spec = std::make_shared<const model::TaskSpec>(spec);
+  edit_spec(task).host_ports = {in_host_mode(0)};
   start();
   const std::string name =
       "host-udp-" + std::to_string(world.last(task).host_ports.at(0).published);
@@ -42,10 +38,7 @@ TEST_CASE_METHOD(NetworkedNode, "a host-mode port outlasts a restart, and closes
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a host-mode port that closes resends no published service") {
-  skep::testing::need_root();
-  model::TaskSpec spec = *task.spec;
-  spec.host_ports = {in_host_mode(5353)};
-  task.spec = std::make_shared<const model::TaskSpec>(spec);
+  edit_spec(task).host_ports = {in_host_mode(5353)};
   publish(8080);
   world.listen_wait_max = std::chrono::milliseconds(1);
   start();
@@ -58,15 +51,11 @@ TEST_CASE_METHOD(NetworkedNode, "a host-mode port that closes resends no publish
 
 // A local user could bind a port in each of these moments, and then got its clients.
 struct NodeWithPort : NetworkedNode {
-  NodeWithPort() {
-    skep::testing::need_root();
-    world.listen_wait_max = std::chrono::milliseconds(1);
-  }
+  NodeWithPort() { world.listen_wait_max = std::chrono::milliseconds(1); }
   AssignedTask with_port(uint64_t number, TaskState desired = TaskState::running) const {
     AssignedTask made = World::task(number);
-    model::TaskSpec spec = *made.spec;
-    spec.host_ports = {{.target = 80, .published = port.number, .mode = model::PublishMode::host}};
-    made.spec = std::make_shared<const model::TaskSpec>(spec);
+    edit_spec(made).host_ports = {
+        {.target = 80, .published = port.number, .mode = model::PublishMode::host}};
     made.task.desired = desired;
     return made;
   }
@@ -87,15 +76,12 @@ TEST_CASE_METHOD(NodeWithPort, "a port stays reserved from a task's crash to its
   AssignedTask next = with_port(2, TaskState::ready);
   world.assign({task, next});
   REQUIRE(world.is(next, TaskState::ready));
-  world.stop_agent();
-  world.start_agent();
+  world.restart_agent();
   const int applies = reservations.applies;
   task = next;
   connect();
   REQUIRE(world.until([&] { return reservations.applies > applies; }));
-  task.task.desired = TaskState::running;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  world.advance(task, TaskState::running);
   CHECK(reservations.freed.empty());
   task.task.desired = GENERATE(TaskState::shutdown, TaskState::remove);
   world.assign({task});

@@ -6,7 +6,6 @@
 #include "daemon/agent/containers/container_request.hpp"
 #include "daemon/agent/images/image_config.hpp"
 #include "tests/unit/agent/world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -17,13 +16,10 @@ const std::string kSha = "sha256:" + std::string(64, 'a');
 
 // Regression: a new build under the same tag was never deployed.
 TEST_CASE("a tag that the node has is pulled again by a deploy, but not by a restart") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = World::task(1);
   task.task.made_for.restart = GENERATE(false, true);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  world.bring_up({task});
   CHECK(world.runtime.pulls == (task.task.made_for.restart ? 0 : 1));
   CHECK(world.last(task).error.empty());
 }
@@ -54,7 +50,6 @@ TEST_CASE("a container shows its image's entrypoint, command and user, unless it
 }
 
 TEST_CASE("a digest or an id that the node has is never asked of the registry") {
-  skep::testing::need_root();
   World world;
   world.runtime.images = {"docker.io/library/app:1@" + kSha, kSha};
   world.start_agent();
@@ -68,21 +63,17 @@ TEST_CASE("a digest or an id that the node has is never asked of the registry") 
 }
 
 TEST_CASE("the node's image runs, with a warning, when the registry fails or is silent") {
-  skep::testing::need_root();
   World world;
   world.pull_silence_max = std::chrono::milliseconds(20);
   world.runtime.registry_hangs = GENERATE(false, true);
   world.runtime.registry_away = true;
   world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
   CHECK_THAT(world.last(task).error, Catch::StartsWith("runs the node's own httpd: "));
 }
 
 TEST_CASE(
     "the tasks of one deploy share a pull, and another takes it over from one that is removed") {
-  skep::testing::need_root();
   World world;
   world.runtime.registry_hangs = true;
   world.start_agent();
@@ -102,16 +93,12 @@ TEST_CASE(
 }
 
 TEST_CASE("a service's login goes only to the registry that it is for") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const std::string server = GENERATE("https://index.docker.io/v1/", "other.test");
   AssignedTask task = World::task(1);
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->registry_auth = model::to_base64(R"({"username":"u","serveraddress":")" + server + "\"}");
-  task.spec = spec;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  edit_spec(task).registry_auth =
+      model::to_base64(R"({"username":"u","serveraddress":")" + server + "\"}");
+  world.bring_up({task});
   CHECK(world.runtime.pull_user == (server == "other.test" ? "" : "u"));
 }
 
@@ -119,23 +106,18 @@ TEST_CASE("a service's login goes only to the registry that it is for") {
 TEST_CASE(
     "an image's volumes, labels and ports reach its container, and outlast a restart of the "
     "agent") {
-  skep::testing::need_root();
   World world;
   world.runtime.image_config =
       R"({"Volumes":{"/data/":{},"data":{},"/cache":{}},"Labels":{"a":"image","b":"image"},
     "ExposedPorts":{"80":{}}})";
   world.start_agent();
   AssignedTask task = World::task(1);
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.labels["a"] = "service";
-  model::Mount& cache = spec->container.mounts.emplace_back();
+  edit_spec(task).container.labels["a"] = "service";
+  model::Mount& cache = edit_spec(task).container.mounts.emplace_back();
   cache.type = model::MountType::tmpfs;
   cache.target = "/cache/";
-  task.spec = spec;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  world.stop_agent();
-  world.start_agent();
+  world.bring_up({task});
+  world.restart_agent();
   NodeResources node = world.agent->resources();
   REQUIRE(world.until([&] { return node.containers.find(World::id(task)).has_value(); }));
   const auto row = *node.containers.find(World::id(task));
@@ -150,13 +132,10 @@ TEST_CASE(
 }
 
 TEST_CASE("an image with a volume at the root is rejected") {
-  skep::testing::need_root();
   World world;
   world.runtime.image_config = R"({"Volumes":{"/a/..":{}},"Labels":[],"Healthcheck":{"Test":1}})";
   world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(TaskState::rejected, World::task(1));
   CHECK_THAT(world.last(task).error, Catch::Contains("volume at '/'"));
 }
 

@@ -16,6 +16,7 @@
 #include "daemon/base/async/signal.hpp"
 #include "tests/unit/agent/world.hpp"
 #include "tests/unit/skip.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -35,12 +36,6 @@ std::string piece(int second, const std::string& text, const std::string& stream
 }
 
 struct Folder {
-  Folder() {
-    std::string pattern = (fs::temp_directory_path() / "skep-log-XXXXXX").string();
-    REQUIRE(mkdtemp(pattern.data()) != nullptr);
-    path = pattern;
-  }
-  ~Folder() { fs::remove_all(path); }
   // A log's name begins with the container's id, which is the folder's name.
   std::string file(const std::string& ending) const {
     return path + path.substr(path.rfind('/')) + "-" + ending;
@@ -63,7 +58,8 @@ struct Folder {
     fs::last_write_time(plain + ".gz", fs::last_write_time(plain));
     fs::remove(plain);
   }
-  std::string path;
+  const skep::testing::TemporaryFolder temporary;
+  const std::string path = temporary.path();
 };
 
 struct Reading {
@@ -106,6 +102,13 @@ struct Reading {
   bool done = false;
   bool ok = false;
 };
+
+// Returns the text of all lines that the query selects.
+std::string text_of(const Folder& folder, const LogQuery& query) {
+  Reading reading(folder, query);
+  REQUIRE(reading.until([&] { return reading.done; }));
+  return reading.text;
+}
 
 TEST_CASE("rotated files are read oldest first") {
   const Folder folder;
@@ -159,30 +162,17 @@ TEST_CASE("tail, since, until and streams select lines") {
   const Folder folder;
   folder.append("json.log.1", line(1, "a") + line(2, "b"));
   folder.append("json.log", line(3, "c", "stderr") + line(4, "d"));
-  const auto read = [&](LogQuery query) {
-    Reading reading(folder, query);
-    REQUIRE(reading.until([&] { return reading.done; }));
-    return reading.text;
-  };
-  LogQuery query;
-  query.tail = 3;
-  CHECK(read(query) == "b\nc\nd\n");
-  query.err = false;
-  CHECK(read(query) == "a\nb\nd\n");
-  query.tail = 0;
-  CHECK(read(query).empty());
-  LogQuery span;
-  span.since = {1704067202000000000};
-  span.until = {1704067203000000000};
-  CHECK(read(span) == "b\nc\n");
+  CHECK(text_of(folder, {.tail = 3}) == "b\nc\nd\n");
+  CHECK(text_of(folder, {.err = false, .tail = 3}) == "a\nb\nd\n");
+  CHECK(text_of(folder, {.err = false, .tail = 0}).empty());
+  CHECK(text_of(folder, {.since = {1704067202000000000}, .until = {1704067203000000000}}) ==
+        "b\nc\n");
 }
 
 TEST_CASE("a follower continues across rotations and stops when the container exits") {
   const Folder folder;
   folder.append("json.log", line(1, "a"));
-  LogQuery query;
-  query.follow = true;
-  Reading reading(folder, query);
+  Reading reading(folder, {.follow = true});
   REQUIRE(reading.until([&] { return reading.text == "a\n"; }));
   folder.append("json.log", line(2, "b"));
   folder.rotate();
@@ -221,18 +211,14 @@ TEST_CASE("a short tail doesn't read the whole file") {
   folder.append("json.log", "");
   fs::resize_file(folder.file("json.log"), uintmax_t{1} << 32);  // a hole
   for (int i = 0; i < 200; ++i) folder.append("json.log", line(1, std::to_string(i)));
-  Reading reading(folder, {.tail = 2});
-  REQUIRE(reading.until([&] { return reading.done; }));
-  CHECK(reading.text == "198\n199\n");
+  CHECK(text_of(folder, {.tail = 2}) == "198\n199\n");
 }
 
 // Regression: the command kept running until the container was removed.
 TEST_CASE("a follower stops when the container exits while a line is being delivered") {
   const Folder folder;
   folder.append("json.log", line(1, "a"));
-  LogQuery query;
-  query.follow = true;
-  Reading reading(folder, query);
+  Reading reading(folder, {.follow = true});
   reading.taken = [&] {
     reading.ended = true;
     reading.change.notify();
@@ -264,9 +250,7 @@ TEST_CASE("the last lines of a long log are found, however many") {
   folder.append("json.log.1", older);
   folder.append("json.log", newer);
   for (const int count : {1, 700, 2499, 2501, all - 1, all + 1}) {
-    LogQuery query;
-    query.tail = count;
-    Reading reading(folder, query);
+    Reading reading(folder, {.tail = count});
     REQUIRE(reading.until([&] { return reading.done; }));
     CHECK(reading.begins.size() == static_cast<size_t>(std::min(count, all)));
     CHECK(reading.text.starts_with(std::to_string(std::max(all - count, 0)) + "\n"));
@@ -278,15 +262,11 @@ TEST_CASE("a split line is reassembled, with the time of its first piece") {
   const Folder folder;
   folder.append("json.log.1", line(1, "a") + piece(2, "b") + piece(3, "x", "stderr"));
   folder.append("json.log", piece(4, "c") + line(5, "y", "stderr") + line(6, "d") + piece(7, "e"));
-  LogQuery query;
-  Reading all(folder, query);
+  Reading all(folder, {});
   REQUIRE(all.until([&] { return all.done; }));
   CHECK(all.text == "a\nxy\nbcd\ne");
   CHECK(all.begins == std::vector<int64_t>{1, 3, 2, 7});
-  query.tail = 2;
-  Reading last(folder, query);
-  REQUIRE(last.until([&] { return last.done; }));
-  CHECK(last.text == "bcd\ne");
+  CHECK(text_of(folder, {.tail = 2}) == "bcd\ne");
 }
 
 TEST_CASE("a line of many mebibytes comes in pieces, and counts as one") {
@@ -295,9 +275,7 @@ TEST_CASE("a line of many mebibytes comes in pieces, and counts as one") {
   std::string text = line(1, "a") + line(2, "b");
   for (int i = 0; i < 200; ++i) text += piece(3, much);
   folder.append("json.log", text + line(4, "end") + line(5, "c"));
-  LogQuery query;
-  query.tail = 2;
-  Reading reading(folder, query);
+  Reading reading(folder, {.tail = 2});
   REQUIRE(reading.until([&] { return reading.done; }));
   CHECK(reading.text.size() == 200 * much.size() + 6);
   CHECK(reading.text.ends_with("xend\nc\n"));
@@ -320,9 +298,7 @@ TEST_CASE("a follower waits a second for the writer even if it can't detect one"
   sets[0].effective &= ~CAP_TO_MASK(CAP_LEASE);
   REQUIRE(syscall(SYS_capset, &about, sets) == 0);
   const auto begun = std::chrono::steady_clock::now();
-  LogQuery query;
-  query.follow = true;
-  Reading reading(folder, query);
+  Reading reading(folder, {.follow = true});
   reading.ended = true;
   const bool done = reading.until([&] { return reading.done; });
   const auto took = std::chrono::steady_clock::now() - begun;

@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 
 #include "tests/unit/agent/fake_data_plane.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 
@@ -15,6 +16,7 @@ inline model::Ipv4 ip(std::string_view text) {
 // This node runs `task` of the service web; `remote` is another one, on another node.
 struct NetworkedNode {
   NetworkedNode() {
+    skep::testing::need_root();
     world.network_drivers.overlay = &overlay;
     world.network_drivers.resolver = &resolver;
     world.network_drivers.reservations = &reservations;

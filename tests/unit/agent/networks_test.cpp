@@ -14,7 +14,6 @@
 #include "daemon/agent/agent_db.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/networked_node.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -25,7 +24,6 @@ using model::TaskState;
 
 TEST_CASE_METHOD(NetworkedNode,
                  "an overlay is created with its first task and removed with its last") {
-  skep::testing::need_root();
   start();
   CHECK(overlay.networks == Addresses{net.str()});
   CHECK(overlay.nodes.entries.size() == 2);
@@ -42,7 +40,6 @@ TEST_CASE_METHOD(NetworkedNode,
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a withdrawn task loses its names at once and its flows when it exits") {
-  skep::testing::need_root();
   start();
   CHECK(resolver.lookup("www") == Addresses{"10.0.1.2"});
   CHECK(resolver.lookup("tasks.web") == Addresses{"10.0.1.4"});
@@ -59,7 +56,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name resolves to its tasks") {
-  skep::testing::need_root();
   start();
   service.virtual_ip = {};
   tell({net, false, {service}});
@@ -69,7 +65,6 @@ TEST_CASE_METHOD(NetworkedNode, "without a virtual IP a service's name resolves 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a restarted agent leaves the drivers alone until it receives the feed") {
-  skep::testing::need_root();
   start();
   world.stop_agent();
   const int64_t before = peers().generation;
@@ -88,7 +83,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its local address") {
-  skep::testing::need_root();
   const auto local = std::make_shared<model::Ipv4>(ip("172.16.0.5"));
   world.local_address = [local](model::Ipv4) { return *local; };
   start();
@@ -105,7 +99,6 @@ TEST_CASE_METHOD(NetworkedNode, "behind NAT the drivers know this node by its lo
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that the leader sees at a foreign address is behind NAT") {
-  skep::testing::need_root();
   world.local_address = [own = self.address](model::Ipv4) { return own; };
   start();
   const auto behind_nat = [&] { return overlay.nodes.entries.at(self.id.str()).behind_nat; };
@@ -117,7 +110,6 @@ TEST_CASE_METHOD(NetworkedNode, "a node that the leader sees at a foreign addres
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a network that becomes encrypted has inner addresses only") {
-  skep::testing::need_root();
   start();
   const auto reported = [&] { return world.agent->description({}).public_key; };
   CHECK(reported() == self.id.str() + "/0");
@@ -137,21 +129,18 @@ TEST_CASE_METHOD(NetworkedNode, "a network that becomes encrypted has inner addr
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt rejects the task with the reason") {
-  skep::testing::need_root();
   overlay.obstacle = "it has no WireGuard";
   world.start_agent();
   const endpoints::NetworkEntry secret{{.id = net, .spec = {"app"}}, 4789, true};
   tell({endpoints::kDirectory, true, {self, secret}});
   tell({net, true, {service, remote}});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  world.bring_up({task}, TaskState::rejected);
   CHECK_THAT(world.last(task).error, Catch::EndsWith("network app: it has no WireGuard"));
   CHECK(overlay.networks.empty());
   CHECK(world.agent->description({}).public_key.empty());
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt its published ports says why, once") {
-  skep::testing::need_root();
   overlay.obstacle = "it has no WireGuard";
   overlay.drift = [this]() -> Result<std::vector<std::string>> {
     if (overlay.networks.empty()) return fail(ErrorKind::not_found, "there is no such network");
@@ -172,7 +161,6 @@ TEST_CASE_METHOD(NetworkedNode, "a node that can't encrypt its published ports s
 }
 
 TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full state") {
-  skep::testing::need_root();
   start();
   peers() = {.generation = GENERATE(0, 1 << 30)};
   remote.serves = false;
@@ -186,7 +174,6 @@ TEST_CASE_METHOD(NetworkedNode, "drivers that are behind or ahead get the full s
 
 TEST_CASE_METHOD(NetworkedNode,
                  "the audit restores what a balancer has lost, without being asked") {
-  skep::testing::need_root();
   world.audit_period = std::chrono::milliseconds(5);
   start();
   balancer.scopes.clear();
@@ -195,7 +182,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it as repaired") {
-  skep::testing::need_root();
   start();
   world.network.endpoints.clear();
   world.network.drift = [&] {
@@ -211,7 +197,6 @@ TEST_CASE_METHOD(NetworkedNode, "a check names drift, and the next one lists it 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "neither a transient difference nor an unavailable driver counts as drift") {
-  skep::testing::need_root();
   start();
   size_t differences = 1;
   overlay.drift = [&] {
@@ -223,7 +208,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is being released") {
-  skep::testing::need_root();
   start();
   int checks = 0;
   overlay.drift = world.network.drift = [&] {
@@ -241,11 +225,10 @@ TEST_CASE_METHOD(NetworkedNode, "a repair doesn't bring back a task that is bein
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a task waits and shows the driver's error while its network fails") {
-  skep::testing::need_root();
   overlay.refusal = "no VXLAN";
   world.start_agent();
   connect();
-  CHECK(world.until([&] { return world.last(task).error == "network app: no VXLAN"; }));
+  CHECK(world.shows(task, "network app: no VXLAN"));
   overlay.refusal.clear();
   CHECK(world.is(task, TaskState::running));
 }
@@ -253,7 +236,6 @@ TEST_CASE_METHOD(NetworkedNode,
 // Regression: an update stopped a serving task for one that needed 20 s to listen.
 TEST_CASE_METHOD(NetworkedNode,
                  "a task that doesn't listen is reported, and an update waits longer for it") {
-  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   task.task.made_for.rollout = GENERATE(false, true);
   publish(8080);
@@ -271,7 +253,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it listens") {
-  skep::testing::need_root();
   publish(8080);
   world.start_agent();
   connect();
@@ -296,7 +277,6 @@ TEST_CASE_METHOD(NetworkedNode, "a task with a published port runs only once it 
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a peer that never reads holds an ended task's network only so long") {
-  skep::testing::need_root();
   world.linger_max = std::chrono::milliseconds(300);
   start();
   tcp::socket peer(world.loop);
@@ -322,7 +302,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the drain period") {
-  skep::testing::need_root();
   task.service_labels["skep.drain"] = "400ms";
   start();
   const auto begun = std::chrono::steady_clock::now();
@@ -332,7 +311,6 @@ TEST_CASE_METHOD(NetworkedNode, "a backend gets its stop signal only after the d
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a task drains when scaled away, until its service is removed") {
-  skep::testing::need_root();
   task.service_labels["traefik.enable"] = "true";
   start();
   task.task.desired = TaskState::remove;
@@ -346,7 +324,6 @@ TEST_CASE_METHOD(NetworkedNode, "a task drains when scaled away, until its servi
 
 TEST_CASE_METHOD(NetworkedNode,
                  "a node without networks guards the tunnels before its first task") {
-  skep::testing::need_root();
   task.task.addresses.clear();
   start();
   CHECK(overlay.networks.empty());
@@ -359,7 +336,6 @@ TEST_CASE_METHOD(NetworkedNode,
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that has gone") {
-  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   const model::Port port{8080};
   const auto balanced = [&] { return balancer.scopes["ingress"].entries[service.id.str()]; };
@@ -381,7 +357,6 @@ TEST_CASE_METHOD(NetworkedNode, "a port yields a process's addresses until that 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and no network") {
-  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();
@@ -395,7 +370,6 @@ TEST_CASE_METHOD(NetworkedNode, "a node that leaves keeps no published port and 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new one is complete") {
-  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();
@@ -436,7 +410,6 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer is released only when the new 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new one fails") {
-  skep::testing::need_root();
   start();
   second.refusal = "no memory";
   chosen = &second;
@@ -451,7 +424,6 @@ TEST_CASE_METHOD(NetworkedNode, "the old balancer follows changes while the new 
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a failed balancer release is reported and retried") {
-  skep::testing::need_root();
   start();
   balancer.before_release = [] { return fail(ErrorKind::internal, "it hangs"); };
   chosen = &second;
@@ -461,12 +433,10 @@ TEST_CASE_METHOD(NetworkedNode, "a failed balancer release is reported and retri
 }
 
 TEST_CASE_METHOD(NetworkedNode, "an interrupted leave is finished at the next start") {
-  skep::testing::need_root();
   world.listen_wait_max = std::chrono::milliseconds(1);
   publish(8080);
   start();
-  world.stop_agent();
-  world.start_agent();
+  world.restart_agent();
   REQUIRE(balancer.scopes.contains("ingress"));
   world.agent->assign_nothing();
   CHECK(world.until([&] { return balancer.scopes.empty() && overlay.networks.empty(); }));
@@ -483,7 +453,6 @@ TEST_CASE("generations increase across restarts") {
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a container without a network can't ask the node's name servers") {
-  skep::testing::need_root();
   world.start_agent();
   world.agent->assign_nothing();
   const NodeResources node = world.agent->resources();
@@ -527,7 +496,6 @@ struct ProbingNode : NetworkedNode {
 };
 
 TEST_CASE_METHOD(ProbingNode, "without a manager a node stops traffic to the dead by itself") {
-  skep::testing::need_root();
   start();
   const endpoints::TaskEntry own{task.task.id, service.id, "web.1", self, ip("10.0.1.3"), true};
   tell({net, false, {own}});
@@ -550,7 +518,6 @@ TEST_CASE_METHOD(ProbingNode, "without a manager a node stops traffic to the dea
 }
 
 TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port that cuts it off") {
-  skep::testing::need_root();
   start();
   mtu = 1350;
   world.run(world.agent->probe_nodes());
@@ -564,7 +531,6 @@ TEST_CASE_METHOD(ProbingNode, "a node reports a small MTU, and a closed port tha
 }
 
 TEST_CASE_METHOD(ProbingNode, "a node that can't set its tunnel up is cut off, and says why") {
-  skep::testing::need_root();
   const auto working = std::exchange(overlay.reached, [](const drivers::ReachRequest&) {
     return Result<std::vector<drivers::Reached>>(fail(ErrorKind::unavailable, "it has no address"));
   });
@@ -580,7 +546,6 @@ TEST_CASE_METHOD(ProbingNode, "a node that can't set its tunnel up is cut off, a
 }
 
 TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accuses nobody") {
-  skep::testing::need_root();
   overlay.reached = nullptr;
   start();
   const netcheck::NodeReport report = world.run(world.agent->check_networks());
@@ -591,7 +556,6 @@ TEST_CASE_METHOD(ProbingNode, "a node whose driver can't probe says so, and accu
 
 // Regression: skepd crashed at the end of `swarm join`.
 TEST_CASE_METHOD(NetworkedNode, "a node without an overlay driver joins and runs tasks") {
-  skep::testing::need_root();
   world.network_drivers.overlay = nullptr;
   world.network_drivers.resolver = nullptr;
   task.task.addresses.clear();
@@ -605,7 +569,6 @@ TEST_CASE_METHOD(NetworkedNode, "a node without an overlay driver joins and runs
 }
 
 TEST_CASE_METHOD(NetworkedNode, "a large change is applied in parts, and in order with the next") {
-  skep::testing::need_root();
   start();
   endpoints::Change large{net};
   for (uint32_t number = 1; number <= 3'000; ++number) {

@@ -19,6 +19,7 @@
 
 #include "daemon/agent/volumes/path_probes.hpp"
 #include "tests/unit/agent/silent_folder.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -49,15 +50,9 @@ class Looking {
  public:
   explicit Looking(std::chrono::milliseconds limit = std::chrono::seconds(8))
       : paths(std::make_unique<PathProbes>(loop.get_executor(), limit)) {
-    std::string pattern = (fs::temp_directory_path() / "skep-looks-XXXXXX").string();
-    REQUIRE(mkdtemp(pattern.data()) != nullptr);
-    folder = pattern;
     // Wait for the processes that an earlier test abandoned.
     REQUIRE(until([] { return checker_processes().empty(); }));
   }
-  ~Looking() { fs::remove_all(folder); }
-  Looking(const Looking&) = delete;
-  Looking& operator=(const Looking&) = delete;
 
   // Results are recorded in completion order.
   void ask(const std::string& path) {
@@ -85,7 +80,8 @@ class Looking {
   boost::asio::io_context loop{1};
   std::unique_ptr<PathProbes> paths;
   std::vector<Result<PathKind>> answers;
-  std::string folder;
+  const skep::testing::TemporaryFolder temporary;
+  const std::string folder = temporary.path();
 };
 
 TEST_CASE("existing and missing paths are distinguished, and no process is left") {

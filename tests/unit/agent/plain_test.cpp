@@ -9,6 +9,7 @@
 #include "daemon/agent/networks/container/overlay_addresses.hpp"
 #include "daemon/agent/plain/plain_container.hpp"
 #include "sdk/os/descriptor.hpp"
+#include "tests/unit/agent/volumes_world.hpp"
 #include "tests/unit/agent/world.hpp"
 
 namespace skep::agent::test {
@@ -29,6 +30,13 @@ struct PlainWorld : World {
     PlainRequest asked;
     asked.spec.task.container.image = "httpd";
     asked.spec.restart = restart;
+    return asked;
+  }
+  // As for `docker run --rm -v /data`.
+  static PlainRequest disposable() {
+    PlainRequest asked = request();
+    asked.spec.auto_remove = true;
+    asked.volumes = {"/data"};
     return asked;
   }
   Result<CreatedPlain> create(const PlainRequest& asked) {
@@ -52,8 +60,7 @@ struct PlainWorld : World {
     return until([&] { return row(which)->plain->stage == stage; });
   }
   void restart_agent() {
-    stop_agent();
-    start_agent();
+    World::restart_agent();
     agent->assign_nothing();
   }
   // Its owners run before the runtime has listed the containers, and so before the volumes' restore.
@@ -150,10 +157,7 @@ TEST_CASE("a new agent restarts what has ended, and what a user stopped only wit
 
 TEST_CASE("auto-remove survives a restart, and then takes the anonymous volumes along") {
   PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
-  asked.spec.auto_remove = true;
-  asked.volumes = {"/data"};
-  const std::string id = world.started(asked);
+  const std::string id = world.started(PlainWorld::disposable());
   REQUIRE(world.run(world.owner(id).restart({})));
   CHECK(world.agent->resources().volumes.list().size() == 1);
   world.runtime.end(id, 0);
@@ -176,15 +180,8 @@ TEST_CASE("a new agent removes a container with auto-remove that was never start
 // The restore once made the container a holder again, so that its volume counted as in use.
 TEST_CASE("a new agent removes the anonymous volume that a container had just released") {
   PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
-  asked.spec.auto_remove = true;
-  asked.volumes = {"/data"};
-  model::Mount& later = asked.spec.task.container.mounts.emplace_back();
-  later.type = model::MountType::volume;
-  later.source = "released-later";
-  later.target = "/named";
-  later.volume = model::VolumeOptions();
-  later.volume->driver = model::VolumeDriverConfig{"nfs", {}};
+  PlainRequest asked = PlainWorld::disposable();
+  asked.spec.task.container.mounts = {volume_of("nfs", "released-later", "/named")};
   const std::string id = world.started(asked);
   world.nfs.hangs_before = {"unpublish"};
   world.runtime.end(id, 0);
@@ -199,10 +196,7 @@ TEST_CASE("a new agent removes the anonymous volume that a container had just re
 
 TEST_CASE("a copy that a crash interrupted doesn't keep an anonymous volume") {
   PlainWorld world;
-  PlainRequest asked = PlainWorld::request();
-  asked.spec.auto_remove = true;
-  asked.volumes = {"/data"};
-  const std::string id = world.create(asked).value().id;
+  const std::string id = world.create(PlainWorld::disposable()).value().id;
   world.stop_agent();
   {
     const auto db = AgentDb::open(world.folder + "/data/agent.db").value();

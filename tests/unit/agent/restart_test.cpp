@@ -15,20 +15,13 @@ namespace {
 using model::TaskState;
 
 TEST_CASE("a restarted agent adopts running containers without a manager or a report") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
   world.stop_agent();
   CHECK(world.runtime.containers.size() == 1);
   world.reports.clear();
   world.start_agent();
-  REQUIRE(world.until([&] {
-    const auto found = world.agent->resources().containers.find(World::id(task));
-    return found && (*found)->state == ContainerState::running;
-  }));
+  REQUIRE(world.has_container(task, ContainerState::running));
   CHECK(world.runtime.starts == 1);
   CHECK(world.reports.empty());
   CHECK(world.network.restored.size() == 2);  // the network and the endpoint
@@ -40,13 +33,10 @@ TEST_CASE("a restarted agent adopts running containers without a manager or a re
 }
 
 TEST_CASE("a restarted driver is restored with the current objects") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask one = World::task(1);
   const AssignedTask two = World::task(2);
-  world.assign({one});
-  REQUIRE(world.is(one, TaskState::running));
+  world.bring_up({one});
   world.assign({one, two});
   REQUIRE(world.is(two, TaskState::running));
   REQUIRE(world.runtime.source);
@@ -66,8 +56,7 @@ TEST_CASE("a restarted driver is restored with the current objects") {
 
 TEST_CASE("a driver restarted before the first assignment may not remove anything") {
   skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   REQUIRE(world.runtime.source);
   CHECK_FALSE(world.runtime.source().ids.has_value());
   world.assign({});
@@ -75,14 +64,10 @@ TEST_CASE("a driver restarted before the first assignment may not remove anythin
 }
 
 TEST_CASE("containers that exited or vanished while the agent was down are reported") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask ended = World::task(1);
   const AssignedTask vanished = World::task(2);
-  world.assign({ended, vanished});
-  REQUIRE(world.is(ended, TaskState::running));
-  REQUIRE(world.is(vanished, TaskState::running));
+  world.bring_up({ended, vanished});
   world.stop_agent();
   world.runtime.end(World::id(ended), 4);
   world.runtime.containers.erase(World::id(vanished));
@@ -94,14 +79,10 @@ TEST_CASE("containers that exited or vanished while the agent was down are repor
 }
 
 TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask lost = World::task(1);
   const AssignedTask real = World::task(2);
-  world.assign({lost, real});
-  REQUIRE(world.is(lost, TaskState::running));
-  REQUIRE(world.is(real, TaskState::running));
+  world.bring_up({lost, real});
   world.stop_agent();
   world.runtime.end(World::id(lost), 255);
   world.runtime.containers[World::id(lost)].lost = "the node was restarted while the task ran";
@@ -114,12 +95,8 @@ TEST_CASE("a task reports its node's restart instead of a made-up exit code") {
 }
 
 TEST_CASE("an orphaned container is removed at startup") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  world.bring_up({World::task(1)});
   world.stop_agent();
   world.runtime.containers["stale"].state = drivers::ContainerState::State::running;
   world.start_agent();
@@ -128,12 +105,8 @@ TEST_CASE("an orphaned container is removed at startup") {
 }
 
 TEST_CASE("an agent that lost its database removes nothing before it gets assignments") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  AssignedTask task = world.with_state(TaskState::running, World::task(1));
   world.stop_agent();
   for (const char* end : {"", "-wal", "-shm"}) {
     std::filesystem::remove(world.folder + "/data/agent.db" + end);
@@ -164,12 +137,8 @@ TEST_CASE("an agent that lost its database removes nothing before it gets assign
   CHECK((*found)->networks[0].address == "172.20.0.99");
 
   // The adoption is persisted.
-  world.stop_agent();
-  world.start_agent();
-  REQUIRE(world.until([&] {
-    const auto again = world.agent->resources().containers.find(World::id(task));
-    return again && (*again)->state == ContainerState::running;
-  }));
+  world.restart_agent();
+  REQUIRE(world.has_container(task, ContainerState::running));
   CHECK(world.runtime.starts == 2);
   CHECK(world.runtime.containers.size() == 2);
 }
@@ -200,14 +169,10 @@ TEST_CASE("an address is read from inside a namespace, and a missing one is repo
 }
 
 TEST_CASE("leaving the cluster removes everything") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask one = World::task(1);
   const AssignedTask two = World::task(2);
-  world.assign({one, two});
-  REQUIRE(world.is(one, TaskState::running));
-  REQUIRE(world.is(two, TaskState::running));
+  world.bring_up({one, two});
   const Status left = world.run(world.agent->remove_all(std::chrono::seconds(5)));
   CHECK(left.has_value());
   CHECK(world.runtime.containers.empty());

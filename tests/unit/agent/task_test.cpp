@@ -4,7 +4,6 @@
 #include <filesystem>
 
 #include "tests/unit/agent/world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -12,12 +11,8 @@ namespace {
 using model::TaskState;
 
 TEST_CASE("a task runs, and its states are reported in order") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
   CHECK(world.last(task).container->container_id == World::id(task));
   CHECK(world.last(task).container->pid == 4711);
   CHECK(world.has_namespace(task));
@@ -33,9 +28,7 @@ TEST_CASE("a task runs, and its states are reported in order") {
 }
 
 TEST_CASE("a missing image is pulled, and the task is rejected if no registry has it") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.registry.insert("docker.io/library/busybox:1");
   const AssignedTask good = World::task(1, "busybox:1");
   const AssignedTask bad = World::task(2, "busybox:none");
@@ -49,14 +42,12 @@ TEST_CASE("a missing image is pulled, and the task is rejected if no registry ha
 }
 
 TEST_CASE("an unavailable registry is reported and retried") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.registry.insert("docker.io/library/busybox:1");
   world.runtime.registry_away = true;
   const AssignedTask task = World::task(1, "busybox:1");
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "registry.test does not answer"; }));
+  REQUIRE(world.shows(task, "registry.test does not answer"));
   CHECK(world.last(task).state == TaskState::preparing);
   world.runtime.registry_away = false;
   CHECK(world.is(task, TaskState::running));
@@ -64,14 +55,10 @@ TEST_CASE("an unavailable registry is reported and retried") {
 }
 
 TEST_CASE("the exit code decides whether a task is complete or failed") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask good = World::task(1);
   const AssignedTask bad = World::task(2);
-  world.assign({good, bad});
-  REQUIRE(world.is(good, TaskState::running));
-  REQUIRE(world.is(bad, TaskState::running));
+  world.bring_up({good, bad});
   world.runtime.end(World::id(good), 0);
   world.runtime.end(World::id(bad), 3);
   CHECK(world.is(good, TaskState::complete));
@@ -84,93 +71,57 @@ TEST_CASE("the exit code decides whether a task is complete or failed") {
 }
 
 TEST_CASE("a command that can't be started fails the task with the reason") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.start_error = "exec: \"nope\": not found";
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::failed));
+  const AssignedTask task = world.with_state(TaskState::failed, World::task(1));
   CHECK(world.last(task).error == "starting container failed: exec: \"nope\": not found");
 }
 
 TEST_CASE("a task held at READY starts when its desired state advances, which never goes back") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = World::task(1);
-  task.task.desired = TaskState::ready;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::ready));
+  world.advance(task, TaskState::ready);
   CHECK(world.runtime.starts == 0);
-  task.task.desired = TaskState::running;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.advance(task, TaskState::running);
+  world.advance(task, TaskState::shutdown);
   CHECK(world.runtime.stop_grace_ms == 10'000);
   CHECK(world.last(task).container->exit_code == 143);
 }
 
 TEST_CASE("the stop signal and grace period come from the spec") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = World::task(1);
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.stop_signal = "SIGUSR1";
-  spec->container.stop_grace_period = std::chrono::milliseconds(1500);
-  task.spec = spec;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  edit_spec(task).container.stop_signal = "SIGUSR1";
+  edit_spec(task).container.stop_grace_period = std::chrono::milliseconds(1500);
+  world.bring_up({task});
+  world.advance(task, TaskState::shutdown);
   CHECK(world.runtime.stop_signal == "SIGUSR1");
   CHECK(world.runtime.stop_grace_ms == 1500);
 }
 
 // Regression: the task ran forever and blocked everything that waited for it.
 TEST_CASE("a task is stopped even if the runtime doesn't know its stop signal") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = World::task(1);
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.stop_signal = "NONSENSE";
-  task.spec = spec;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  edit_spec(task).container.stop_signal = "NONSENSE";
+  world.bring_up({task});
+  world.advance(task, TaskState::shutdown);
   CHECK(world.runtime.stop_signal == "SIGTERM");
 }
 
 TEST_CASE("a task to be removed is reported as shut down, and leaves nothing") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  AssignedTask task = world.with_state(TaskState::running, World::task(1));
   task.task.desired = TaskState::remove;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.bring_up({task}, TaskState::shutdown);
   REQUIRE(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(world.until([&] { return world.agent->resources().containers.list().empty(); }));
 }
 
 TEST_CASE("an unassigned task leaves nothing on the node") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
+  REQUIRE(world.unassign_all());
   CHECK(world.runtime.containers.empty());
   CHECK(world.network.endpoints.empty());
   CHECK_FALSE(world.has_namespace(task));
@@ -179,17 +130,12 @@ TEST_CASE("an unassigned task leaves nothing on the node") {
 }
 
 TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask old = World::task(1);
-  world.assign({old});
-  REQUIRE(world.is(old, TaskState::running));
+  StartedWorld world;
+  const AssignedTask old = world.with_state(TaskState::running, World::task(1));
   world.runtime.set_away(true);
   const AssignedTask fresh = World::task(2);
   world.assign({old, fresh});
-  REQUIRE(world.until(
-      [&] { return world.last(fresh).error == "runtime containerd is not reachable: no answer"; }));
+  REQUIRE(world.shows(fresh, "runtime containerd is not reachable: no answer"));
   CHECK(world.last(fresh).state == TaskState::preparing);
   CHECK(world.last(old).state == TaskState::running);
   world.runtime.end(World::id(old), 5);  // meanwhile, unseen
@@ -205,33 +151,25 @@ TEST_CASE("an unavailable runtime delays new tasks and leaves running ones alone
 }
 
 TEST_CASE("a busy driver is retried at each step of a task's lifecycle") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const AssignedTask task = World::task(1);
   world.runtime.busy = {{"create", 2}, {"start", 2}, {"stop", 2}, {"remove", 2}};
   world.network.busy_joins = 3;  // the concurrent container create is reported first
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  world.bring_up({task});
   std::set<std::string> told;
   for (const TaskReport& report : world.reports) told.insert(report.status.error);
   CHECK(told.contains("create has to wait"));
   CHECK(told.contains("join has to wait"));
   CHECK(told.contains("start has to wait"));
   CHECK(world.last(task).error.empty());
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  REQUIRE(world.unassign_all());
   CHECK(world.runtime.containers.empty());
   for (const auto& [operation, left] : world.runtime.busy) CHECK(left == 0);
 }
 
 TEST_CASE("a container that vanished fails its task") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = World::task(1);
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, World::task(1));
   world.runtime.containers.clear();
   world.runtime.changed.notify();
   CHECK(world.is(task, TaskState::failed));

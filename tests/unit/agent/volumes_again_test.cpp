@@ -4,7 +4,6 @@
 #include <optional>
 
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -14,13 +13,10 @@ using model::TaskState;
 const Error kAway{ErrorKind::unavailable, "the server does not answer"};
 
 TEST_CASE("a holder released during a restore stays released") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"cold", "nfs", {}, {}}));
-  const AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  REQUIRE(create(world, {"cold", "nfs"}));
+  const AssignedTask task = world.with_state(
+      TaskState::running, with_mounts(World::task(1), {volume_of("nfs", "data", "/data")}));
   world.nfs.refusals.emplace("restore cold", kAway);
   world.nfs.die();
   // The driver has unpublished but not replied yet. Then the holder is restored again.
@@ -42,12 +38,10 @@ TEST_CASE("a holder released during a restore stays released") {
 }
 
 TEST_CASE("a volume whose restore failed is not treated as lost") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
   world.nfs.hangs_before.insert("publish");
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  const AssignedTask task = data_task();
   world.assign({task});
   REQUIRE(world.until([&] { return world.nfs.calls.back().starts_with("publish data"); }));
   // The call waits for the driver's next process, and that does not know the volume.
@@ -65,9 +59,8 @@ TEST_CASE("a volume whose restore failed is not treated as lost") {
 }
 
 TEST_CASE("a volume removed while its restore is failing is no longer waited for") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
   world.nfs.hangs_before.insert("remove");
   boost::asio::co_spawn(world.loop, volumes(world).remove("data", false), boost::asio::detached);
   REQUIRE(world.until([&] { return count(world.nfs.calls, "remove data") == 1; }));
@@ -77,16 +70,12 @@ TEST_CASE("a volume removed while its restore is failing is no longer waited for
   world.nfs.hangs_before.clear();
   world.nfs.go_on();
   REQUIRE(world.until([&] { return volumes(world).list().empty(); }));
-  CHECK(world.until([&] { return create(world, {"data", "nfs", {}, {}}).has_value(); }));
+  CHECK(world.until([&] { return create(world, {"data", "nfs"}).has_value(); }));
 }
 
 TEST_CASE("an anonymous volume is not removed while its restore is failing") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "", "/own")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  world.bring_up({with_mounts(World::task(1), {volume_of("nfs", "", "/own")})});
   const std::string name = world.nfs.volumes.begin()->first;
   world.nfs.hangs_after.insert("unpublish");
   world.assign({});
@@ -105,11 +94,10 @@ TEST_CASE("an anonymous volume is not removed while its restore is failing") {
 }
 
 TEST_CASE("a slow create does not block the retry of a failed restore") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"cold", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"cold", "nfs"}));
   world.nfs.lost.emplace("create", Error{ErrorKind::deadline, "no answer"});
-  CHECK_FALSE(create(world, {"data", "nfs", {}, {}}));
+  CHECK_FALSE(create(world, {"data", "nfs"}));
   world.stop_agent();
   world.nfs.hangs_before.insert("create");
   world.nfs.refusals.emplace("restore cold", kAway);
@@ -120,8 +108,7 @@ TEST_CASE("a slow create does not block the retry of a failed restore") {
 }
 
 TEST_CASE("a volume belongs to the driver that lists it during the wait for another driver") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   REQUIRE(world.until([&] { return world.local.named && world.nfs.named; }));
   world.stop_agent();
   world.nfs.volumes["data"].data = "made on another node";

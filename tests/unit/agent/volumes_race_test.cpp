@@ -4,7 +4,6 @@
 
 #include "daemon/agent/agent_db.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -32,13 +31,11 @@ std::vector<AssignedTask> two_running_tasks(World& world) {
   const std::vector<AssignedTask> tasks = {
       with_mounts(World::task(1), {volume_at("of1", "/data")}),
       with_mounts(World::task(2), {volume_at("of2", "/data")})};
-  world.assign(tasks);
-  for (const AssignedTask& task : tasks) REQUIRE(world.is(task, TaskState::running));
+  world.bring_up(tasks);
   return tasks;
 }
 
 TEST_CASE("a task that comes back while others are swept keeps its volume") {
-  skep::testing::need_root();
   World world;
   const std::vector<AssignedTask> tasks = two_running_tasks(world);
   lose_tasks(world, tasks);
@@ -53,8 +50,7 @@ TEST_CASE("a task that comes back while others are swept keeps its volume") {
   const AssignedTask& back = tasks[first ? 1 : 0];
   const std::string swept = first ? "of1" : "of2";
   const std::string kept = first ? "of2" : "of1";
-  world.assign({back});
-  REQUIRE(world.is(back, TaskState::running));
+  world.bring_up({back});
   world.local.hangs_before.clear();
   world.local.go_on();
   REQUIRE(world.until([&] { return volumes(world).find(swept)->holders.empty(); }));
@@ -65,7 +61,6 @@ TEST_CASE("a task that comes back while others are swept keeps its volume") {
 }
 
 TEST_CASE("a busy volume does not block the sweep of others, and is swept later") {
-  skep::testing::need_root();
   World world;
   const std::vector<AssignedTask> tasks = two_running_tasks(world);
   const auto containers = world.runtime.containers;
@@ -93,14 +88,12 @@ TEST_CASE("a busy volume does not block the sweep of others, and is swept later"
 
 TEST_CASE(
     "a task unassigned during a runtime crash holds its volume until its container is removed") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.lost.insert("create");
   const AssignedTask task =
       with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")});
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "create: its process died"; }));
+  REQUIRE(world.shows(task, "create: its process died"));
   REQUIRE(world.runtime.containers.contains(World::id(task)));
   world.runtime.lost = {"create", "remove"};
   world.local.hangs_before.insert("unpublish");
@@ -119,9 +112,7 @@ TEST_CASE(
 }
 
 TEST_CASE("a task unassigned during a volume driver crash leaves no holder") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.lost["publish"] = Error{ErrorKind::plugin_lost, "its process died"};
   const AssignedTask task =
       with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")});

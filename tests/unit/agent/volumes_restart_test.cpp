@@ -4,7 +4,6 @@
 #include <filesystem>
 
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -13,21 +12,15 @@ using model::TaskState;
 
 // Starts a create that hangs in the driver.
 void begin_create(World& world, const std::string& name) {
-  VolumeSpec wish;
-  wish.name = name;
-  boost::asio::co_spawn(world.loop, volumes(world).create(std::move(wish)), boost::asio::detached);
+  boost::asio::co_spawn(world.loop, volumes(world).create({name}), boost::asio::detached);
 }
 
 TEST_CASE("at startup each driver's volumes and holders are restored before any use") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
-  const AssignedTask second = with_mounts(World::task(2), {volume_at("data", "/data")});
-  REQUIRE(create(world, {"idle", "", {}, {}}));
-  world.assign({first, second});
-  REQUIRE(world.is(first, TaskState::running));
-  REQUIRE(world.is(second, TaskState::running));
+  StartedWorld world;
+  const AssignedTask first = data_task();
+  const AssignedTask second = data_task(2);
+  REQUIRE(create(world, {"idle"}));
+  world.bring_up({first, second});
   world.stop_agent();
   world.local.restored.clear();
   world.local.calls.clear();
@@ -48,14 +41,10 @@ TEST_CASE("at startup each driver's volumes and holders are restored before any 
 }
 
 TEST_CASE("a restarted driver's volumes are restored with their current holders") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
-  const AssignedTask second = with_mounts(World::task(2), {volume_at("data", "/data")});
-  world.assign({first, second});
-  REQUIRE(world.is(first, TaskState::running));
-  REQUIRE(world.is(second, TaskState::running));
+  StartedWorld world;
+  const AssignedTask first = data_task();
+  const AssignedTask second = data_task(2);
+  world.bring_up({first, second});
   world.assign({first});
   REQUIRE(world.until([&] { return world.agent->reports().size() == 1; }));
   world.local.die();
@@ -65,15 +54,13 @@ TEST_CASE("a restarted driver's volumes are restored with their current holders"
 }
 
 TEST_CASE("a driver without volumes gets an empty list") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   REQUIRE(world.until([&] { return world.nfs.named.has_value(); }));
   CHECK(world.nfs.named->empty());
 }
 
 TEST_CASE("a create interrupted before the driver acted is finished") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.hangs_before.insert("create");
   begin_create(world, "data");
   REQUIRE(world.until([&] { return count(world.local.calls, "create data") == 1; }));
@@ -86,8 +73,7 @@ TEST_CASE("a create interrupted before the driver acted is finished") {
 }
 
 TEST_CASE("a create interrupted before the reply is finished and takes effect once") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.hangs_after.insert("create");
   begin_create(world, "data");
   REQUIRE(world.until([&] { return world.local.volumes.contains("data"); }));
@@ -100,8 +86,7 @@ TEST_CASE("a create interrupted before the reply is finished and takes effect on
 }
 
 TEST_CASE("an interrupted create that is later refused leaves nothing") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.hangs_before.insert("create");
   begin_create(world, "data");
   REQUIRE(world.until([&] { return count(world.local.calls, "create data") == 1; }));
@@ -111,18 +96,16 @@ TEST_CASE("an interrupted create that is later refused leaves nothing") {
   world.start_agent();
   REQUIRE(world.until([&] { return count(world.local.calls, "create data") == 2; }));
   world.local.refusals.clear();
-  world.stop_agent();
-  world.start_agent();
+  world.restart_agent();
   REQUIRE(world.until([&] { return world.local.named.has_value(); }));
-  CHECK(create(world, {"other", "", {}, {}}));
+  CHECK(create(world, {"other"}));
   CHECK(count(world.local.calls, "create data") == 2);
 }
 
 TEST_CASE("a removal interrupted before or after the driver acted is finished") {
   for (const bool done : {false, true}) {
-    World world;
-    world.start_agent();
-    REQUIRE(create(world, {"data", "", {}, {}}));
+    StartedWorld world;
+    REQUIRE(create(world, {"data"}));
     (done ? world.local.hangs_after : world.local.hangs_before).insert("remove");
     boost::asio::co_spawn(world.loop, volumes(world).remove("data", false), boost::asio::detached);
     REQUIRE(world.until([&] { return count(world.local.calls, "remove data") == 1; }));
@@ -137,10 +120,8 @@ TEST_CASE("a removal interrupted before or after the driver acted is finished") 
 }
 
 TEST_CASE("a task interrupted between volume and container setup resumes or releases the volume") {
-  skep::testing::need_root();
   for (const bool wanted : {true, false}) {
-    World world;
-    world.start_agent();
+    StartedWorld world;
     world.local.hangs_after.insert("publish");
     const AssignedTask task =
         with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")});
@@ -152,13 +133,11 @@ TEST_CASE("a task interrupted between volume and container setup resumes or rele
     world.local.hangs_after.clear();
     world.start_agent();
     if (wanted) {
-      world.assign({task});
-      REQUIRE(world.is(task, TaskState::running));
+      world.bring_up({task});
       CHECK(world.local.volumes.size() == 2);
       CHECK(world.local.volumes.at("data").holders == std::set<std::string>{World::id(task)});
     } else {
-      world.assign({});
-      REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+      REQUIRE(world.unassign_all());
       REQUIRE(world.local.volumes.size() == 1);
       CHECK(world.local.volumes.at("data").holders.empty());
     }
@@ -166,13 +145,10 @@ TEST_CASE("a task interrupted between volume and container setup resumes or rele
 }
 
 TEST_CASE("a lost database loses no data: volumes are adopted with their holders") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  for (const char* name : {"ab", "cd", "ef"}) REQUIRE(create(world, {name, "", {}, {}}));
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = data_task();
+  for (const char* name : {"ab", "cd", "ef"}) REQUIRE(create(world, {name}));
+  world.bring_up({task});
   world.stop_agent();
   std::filesystem::remove_all(world.folder + "/data");
   world.start_agent();
@@ -184,14 +160,12 @@ TEST_CASE("a lost database loses no data: volumes are adopted with their holders
 }
 
 TEST_CASE("a holder whose container is unknown is released") {
-  skep::testing::need_root();
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  const AssignedTask task =
-      with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  const AssignedTask task = world.with_state(
+      TaskState::running,
+      with_mounts(World::task(1), {volume_at("data", "/data"), volume_at("", "/own")}));
   world.stop_agent();
   // The task's row and its container are lost, but its volumes' rows remain.
   const Result<std::unique_ptr<AgentDb>> db = AgentDb::open(world.folder + "/data/agent.db");
@@ -208,13 +182,10 @@ TEST_CASE("a holder whose container is unknown is released") {
 }
 
 TEST_CASE("an orphaned container that can't be removed keeps its volumes") {
-  skep::testing::need_root();
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   world.stop_agent();
   std::filesystem::remove_all(world.folder + "/data");
   world.runtime.busy["restore_done"] = 1;
@@ -241,7 +212,7 @@ TEST_CASE("a slow volume driver blocks neither sweeps nor other volumes") {
   begin_create(world, "data");
   REQUIRE(world.until([&] { return count(world.local.calls, "create data") == 1; }));
   world.nfs.lost["create"] = Error{ErrorKind::deadline, "no answer"};
-  CHECK_FALSE(create(world, {"more", "nfs", {}, {}}));
+  CHECK_FALSE(create(world, {"more", "nfs"}));
   world.nfs.lost.clear();
   CHECK(world.until([&] { return volumes(world).find("more").has_value(); }));
   world.runtime.containers["stray"];
@@ -250,15 +221,14 @@ TEST_CASE("a slow volume driver blocks neither sweeps nor other volumes") {
 }
 
 TEST_CASE("a driver that can't restore yet blocks only its own volumes") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
   world.stop_agent();
   world.nfs.refusals["restore"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.nfs.named.reset();
   world.start_agent();
   CHECK(volumes(world).list().size() == 1);  // needs no driver
-  CHECK(create(world, {"other", "", {}, {}}));
+  CHECK(create(world, {"other"}));
   REQUIRE(world.until([&] {
     const Status refused = remove(world, "data");
     return !refused &&
@@ -270,31 +240,21 @@ TEST_CASE("a driver that can't restore yet blocks only its own volumes") {
 }
 
 TEST_CASE("a volume that its driver has lost stays listed until a user decides") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data"}));
   world.stop_agent();
   world.local.volumes.clear();
   world.start_agent();
-  REQUIRE(create(world, {"other", "", {}, {}}));
+  REQUIRE(create(world, {"other"}));
   CHECK(volumes(world).find("data"));
   CHECK(remove(world, "data"));
 }
 
 TEST_CASE("volumes of a removed driver are listed and can only be removed by force") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
-  model::Mount mount = volume_at("used", "/used");
-  mount.volume = model::VolumeOptions();
-  mount.volume->driver = model::VolumeDriverConfig{"nfs", {}};
-  model::Mount own = mount;
-  own.source.clear();
-  own.target = "/own";
-  const AssignedTask task = with_mounts(World::task(1), {mount, own});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
+  world.bring_up({with_mounts(World::task(1),
+                              {volume_of("nfs", "used", "/used"), volume_of("nfs", "", "/own")})});
   world.stop_agent();
   world.nfs_configured = false;
   world.start_agent();
@@ -304,8 +264,7 @@ TEST_CASE("volumes of a removed driver are listed and can only be removed by for
         "this node has: local");
   CHECK(remove(world, "data", true));
   CHECK(remove(world, "used", true).error().kind == ErrorKind::conflict);
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  REQUIRE(world.unassign_all());
   CHECK(volumes(world).list().size() == 1);
   CHECK(volumes(world).find("used")->holders.empty());
 }

@@ -6,7 +6,6 @@
 
 #include "core/model/mounts.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -14,8 +13,7 @@ namespace {
 using model::TaskState;
 
 TEST_CASE("a volume is created, reported, requested again, and removed with its data") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const Result<Volume> made = create(world, {"data", "", {{"k", "v"}}, {{"l", "m"}}});
   REQUIRE(made);
   CHECK(made->driver == "local");
@@ -24,7 +22,7 @@ TEST_CASE("a volume is created, reported, requested again, and removed with its 
   CHECK(made->labels.at("l") == "m");
   CHECK(world.local.volumes.at("data").options.at("k") == "v");
   for (const char* driver : {"", "local", "volume-local"}) {
-    const Result<Volume> again = create(world, {"data", driver, {}, {}});
+    const Result<Volume> again = create(world, {"data", driver});
     REQUIRE(again);
     CHECK(again->options.at("k") == "v");  // Docker doesn't compare options either
   }
@@ -44,8 +42,7 @@ TEST_CASE("a volume is created, reported, requested again, and removed with its 
 }
 
 TEST_CASE("an anonymous volume gets a name and Docker's label") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   const Result<Volume> made = create(world, {});
   REQUIRE(made);
   CHECK(made->name.size() == 64);
@@ -53,22 +50,21 @@ TEST_CASE("an anonymous volume gets a name and Docker's label") {
 }
 
 TEST_CASE("an invalid create is rejected with Docker's message and leaves nothing") {
-  World world;
-  world.start_agent();
-  CHECK(create(world, {"data", "ceph", {}, {}}).error().message ==
+  StartedWorld world;
+  CHECK(create(world, {"data", "ceph"}).error().message ==
         "create data: error looking up volume plugin ceph: plugin \"ceph\" not found; this node "
         "has: local, vendor-nfs");
-  CHECK(create(world, {"data", "ceph", {}, {}}).error().kind == ErrorKind::not_found);
-  CHECK(create(world, {"a", "", {}, {}}).error().message ==
+  CHECK(create(world, {"data", "ceph"}).error().kind == ErrorKind::not_found);
+  CHECK(create(world, {"a"}).error().message ==
         "create a: volume name is too short, names should be at least two alphanumeric characters");
   const Result<Volume> typo = create(world, {"data", "", {{"typo", "1"}}, {}});
   CHECK(typo.error().kind == ErrorKind::invalid);
   CHECK(typo.error().message == "create data: driver local: unknown option \"typo\"");
   CHECK(volumes(world).list().empty());
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  REQUIRE(create(world, {"data", "nfs"}));
   CHECK(volumes(world).find("data")->driver == "vendor-nfs");
-  CHECK(create(world, {"data", "vendor-nfs", {}, {}}));
-  const Result<Volume> taken = create(world, {"data", "local", {}, {}});
+  CHECK(create(world, {"data", "vendor-nfs"}));
+  const Result<Volume> taken = create(world, {"data", "local"});
   CHECK(taken.error().kind == ErrorKind::conflict);
   CHECK(taken.error().message ==
         "create data: driver 'vendor-nfs' already has volume 'data': volume name must be unique");
@@ -76,8 +72,7 @@ TEST_CASE("an invalid create is rejected with Docker's message and leaves nothin
 }
 
 TEST_CASE("remove and usage fail for a missing volume, but a forced remove succeeds") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   CHECK(volumes(world).find("data").error().message == "get data: no such volume");
   const Status gone = remove(world, "data");
   CHECK(gone.error().kind == ErrorKind::not_found);
@@ -87,9 +82,8 @@ TEST_CASE("remove and usage fail for a missing volume, but a forced remove succe
 }
 
 TEST_CASE("a refused removal keeps the volume and names the driver") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
   world.nfs.refusals["remove"] = Error{ErrorKind::busy, "somebody reads it"};
   const Status busy = remove(world, "data");
   CHECK(busy.error().kind == ErrorKind::busy);
@@ -100,13 +94,12 @@ TEST_CASE("a refused removal keeps the volume and names the driver") {
 }
 
 TEST_CASE("a removal's outcome is looked up if its reply was lost") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data"}));
   world.local.lost["remove"] = Error{ErrorKind::plugin_lost, "it died"};
   CHECK(remove(world, "data"));
   CHECK(volumes(world).list().empty());
-  REQUIRE(create(world, {"more", "", {}, {}}));
+  REQUIRE(create(world, {"more"}));
   world.local.lost.clear();
   world.local.refusals["remove"] = Error{ErrorKind::plugin_lost, "it died"};
   CHECK(remove(world, "more").error().kind == ErrorKind::plugin_lost);
@@ -127,8 +120,7 @@ TEST_CASE("a create with an unknown outcome is finished later, not rolled back")
 }
 
 TEST_CASE("concurrent creates of the same volume yield one volume") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   int made = 0;
   const auto ask = [&](std::string name) -> boost::asio::awaitable<void> {
     VolumeSpec wish;
@@ -142,12 +134,8 @@ TEST_CASE("concurrent creates of the same volume yield one volume") {
 }
 
 TEST_CASE("a task holds its volumes as long as its container exists") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   const std::string id = World::id(task);
   CHECK(world.local.volumes.at("data").holders == std::set<std::string>{id});
   const drivers::ContainerMount& mount = world.runtime.containers.at(id).request.mounts.front();
@@ -164,8 +152,7 @@ TEST_CASE("a task holds its volumes as long as its container exists") {
   world.runtime.end(id, 0);
   REQUIRE(world.is(task, TaskState::complete));
   CHECK_FALSE(remove(world, "data"));  // the container still exists
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  REQUIRE(world.unassign_all());
   CHECK(world.local.volumes.at("data").holders.empty());
   CHECK(count(world.local.calls, "unpublish data by " + id + " with ") == 1);
   CHECK(action_count(world, "mount") == 1);
@@ -175,31 +162,23 @@ TEST_CASE("a task holds its volumes as long as its container exists") {
 
 // Regression: a stop-first update hung, because the new task mounted a disk that the old one still had.
 TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "disk", "/data")});
   const std::string id = World::id(task);
-  const auto tell_to = [&](TaskState desired) {
-    task.task.desired = desired;
-    world.assign({task});
-    return world.is(task, desired);
-  };
-  REQUIRE(tell_to(TaskState::ready));
+  world.advance(task, TaskState::ready);
   CHECK(world.nfs.volumes.empty());
-  REQUIRE(tell_to(TaskState::running));
+  world.advance(task, TaskState::running);
   CHECK(world.nfs.volumes.at("disk").holders == std::set<std::string>{id});
   SECTION("it is free before the task is reported as stopped") {
-    REQUIRE(tell_to(TaskState::shutdown));
+    world.advance(task, TaskState::shutdown);
     CHECK(world.nfs.volumes.at("disk").holders.empty());
   }
   SECTION("it is free after the task fails") {
     world.runtime.end(id, 1);
     CHECK(world.until([&] { return world.nfs.volumes.at("disk").holders.empty(); }));
   }
-  world.stop_agent();
-  world.start_agent();
-  REQUIRE(create(world, {"other", "nfs", {}, {}}));  // waits for the driver's restore
+  world.restart_agent();
+  REQUIRE(create(world, {"other", "nfs"}));  // waits for the driver's restore
   CHECK(world.nfs.volumes.at("disk").holders.empty());
   CHECK(remove(world, "disk").error().message == "remove disk: volume is in use - [" + id + "]");
   world.assign({});
@@ -208,13 +187,10 @@ TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
 }
 
 TEST_CASE("two tasks on a node share a volume, and each call lists the other holders") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask first = with_mounts(World::task(1), {volume_at("data", "/data")});
+  StartedWorld world;
+  const AssignedTask first = data_task();
   const AssignedTask second = with_mounts(World::task(2), {volume_at("data", "/data", true)});
-  world.assign({first});
-  REQUIRE(world.is(first, TaskState::running));
+  world.bring_up({first});
   world.assign({first, second});
   REQUIRE(world.is(second, TaskState::running));
   const std::string a = World::id(first);
@@ -228,33 +204,24 @@ TEST_CASE("two tasks on a node share a volume, and each call lists the other hol
 }
 
 TEST_CASE("an anonymous volume is removed with its task") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task =
-      with_mounts(World::task(1), {volume_at("", "/scratch"), volume_at("", "/more")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  world.bring_up(
+      {with_mounts(World::task(1), {volume_at("", "/scratch"), volume_at("", "/more")})});
   REQUIRE(world.local.volumes.size() == 2);
   const std::vector<Volume> all = volumes(world).list();
   CHECK(all[0].labels.contains(kAnonymousVolumeLabel));
   CHECK_FALSE(remove(world, all[0].name));
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  REQUIRE(world.unassign_all());
   CHECK(world.local.volumes.empty());
   CHECK(volumes(world).list().empty());
 }
 
 TEST_CASE("a permanent driver error rejects the task with the driver's name and reason") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  model::Mount mount = volume_at("data", "/data");
-  mount.volume = model::VolumeOptions();
-  mount.volume->driver = model::VolumeDriverConfig{"nfs", {{"typo", "1"}}};
-  const AssignedTask task = with_mounts(World::task(1), {mount});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  StartedWorld world;
+  model::Mount mount = volume_of("nfs", "data", "/data");
+  mount.volume->driver->options["typo"] = "1";
+  const AssignedTask task =
+      world.with_state(TaskState::rejected, with_mounts(World::task(1), {mount}));
   CHECK(world.last(task).error == "create data: driver vendor-nfs: unknown option \"typo\"");
 
   const AssignedTask other = with_mounts(World::task(2), {volume_at("more", "/data")});
@@ -265,36 +232,27 @@ TEST_CASE("a permanent driver error rejects the task with the driver's name and 
   world.local.refusals.clear();
 
   world.local.path_prefix = "here";
-  const AssignedTask third = with_mounts(World::task(3), {volume_at("some", "/data")});
-  world.assign({third});
-  REQUIRE(world.is(third, TaskState::rejected));
+  const AssignedTask third = world.with_state(
+      TaskState::rejected, with_mounts(World::task(3), {volume_at("some", "/data")}));
   CHECK(
       world.last(third).error ==
       "volume some: driver local returned a path that is not absolute: 'here/volumes/local/some'");
 }
 
 TEST_CASE("an unavailable driver delays the task, is reported, and is retried") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.refusals["publish"] = Error{ErrorKind::unavailable, "the server does not answer"};
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  const AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] {
-    return world.last(task).error == "volume data: driver local: the server does not answer";
-  }));
+  REQUIRE(world.shows(task, "volume data: driver local: the server does not answer"));
   CHECK(world.last(task).state == TaskState::preparing);
   world.local.refusals.clear();
   CHECK(world.is(task, TaskState::running));
 }
 
 TEST_CASE("a failed release is retried before the task is forgotten") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   world.local.refusals["unpublish"] = Error{ErrorKind::unavailable, "not now"};
   world.assign({});
   REQUIRE(world.until([&] {
@@ -307,14 +265,10 @@ TEST_CASE("a failed release is retried before the task is forgotten") {
 }
 
 TEST_CASE("a volume whose data is lost is not silently recreated") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data"}));
   world.local.volumes.clear();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(TaskState::rejected, data_task());
   CHECK(world.last(task).error ==
         "volume data: driver local has lost its data; remove the volume to begin again: no volume "
         "data");
@@ -322,9 +276,7 @@ TEST_CASE("a volume whose data is lost is not silently recreated") {
 }
 
 TEST_CASE("binds need their source, and mounts are ordered by target") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   model::Mount bind;
   bind.type = model::MountType::bind;
   bind.source = world.folder + "/absent";
@@ -333,17 +285,15 @@ TEST_CASE("binds need their source, and mounts are ordered by target") {
   memory.type = model::MountType::tmpfs;
   memory.target = "/a/host/tmp";
   memory.tmpfs = model::TmpfsOptions{1 << 20, 0700};
-  const AssignedTask task = with_mounts(World::task(1), {memory, bind, volume_at("data", "/a")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(
+      TaskState::rejected, with_mounts(World::task(1), {memory, bind, volume_at("data", "/a")}));
   CHECK(world.last(task).error ==
         "invalid mount config for type \"bind\": bind source path does not exist: " + bind.source);
   CHECK(world.local.volumes.empty());
 
   std::filesystem::create_directory(bind.source);
-  const AssignedTask other = with_mounts(World::task(2), {memory, bind, volume_at("data", "/a")});
-  world.assign({other});
-  REQUIRE(world.is(other, TaskState::running));
+  const AssignedTask other = world.with_state(
+      TaskState::running, with_mounts(World::task(2), {memory, bind, volume_at("data", "/a")}));
   const auto& mounts = world.runtime.containers.at(World::id(other)).request.mounts;
   REQUIRE(mounts.size() == 6);
   CHECK(mounts[0].volume == "data");

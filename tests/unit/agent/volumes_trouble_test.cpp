@@ -7,7 +7,6 @@
 
 #include "daemon/agent/plain/plain_container.hpp"
 #include "tests/unit/agent/volumes_world.hpp"
-#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 namespace {
@@ -34,8 +33,7 @@ void let_write(const World& world) {
 }
 
 TEST_CASE("a plain container whose record can't be written doesn't change, but can be removed") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.agent->assign_nothing();
   auto& plain = world.agent->resources().plain;
   PlainRequest asked;
@@ -68,7 +66,7 @@ std::vector<StoredVolume> stored_volumes(const World& world) {
 // Returns once settle() has processed all existing volumes. Their names sort before this marker's.
 void settle_all(World& world) {
   world.local.lost["create"] = Error{ErrorKind::deadline, "no answer"};
-  REQUIRE_FALSE(create(world, {"zzz", "", {}, {}}));
+  REQUIRE_FALSE(create(world, {"zzz"}));
   world.local.lost.clear();
   REQUIRE(world.until([&] { return volumes(world).find("zzz").has_value(); }));
   REQUIRE(remove(world, "zzz"));
@@ -78,19 +76,15 @@ void settle_all(World& world) {
 
 // As a task's last mount, it rejects the task once the other volumes are held.
 model::Mount volume_of_no_driver() {
-  model::Mount mount = volume_at("other", "/other");
-  mount.volume.emplace().driver.emplace().name = "missing";
-  return mount;
+  return volume_of("missing", "other", "/other");
 }
 
 TEST_CASE("a rejected task holds no volume, and its anonymous volumes are removed") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(
-      World::task(1), {volume_at("data", "/data"), volume_at("", "/own"), volume_of_no_driver()});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(
+      TaskState::rejected,
+      with_mounts(World::task(1),
+                  {volume_at("data", "/data"), volume_at("", "/own"), volume_of_no_driver()}));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
   CHECK(world.until([&] { return world.local.volumes.size() == 1; }));
   CHECK(world.local.volumes.at("data").holders.empty());
@@ -99,13 +93,9 @@ TEST_CASE("a rejected task holds no volume, and its anonymous volumes are remove
 }
 
 TEST_CASE("a task refused by its volume driver holds no volume and causes no event") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.refusals["publish"] = Error{ErrorKind::exhausted, "no loop device is free"};
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(TaskState::rejected, data_task());
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
   CHECK(count(world.local.calls, "unpublish data by " + World::id(task) + " with ") == 1);
   CHECK(action_count(world, "mount") == 0);
@@ -118,15 +108,12 @@ TEST_CASE("a task refused by its volume driver holds no volume and causes no eve
 }
 
 TEST_CASE("a rejected task releases its volumes as soon as the driver and runtime allow") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.busy["remove"] = 2;
   world.local.refusals["unpublish"] = Error{ErrorKind::unavailable, "not now"};
-  const AssignedTask task =
-      with_mounts(World::task(1), {volume_at("data", "/data"), volume_of_no_driver()});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(
+      TaskState::rejected,
+      with_mounts(World::task(1), {volume_at("data", "/data"), volume_of_no_driver()}));
   const std::string call = "unpublish data by " + World::id(task) + " with ";
   REQUIRE(world.until([&] { return count(world.local.calls, call) >= 2; }));
   CHECK_FALSE(holds_nothing(world, "data"));
@@ -135,41 +122,31 @@ TEST_CASE("a rejected task releases its volumes as soon as the driver and runtim
 }
 
 TEST_CASE("a task stopped before it has a container holds no volume") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.busy["create"] = 1'000'000;
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "create has to wait"; }));
+  REQUIRE(world.shows(task, "create has to wait"));
   CHECK_FALSE(holds_nothing(world, "data"));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.advance(task, TaskState::shutdown);
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
 TEST_CASE("a stopped task doesn't wait for its volume to be populated") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.fills = true;
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  AssignedTask task = data_task();
   world.assign({task});
   REQUIRE(world.until([&] { return !world.runtime.containers.empty(); }));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.advance(task, TaskState::shutdown);
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
 TEST_CASE("a mount is reported once, even if it took two attempts") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.refusals["publish"] = Error{ErrorKind::unavailable, "not now"};
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  const AssignedTask task = data_task();
   world.assign({task});
   REQUIRE(world.until([&] { return !world.last(task).error.empty(); }));
   CHECK(action_count(world, "mount") == 0);
@@ -180,40 +157,32 @@ TEST_CASE("a mount is reported once, even if it took two attempts") {
 }
 
 TEST_CASE("a task rejected after an agent restart leaves no container") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.busy["create"] = 1'000'000;
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  const AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "create has to wait"; }));
-  world.stop_agent();
-  world.start_agent();
+  REQUIRE(world.shows(task, "create has to wait"));
+  world.restart_agent();
   CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
   world.runtime.busy.clear();
   world.runtime.images.clear();
   world.runtime.registry.clear();
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  world.bring_up({task}, TaskState::rejected);
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
   CHECK(world.until([&] { return !world.agent->resources().containers.find(World::id(task)); }));
 }
 
 TEST_CASE("a task stopped after an agent restart, before it has a container, holds no volume") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.lost.insert("create");  // created, but the reply is lost
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "create: its process died"; }));
+  REQUIRE(world.shows(task, "create: its process died"));
   world.stop_agent();
   REQUIRE(world.runtime.containers.size() == 1);
   world.start_agent();
   CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.advance(task, TaskState::shutdown);
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
   CHECK_FALSE(world.agent->resources().containers.find(World::id(task)));
@@ -221,17 +190,13 @@ TEST_CASE("a task stopped after an agent restart, before it has a container, hol
 }
 
 TEST_CASE("a terminated task's half-created container is also removed after a restart") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.runtime.lost.insert("create");
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] { return world.last(task).error == "create: its process died"; }));
+  REQUIRE(world.shows(task, "create: its process died"));
   world.runtime.busy["remove"] = 1'000'000;  // the agent stops first
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
+  world.advance(task, TaskState::shutdown);
   world.stop_agent();
   REQUIRE(world.runtime.containers.size() == 1);
   world.runtime.busy["remove"] = 0;
@@ -242,23 +207,12 @@ TEST_CASE("a terminated task's half-created container is also removed after a re
 }
 
 TEST_CASE("a terminated task keeps its fully created container across restarts") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
-  world.stop_agent();
-  world.start_agent();
-  task.task.desired = TaskState::shutdown;
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::shutdown));
-  world.stop_agent();
-  world.start_agent();
-  REQUIRE(world.until([&] {
-    const auto found = world.agent->resources().containers.find(World::id(task));
-    return found && (*found)->state == ContainerState::exited;
-  }));
+  StartedWorld world;
+  AssignedTask task = world.with_state(TaskState::running, data_task());
+  world.restart_agent();
+  world.advance(task, TaskState::shutdown);
+  world.restart_agent();
+  REQUIRE(world.has_container(task, ContainerState::exited));
   // Starting another task allows time for a wrongful removal to show.
   const AssignedTask next = World::task(2);
   world.assign({task, next});
@@ -270,12 +224,8 @@ TEST_CASE("a terminated task keeps its fully created container across restarts")
 // --- another driver
 
 TEST_CASE("an unavailable volume driver does not delay freeing a task's address and namespace") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   REQUIRE(world.network.endpoints.size() == 1);
   world.local.refusals["unpublish"] = Error{ErrorKind::unavailable, "not now"};
   world.assign({});
@@ -290,13 +240,9 @@ TEST_CASE("an unavailable volume driver does not delay freeing a task's address 
 }
 
 TEST_CASE("an unavailable driver does not block the release of other drivers' volumes") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task =
-      with_mounts(World::task(1), {volume_of("nfs", "aa", "/aa"), volume_at("bb", "/bb")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  world.bring_up(
+      {with_mounts(World::task(1), {volume_of("nfs", "aa", "/aa"), volume_at("bb", "/bb")})});
   world.nfs.refusals["unpublish"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.assign({});
   CHECK(world.until([&] { return world.local.volumes.at("bb").holders.empty(); }));
@@ -307,16 +253,15 @@ TEST_CASE("an unavailable driver does not block the release of other drivers' vo
 }
 
 TEST_CASE("a failed restore after a driver crash is retried before the volume is used") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "nfs", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data", "nfs"}));
   world.nfs.refusals["restore"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.nfs.die();
   const Status early = remove(world, "data");
   REQUIRE_FALSE(early);
   CHECK(early.error().message ==
         "remove data: driver vendor-nfs is not ready: the server does not answer");
-  CHECK(create(world, {"other", "nfs", {}, {}}));  // others work
+  CHECK(create(world, {"other", "nfs"}));  // others work
   world.nfs.restored.clear();
   world.nfs.refusals.clear();
   CHECK(world.until([&] { return count(world.nfs.restored, "data with ") == 1; }));
@@ -324,20 +269,18 @@ TEST_CASE("a failed restore after a driver crash is retried before the volume is
 }
 
 TEST_CASE("after a lost database, no volume is hidden because its driver lists slowly") {
-  skep::testing::need_root();
   World world;
   world.nfs.volumes["data"].data = "of nfs";
   world.nfs.refusals["list"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
+  const AssignedTask task = data_task();
   world.assign({task});
-  REQUIRE(world.until([&] {
-    return world.last(task).error ==
-           "create data: it may be a volume of driver vendor-nfs, which has not listed its volumes "
-           "yet (name a driver to continue): the server does not answer";
-  }));
+  REQUIRE(world.shows(
+      task,
+      "create data: it may be a volume of driver vendor-nfs, which has not listed its volumes "
+      "yet (name a driver to continue): the server does not answer"));
   CHECK(world.local.volumes.empty());
-  CHECK(create(world, {"mine", "local", {}, {}}));
+  CHECK(create(world, {"mine", "local"}));
   CHECK(create(world, {}));  // its name can't be taken
   world.nfs.refusals.clear();
   REQUIRE(world.is(task, TaskState::running));
@@ -347,13 +290,12 @@ TEST_CASE("after a lost database, no volume is hidden because its driver lists s
 }
 
 TEST_CASE("a driver that has listed its volumes once blocks no other at later starts") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   REQUIRE(world.until([&] { return world.local.named && world.nfs.named; }));
   world.stop_agent();
   world.nfs.refusals["list"] = Error{ErrorKind::unavailable, "the server does not answer"};
   world.start_agent();
-  CHECK(create(world, {"data", "", {}, {}}));
+  CHECK(create(world, {"data"}));
 }
 
 // --- agent.db
@@ -362,7 +304,7 @@ TEST_CASE("a removal that could not be persisted is not carried out later") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  REQUIRE(create(world, {"data"}));
   forbid_writing(world);
   const Status refused = remove(world, "data");
   REQUIRE_FALSE(refused);
@@ -371,7 +313,7 @@ TEST_CASE("a removal that could not be persisted is not carried out later") {
   settle_all(world);
   CHECK(count(world.local.calls, "remove data") == 0);
   CHECK(volumes(world).find("data"));
-  CHECK(create(world, {"data", "", {}, {}}));
+  CHECK(create(world, {"data"}));
   CHECK(count(world.local.calls, "create data") == 1);
 }
 
@@ -379,7 +321,7 @@ TEST_CASE("a removal that its driver refused is not carried out after the next s
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  REQUIRE(create(world, {"data"}));
   // The disk fills up between recording the intent and the refusal.
   alter_database(world,
                  "CREATE TRIGGER full BEFORE INSERT ON volume WHEN NEW.more LIKE '%\"made\"%' "
@@ -400,7 +342,7 @@ TEST_CASE("a volume whose row could not be deleted is removed on the next attemp
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  REQUIRE(create(world, {"data"}));
   alter_database(world,
                  "CREATE TRIGGER full BEFORE DELETE ON volume "
                  "BEGIN SELECT RAISE(FAIL, 'the disk is full'); END");
@@ -412,30 +354,21 @@ TEST_CASE("a volume whose row could not be deleted is removed on the next attemp
 }
 
 TEST_CASE("a holder that could not be persisted is not added") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data"}));
   forbid_writing(world);
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::rejected));
+  const AssignedTask task = world.with_state(TaskState::rejected, data_task());
   CHECK(world.last(task).error.find("the disk is full") != std::string::npos);
   CHECK(holds_nothing(world, "data"));
   let_write(world);
-  world.assign({});
-  REQUIRE(world.until([&] { return world.agent->reports().empty(); }));
+  REQUIRE(world.unassign_all());
   CHECK(count(world.local.calls, "publish data by " + World::id(task) + " with ") == 0);
   CHECK(count(world.local.calls, "unpublish data by " + World::id(task) + " with ") == 0);
 }
 
 TEST_CASE("a released holder is never dropped only in memory") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   forbid_writing(world);
   world.assign({});
   const std::string call = "unpublish data by " + World::id(task) + " with ";
@@ -448,9 +381,8 @@ TEST_CASE("a released holder is never dropped only in memory") {
 }
 
 TEST_CASE("a damaged volume row is reported by name") {
-  World world;
-  world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  StartedWorld world;
+  REQUIRE(create(world, {"data"}));
   world.stop_agent();
   const std::string whole = R"("driver": "local", "stage": "made", "created_at": 1, "holders": [])";
   for (const char* damage :
@@ -474,19 +406,15 @@ TEST_CASE("a damaged volume row is reported by name") {
 
 TEST_CASE(
     "with a lost database and an unavailable runtime, nothing is restored without its holders") {
-  skep::testing::need_root();
-  World world;
-  world.start_agent();
-  const AssignedTask task = with_mounts(World::task(1), {volume_at("data", "/data")});
-  world.assign({task});
-  REQUIRE(world.is(task, TaskState::running));
+  StartedWorld world;
+  const AssignedTask task = world.with_state(TaskState::running, data_task());
   world.stop_agent();
   std::filesystem::remove_all(world.folder + "/data");
   world.local.named.reset();
   world.runtime.set_away(true);
   world.start_agent();
   CHECK_FALSE(remove(world, "data"));
-  const Result<Volume> early = create(world, {"data", "local", {}, {}});
+  const Result<Volume> early = create(world, {"data", "local"});
   REQUIRE_FALSE(early);
   CHECK(early.error().message ==
         "create data: driver local is not ready: can't find out which containers use which "
@@ -536,8 +464,7 @@ TEST_CASE("a create with an unknown outcome is kept while it can't be retried") 
 }
 
 TEST_CASE("a create that can no longer finish is replaced by the next request") {
-  World world;
-  world.start_agent();
+  StartedWorld world;
   world.local.refusals["create"] = Error{ErrorKind::deadline, "no answer"};
   CHECK_FALSE(create(world, {"data", "", {{"typo", "1"}}, {}}));
   world.local.refusals.clear();
@@ -550,7 +477,7 @@ TEST_CASE("a removal with an unknown outcome is retried until the volume is gone
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  REQUIRE(create(world, {"data"}));
   world.local.refusals["remove"] = Error{ErrorKind::deadline, "no answer"};
   const Status unknown = remove(world, "data");
   CHECK(unknown.error().kind == ErrorKind::deadline);
@@ -570,7 +497,7 @@ TEST_CASE("a volume stays if its driver refuses the retry of a removal with an u
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
-  REQUIRE(create(world, {"data", "", {}, {}}));
+  REQUIRE(create(world, {"data"}));
   world.local.refusals["remove"] = Error{ErrorKind::plugin_lost, "it died"};
   CHECK_FALSE(remove(world, "data"));
   const int64_t before = count(world.local.calls, "remove data");

@@ -59,10 +59,13 @@ inline model::Mount volume_of(const std::string& driver, const std::string& name
 }
 
 inline AssignedTask with_mounts(AssignedTask task, std::vector<model::Mount> mounts) {
-  auto spec = std::make_shared<model::TaskSpec>(*task.spec);
-  spec->container.mounts = std::move(mounts);
-  task.spec = std::move(spec);
+  edit_spec(task).container.mounts = std::move(mounts);
   return task;
+}
+
+// A task that mounts the volume "data".
+inline AssignedTask data_task(uint64_t number = 1) {
+  return with_mounts(World::task(number), {volume_at("data", "/data")});
 }
 
 }  // namespace skep::agent::test

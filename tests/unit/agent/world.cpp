@@ -13,6 +13,7 @@
 #include <fstream>
 
 #include "daemon/agent/identity_text.hpp"
+#include "tests/unit/skip.hpp"
 
 namespace skep::agent::test {
 
@@ -329,8 +330,7 @@ World::World() {
 
 World::~World() {
   if (agent) {
-    assign({});
-    until([&] { return agent->reports().empty(); });
+    unassign_all();
     stop_agent();
   }
   fs::remove_all(folder);
@@ -404,9 +404,46 @@ AssignedTask World::task(uint64_t number, const std::string& image) {
 }
 
 void World::assign(std::vector<AssignedTask> tasks) {
-  AssignmentSet set;
-  set.tasks = std::move(tasks);
-  agent->assign(set);
+  if (!tasks.empty()) skep::testing::need_root();
+  agent->assign({.tasks = std::move(tasks)});
+}
+
+void World::bring_up(const std::vector<AssignedTask>& tasks, model::TaskState state) {
+  assign(tasks);
+  for (const AssignedTask& one : tasks) REQUIRE(is(one, state));
+}
+
+AssignedTask World::with_state(model::TaskState state, AssignedTask task) {
+  bring_up({task}, state);
+  return task;
+}
+
+void World::advance(AssignedTask& task, model::TaskState desired) {
+  task.task.desired = desired;
+  bring_up({task}, desired);
+}
+
+bool World::unassign_all() {
+  assign({});
+  return until([&] { return agent->reports().empty(); });
+}
+
+bool World::has_container(const AssignedTask& task, ContainerState state) {
+  return until([&] {
+    const auto found = agent->resources().containers.find(id(task));
+    return found && (*found)->state == state;
+  });
+}
+
+void World::run(boost::asio::awaitable<void> body) {
+  bool done = false;
+  std::exception_ptr failure;
+  boost::asio::co_spawn(loop, std::move(body), [&](std::exception_ptr error) {
+    done = true;
+    failure = error;
+  });
+  until([&] { return done; });
+  if (failure) std::rethrow_exception(failure);
 }
 
 model::TaskStatus World::last(const AssignedTask& task) const {

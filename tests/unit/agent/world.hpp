@@ -5,10 +5,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
+#include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
+#include <exception>
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -151,18 +154,48 @@ class World {
 
   void start_agent();
   void stop_agent();
+  void restart_agent() {
+    stop_agent();
+    start_agent();
+  }
   // Runs the loop until `fact` holds; false after ten seconds.
   bool until(const std::function<bool()>& fact);
   // Runs one coroutine to completion.
   template <class T>
-  T run(boost::asio::awaitable<T> body);
+  T run(boost::asio::awaitable<T> body) {
+    std::optional<T> result;
+    std::exception_ptr failure;
+    boost::asio::co_spawn(loop, std::move(body), [&](std::exception_ptr error, T value) {
+      result.emplace(std::move(value));
+      failure = error;
+    });
+    until([&] { return result.has_value(); });
+    if (failure) std::rethrow_exception(failure);
+    return std::move(result.value());
+  }
+  void run(boost::asio::awaitable<void> body);
 
   static AssignedTask task(uint64_t number, const std::string& image = "httpd");
+  // Skips the test without root, which a task's network namespace needs.
   void assign(std::vector<AssignedTask> tasks);
+  // Assigns only these tasks, and requires that each reaches `state`.
+  void bring_up(const std::vector<AssignedTask>& tasks,
+                model::TaskState state = model::TaskState::running);
+  // Brings up this task alone, and returns it.
+  AssignedTask with_state(model::TaskState state, AssignedTask task);
+  // Changes the only task's desired state, and requires that the task reaches that state.
+  void advance(AssignedTask& task, model::TaskState desired);
+  // Assigns nothing, and waits until the agent has forgotten all tasks.
+  bool unassign_all();
   model::TaskStatus last(const AssignedTask& task) const;
   bool is(const AssignedTask& task, model::TaskState state) {
     return until([&] { return last(task).state == state; });
   }
+  bool shows(const AssignedTask& task, const std::string& error) {
+    return until([&] { return last(task).error == error; });
+  }
+  // Waits until the API shows the task's container in this state.
+  bool has_container(const AssignedTask& task, ContainerState state);
   bool has_namespace(const AssignedTask& task) const;
   static std::string id(const AssignedTask& task);
 
@@ -187,6 +220,15 @@ class World {
   std::unique_ptr<Agent> agent;
 };
 
-}  // namespace skep::agent::test
+struct StartedWorld : World {
+  StartedWorld() { start_agent(); }
+};
 
-#include "tests/unit/agent/world_run.hpp"
+// Gives the task a private copy of its spec, and returns that copy.
+inline model::TaskSpec& edit_spec(AssignedTask& task) {
+  const auto copy = std::make_shared<model::TaskSpec>(*task.spec);
+  task.spec = copy;
+  return *copy;
+}
+
+}  // namespace skep::agent::test
