@@ -1,5 +1,5 @@
-// Assembles the agent from the node's parts, its tasks and the sweeper of leftovers. It also monitors
-// the runtime's health and the free space.
+// Assembles the agent from the node's parts, its tasks and the sweeper of leftovers. It also
+// monitors the runtime's health and the free space.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/agent.hpp"
 
@@ -35,10 +35,12 @@
 namespace skep::agent {
 namespace {
 
-// A verdict takes 6 s. A manager waits 15 s for a node's check, but a join has time for a slow machine.
+// Probes take 6 s to find that a node is unreachable. A manager waits 15 s for the answer to `net
+// check`. A join can wait longer, which helps a slow machine.
 constexpr std::chrono::seconds kProbingLimit{10};
 constexpr std::chrono::seconds kJoinProbingLimit{20};
-// A restart of containerd takes less, and shouldn't change where tasks are placed.
+// A node whose runtime is down for this long takes no new tasks. A restart of containerd is
+// quicker, and shouldn't change where tasks are placed.
 constexpr std::chrono::seconds kRuntimeOutageMax{10};
 
 // Errors: exhausted if the folder's disk has no room for a container's first files. Root may have
@@ -134,9 +136,9 @@ class Sweeper {
   }
 
  private:
-  // Whether the container belongs to no task and no user, and may be removed.
-  // Nothing can describe a standalone container whose row and copy are both damaged, but it has a
-  // user's files.
+  // Whether the container belongs to no task and no user, and may be removed. A standalone
+  // container whose row and backup file are both damaged can't be listed. It is kept all the same,
+  // because it has a user's files.
   bool is_orphan(const std::string& id) const {
     std::error_code unreadable;
     return !node_.owned.contains(id) &&
@@ -210,7 +212,8 @@ class NodeAgent final : public Agent {
 
   asio::awaitable<Status> remove_all(std::chrono::seconds limit) override {
     const auto deadline = base::mono_time() + limit;
-    // Without a recent message from the managers, its cluster volumes may be another node's by now.
+    // Without a recent message from the managers, this node's cluster volumes may belong to another
+    // node by now.
     const auto how = node_.volumes.cluster().assigned().is_current() ? model::VolumeAction::unstage
                                                                      : model::VolumeAction::discard;
     assign_nothing();
@@ -249,7 +252,7 @@ class NodeAgent final : public Agent {
   asio::awaitable<void> probe_nodes() override {
     const netcheck::NodeChoice sample;
     co_await cluster_.probes().examine(sample, base::mono_time() + kJoinProbingLimit);
-    // This waits for the node's key. The guard's own coroutine reports a failure.
+    // Waits until the node has its encryption key. keep_tunnels_guarded() reports any failure.
     std::ignore = co_await cluster_.plane().guard_tunnels();
   }
 
@@ -327,8 +330,8 @@ class NodeAgent final : public Agent {
     }
     if (!tasks_.adoption_pending()) plan.ids = std::move(ids);
     plan.told = [](const std::string& id, const Status& back) {
-      // The container is gone or the runtime is unavailable. The task's coroutine detects and reports
-      // that.
+      // The container is gone or the runtime is unavailable. The task's coroutine detects and
+      // reports that.
       if (!back) base::log_info("agent", "container " + id + ": " + back.error().message);
     };
     return plan;
@@ -390,7 +393,8 @@ class NodeAgent final : public Agent {
     node_.runtime_recovered.notify();
   }
 
-  // The controllers learn of all other events from their own calls.
+  // Passes the runtime's out-of-memory events to the containers' controllers. A controller learns
+  // of all other events from its own calls.
   asio::awaitable<void> follow_events() {
     const std::function<void(drivers::RuntimeEvent)> note = [this](drivers::RuntimeEvent event) {
       const auto container = node_.owned.find(event.id);
@@ -403,7 +407,8 @@ class NodeAgent final : public Agent {
     }
   }
 
-  // Tasks that fail over and over would use up the databases' reserves, which are meant for the cure.
+  // Has the node take no new tasks while its disk is full. Tasks that fail over and over would use
+  // up the space that the databases have reserved for removing things.
   asio::awaitable<void> watch_free_space() {
     while (true) {
       std::function<Status()> check =

@@ -64,14 +64,15 @@ class Agent {
   // nodes if `peers` is empty. Takes at most ten seconds. Requires: start() has succeeded.
   virtual asio::awaitable<netcheck::NodeReport> check_networks(
       netcheck::NodeChoice peers = netcheck::NodeChoice()) = 0;
-  // Probes that sample alone, so that tunnel_trouble() is up to date.
+  // Probes a sample of the other nodes, without an audit, so that tunnel_trouble() is up to date.
   virtual asio::awaitable<void> probe_nodes() = 0;
   // What the audits have found so far, and what the balancer carries now.
   virtual netcheck::DriftCounts drift() const = 0;
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
-  // Such as "node1 can't reach node2 on UDP 4789"; empty if the tunnels work.
+  // Why the tunnels fail, such as "node1 can't reach node2 on UDP 4789"; empty if they work.
   virtual std::string tunnel_trouble() const = 0;
-  // Whether this node has a session with a leader. Without one, it stops traffic to the dead itself.
+  // Sets whether this node has a session with a leader. Without a session, the node itself stops
+  // the traffic to tasks and nodes that have died.
   virtual void set_managed(bool managed) = 0;
   // Moves traffic to the balancer that NetworkDrivers::balancer now returns, and releases the
   // previous one. Errors: conflict if only the release failed; any other error means the new
@@ -93,7 +94,7 @@ class Agent {
   // `plugins` are the drivers in use, as reported to the managers.
   virtual model::NodeDescription description(std::vector<model::EnginePlugin> plugins) const = 0;
 
-  // Valid from start() until the agent is destroyed.
+  // The interfaces for the Engine API. Valid from start() until the agent is destroyed.
   virtual NodeResources resources() = 0;
   // Asks the volume drivers again what they support.
   virtual void refresh_volume_drivers() = 0;

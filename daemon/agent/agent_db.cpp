@@ -101,7 +101,8 @@ constexpr const char* kSchema =
 // Number of generations reserved per write.
 constexpr int64_t kGenerationBlock = 1 << 20;
 
-// Two thousand writes, which a node with a full disk needs to stop its tasks and give up its volumes.
+// Two thousand writes, which a node with a full disk needs to stop its tasks and give up its
+// volumes.
 constexpr off_t kReservedLogBytes = 8 << 20;
 
 Status set_up_database(storage::Connection& connection) {
@@ -344,7 +345,8 @@ Status AgentDb::put(const StoredStandalone& standalone) {
   const std::string more = row_text(fields);
   SKEP_TRY(write("INSERT OR REPLACE INTO plain VALUES(?, ?, ?)", Text{standalone.record.id}, spec,
                  Text{more}));
-  // If such a copy stayed behind on a full disk, it would have the container removed.
+  // A container that is still being created gets no copy. On a full disk the copy might never be
+  // updated, and a restore from it would remove the container.
   if (standalone.record.stage != PlainStage::creating)
     standalone_copies_.put(standalone.record.id, more + "\n" + spec);
   return {};
@@ -417,7 +419,8 @@ Status AgentDb::put_volume_driver(const std::string& name) {
   return write("INSERT OR REPLACE INTO volume_driver VALUES(?)", Text{name});
 }
 
-// A copy's first line; the row follows. A copy in another format counts as damaged, and isn't misread.
+// A copy's first line; the row follows. A copy in another format counts as damaged, and isn't
+// misread.
 static std::string checksum_line(const std::string& id, const std::string& row) {
   return sha256_hex(std::to_string(kDbFormat) + id + row) + "\n";
 }

@@ -1,5 +1,5 @@
-// The state that must survive an agent restart: this node's tasks, standalone containers, networks and
-// volumes, their progress, and their driver handles.
+// The state that must survive an agent restart: this node's tasks, standalone containers, networks
+// and volumes, their progress, and their driver handles.
 //
 // Each has one row. It is written before a driver creates anything, so that no resource goes
 // untracked, and again with the driver's response. The database is one SQLite file in WAL mode with
@@ -7,8 +7,8 @@
 // A power loss can lose the latest rows. The managers send the tasks again; call checkpoint() to
 // make any other row durable.
 //
-// The file may be lost. The managers know the tasks, and the drivers the volumes. Standalone containers
-// and bridges have second copies in the folder `records` beside it (decision 0092).
+// The file may be lost. The managers know the tasks, and the drivers the volumes. Standalone
+// containers and bridges have second copies in the folder `records` beside it (decision 0092).
 //
 // Calls run on the loop and block for tens of microseconds. Errors: internal, with SQLite's reason.
 // SPDX-License-Identifier: Apache-2.0
@@ -41,22 +41,23 @@ struct StoredEndpoint {
   std::string mac;
   std::string gateway;
 
-  // nullopt for an endpoint on a bridge, whose id has another form.
+  // The id of the endpoint's overlay; nullopt on a bridge, whose id has another form.
   std::optional<model::NetworkId> overlay() const { return model::NetworkId::parse(network); }
-  // Unset until it has an address.
+  // Unset until the endpoint has an address.
   model::Cidr cidr() const { return model::Cidr::parse(address).value_or(model::Cidr()); }
   bool operator==(const StoredEndpoint&) const = default;
 };
 
-// How far a container's preparation has come. Its owner stores it.
+// How far a container's preparation has come. Stored in the row of its task or standalone
+// container.
 struct StoredContainer {
   std::vector<StoredEndpoint> endpoints;  // the first is on the bridge; empty once released
   // The runtime was asked, or was about to be asked, to create the container.
   bool intended = false;
   std::string handle;        // empty until the driver returns it
   std::string image_config;  // JSON; empty until the image is on the node
-  // Absent if it has no check. Saved when its condition or its count of failures changes, so the log
-  // may be older.
+  // Absent if the container has no health check. Saved only when the condition or the count of
+  // failures changes, so the stored log of probes may be outdated.
   std::optional<health::State> health;
 };
 
@@ -82,7 +83,7 @@ struct StoredNetwork {
   std::string subnet;
   std::string gateway;
   model::WallTime created_at;
-  bool user_defined = false;  // a bridge that a user created; only such a one has the rest
+  bool user_defined = false;  // a user's bridge; other networks lack the fields below
   bool internal = false;
   bool attachable = false;
   model::Labels labels{};
@@ -106,16 +107,16 @@ struct StoredVolume {
   std::string path;               // data location on the node; empty if unknown until published
   std::string owner;              // the container it is created and removed with; empty if named
   std::set<std::string> holders;  // containers using it or about to
-  std::set<std::string>
-      stopped;           // containers that have unmounted it, but still prevent its removal
+  // Containers that have unmounted it, but still prevent its removal.
+  std::set<std::string> stopped;
   bool cluster = false;  // a cluster volume; its row lasts from stage to unstage
   bool operator==(const StoredVolume&) const = default;
 };
 
 // A second copy of the rows of agent.db that neither the managers nor a driver could give back.
 //
-// Each row is one small file with a checksum, so damage to one doesn't affect another. No call waits
-// for a flush: the database is what makes a row durable. Runs on the loop.
+// Each row is one small file with a checksum, so damage to one doesn't affect another. No call
+// waits for a flush: the database is what makes a row durable. Runs on the loop.
 class RowCopies {
  public:
   // `folder` holds the copies of one table, each under its row's id.
@@ -176,7 +177,7 @@ class AgentDb {
   Status put(const StoredVolume& volume);
   Status remove_volume(const std::string& name);
 
-  // The volume drivers that have listed their volumes once, so that all of those have rows.
+  // The volume drivers that have listed their volumes once, so that all those volumes have rows.
   Result<std::set<std::string>> volume_drivers();
   Status put_volume_driver(const std::string& name);
 
@@ -194,8 +195,8 @@ class AgentDb {
   std::string path_;
   RowCopies standalone_copies_{storage::folder_of(path_) + "/records/containers"};
   RowCopies bridge_copies_{storage::folder_of(path_) + "/records/networks"};
-  uint64_t revision_ =
-      0;  // the highest of any standalone container; tells whether row or copy is newer
+  // The highest revision of any standalone container. Revisions tell whether row or copy is newer.
+  uint64_t revision_ = 0;
   int64_t generation_ = 0;           // last used
   int64_t generation_reserved_ = 0;  // persisted in the file
 };

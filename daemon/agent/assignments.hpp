@@ -35,13 +35,14 @@ struct AssignedTask {
   model::Task task;                             // includes desired state; status may be stale
   std::shared_ptr<const model::TaskSpec> spec;  // never null; shared by tasks of one spec version
   model::Labels service_labels;                 // of the task's service
-  // Those that its spec refers to, while the task is wanted. Absent for a task that was read from
-  // agent.db and that no manager has confirmed yet.
+  // The secrets and configs that the spec refers to, while the task is wanted. Absent for a task
+  // that was read from agent.db and that no manager has confirmed yet.
   std::optional<AssignedFiles> files{};
 };
 
-// The cluster volumes that this node has an attachment of, or is the controller of. They are kept in
-// memory only: after a restart, nothing is mounted until a manager has confirmed it.
+// The cluster volumes that are attached to this node, or for which it calls the storage as their
+// controller. They are kept in memory only: after a restart, no volume is mounted until a manager
+// has confirmed its attachment.
 using AssignedVolumes = std::map<model::VolumeId, std::shared_ptr<const model::ClusterVolume>>;
 
 struct AssignmentSet {

@@ -1,8 +1,8 @@
 // Ids of 64 hex digits, as container tools expect.
 //
 // A task's container id is the SHA-256 of the task id. A task therefore always finds its container,
-// even if the agent crashed between requesting it and persisting that. Other objects get a random id.
-// Half of an exec's id is its node's, so any manager can tell where it runs, and keeps no list.
+// even if the agent crashed between requesting it and persisting that. Other objects get a random
+// id. Half of an exec's id is its node's, so any manager can tell where it runs, and keeps no list.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -29,9 +29,9 @@ Result<std::string> random_hex_id();
 // The first 32 hex digits as an id; zero if there are fewer.
 model::IdBits bits_of_hex(std::string_view digits);
 
-// The id of a new exec on `node`, which may be none. Errors: as random_hex_id().
+// The id of a new exec on `node`, which is unset outside a cluster. Errors: as random_hex_id().
 Result<std::string> new_exec_id(model::NodeId node);
-// The node of such an id. For other text: none, or a node that doesn't exist.
+// The node that is encoded in an exec's id. Any other string gives an unset or unknown node.
 model::NodeId node_of_exec(std::string_view id);
 
 }  // namespace skep::agent

@@ -1,7 +1,8 @@
 // The parts of a node that its containers share. They are all built at once, from an open database.
 //
-// One rule covers their lifetimes. Every coroutine runs in `background`, and Agent::stop() waits for
-// them before any part is destroyed. A callback that may come later passes through background.guard().
+// One rule covers their lifetimes. Every coroutine runs in `background`, and Agent::stop() waits
+// for them before any part is destroyed. A callback that may come later passes through
+// background.guard().
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -34,7 +34,7 @@ struct AgentOptions {
   std::string hostname;       // the node's name in the cluster
   std::string cgroup_parent;  // default: "/skep/NODENAME"
   model::Platform platform;   // as in the node's description
-  // What tasks get for Docker's socket and for its folder of volumes.
+  // The paths that replace Docker's socket and Docker's folder of volumes in a task's binds.
   std::string api_socket;
   std::string read_api_socket;  // with the label skep.api=read
   std::string local_volumes;
@@ -50,7 +50,8 @@ struct AgentOptions {
   PullFromManagers pull_from_managers;  // tried before each pull. May be empty
   images::DiskLimits disk_limits;
   WantedImages wanted_images;
-  // See AgentSession::set_guests(). Called only if a standalone container is, or was, on an overlay.
+  // See AgentSession::set_guests(). Called only if a standalone container is, or was, on an
+  // overlay.
   using Guests = std::vector<model::OverlayGuest>;
   std::function<asio::awaitable<Result<Guests>>(Guests)> set_guests;
   // See AgentSession::report_volume(). Called only for assigned volumes.
@@ -63,12 +64,14 @@ struct AgentOptions {
   std::chrono::milliseconds disk_period{5'000};  // between two measurements
   // Interval between network audits. Allows a second repair attempt within 10 s.
   std::chrono::milliseconds audit_period{4'000};
-  // From one round of probes to the next; the second applies in doubt and without a manager.
+  // The time between two rounds of tunnel probes. The urgent period applies while a fault is
+  // suspected, and while the node has no manager.
   std::chrono::milliseconds probe_period{5'000};
   std::chrono::milliseconds urgent_probe_period{1'000};
   // After this long, a task counts as running even if it doesn't listen on its published ports.
   std::chrono::milliseconds listen_wait_max{10'000};
-  // The same for an update's task that listens on none of them, since it replaces one that serves.
+  // The same limit for a task of an update that listens on none of its ports. It is longer, because
+  // that task replaces a task that serves.
   std::chrono::milliseconds update_listen_wait_max{60'000};
   // How long a task waits for a registry to send layers, if the node has an image of that tag.
   std::chrono::milliseconds pull_silence_max{10'000};
@@ -77,11 +80,11 @@ struct AgentOptions {
   // Log limits for a container whose spec has no max-size and max-file.
   int64_t log_max_bytes = int64_t{16} << 20;
   int64_t log_max_files = 4;
-  // Between two looks at whether a container's lines reach its log server. A change is a write on
-  // every manager.
+  // How often to check whether a container's lines reach its log server. Each change of the answer
+  // is a write on every manager.
   std::chrono::milliseconds log_problem_period{3000};
 
-  // Has the FIFOs of all transfers of images and files.
+  // The folder for the FIFOs of all transfers of images and files.
   std::string fifo_folder() const { return run_dir + "/images"; }
 };
 

@@ -1,5 +1,6 @@
-// The wire format of RFC 1035 and RFC 6891. A reply is the query's header and question, copied, and
-// records that point to that question. So its cost doesn't depend on how the name is made.
+// Parses DNS queries and writes replies, in the wire format of RFC 1035 and RFC 6891. A reply is
+// the query's header and question, copied, and records that point to that question. So its cost
+// doesn't depend on how the name is made.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/answer.hpp"
 
@@ -31,7 +32,8 @@ constexpr size_t kCodeBits = 0x000f;
 constexpr size_t kNoError = 0, kFormatError = 1, kServerFailure = 2, kNoSuchName = 3;
 constexpr size_t kNotImplemented = 4, kRefused = 5;
 constexpr size_t kTypeA = 1, kTypePtr = 12, kTypeAny = 255, kClassInternet = 1;
-// These could lead a client to an outside address: A, CNAME, AAAA, SVCB, HTTPS and ANY.
+// These record types could lead a client to an outside address: A, CNAME, AAAA, SVCB, HTTPS and
+// ANY.
 constexpr size_t kAddressTypes[] = {kTypeA, 5, 28, 64, 65, kTypeAny};
 constexpr size_t kQuestionPointer = 0xc000 | kHeaderBytes;
 constexpr std::string_view kEdnsStart = "\0\0\x29"sv;  // the root's name, and the type OPT
@@ -53,7 +55,7 @@ size_t word_at(std::string_view bytes, size_t at) {
   return size_t{static_cast<uint8_t>(bytes[at])} << 8 | static_cast<uint8_t>(bytes[at + 1]);
 }
 
-// Each number as 16 bits.
+// Encodes each number as 16 bits in network order.
 std::string wire_words(std::initializer_list<size_t> numbers) {
   std::string bytes;
   for (const size_t number : numbers) {
@@ -63,8 +65,8 @@ std::string wire_words(std::initializer_list<size_t> numbers) {
   return bytes;
 }
 
-// One question, and at most one more record. The first name of a message is never compressed.
-// Requires: the message has a header.
+// Parses a query with one question and at most one more record. The first name of a message is
+// never compressed. Requires: the message has a header.
 std::optional<Query> parse_query(std::string_view message) {
   if (message.size() > kQueryBytesMax || message.substr(kCountsAt, 6) != wire_words({1, 0, 0}))
     return std::nullopt;
@@ -93,7 +95,7 @@ std::optional<Query> parse_query(std::string_view message) {
   return query;
 }
 
-// The id and the flags. `flags` includes the code.
+// The first four bytes of a reply: the id and the flags. `flags` includes the response code.
 std::string reply_start(std::string_view message, size_t flags) {
   const size_t kept = word_at(message, kFlagsAt) & (kOpcodeBits | kRecursionDesired);
   return wire_words({word_at(message, 0), kResponse | kRecursionAvailable | kept | flags});
@@ -123,7 +125,7 @@ std::string answer_record(size_t type, const std::string& data) {
   return wire_words({kQuestionPointer, type, kClassInternet, 0, kTtlSeconds, data.size()}) + data;
 }
 
-// Empty if DNS can't represent the name.
+// Encodes a name as DNS labels. Empty if DNS can't represent the name.
 std::string wire_name(std::string_view name) {
   std::string bytes;
   while (!name.empty()) {
@@ -167,13 +169,15 @@ Decision reply_with_addresses(const Query& query, Transport transport,
   return reply_with(query, kAuthoritative | (truncated ? kTruncated : 0), answers, count);
 }
 
-// A query would carry data out. The client's own servers are asked from its own namespace.
+// Forwards the query, unless the client is confined: a query could carry data out. A confined
+// client's own servers are allowed, because they are asked from its own namespace.
 Decision forward_or(Decision fallback, const Client& client) {
   if (!client.confined || !client.upstreams.empty()) fallback.action = Decision::Action::forward;
   return fallback;
 }
 
-// For a name of the cluster that has no record of this type. It may be a public domain too.
+// The reply for a name of the cluster that has no record of this type. The name may be a public
+// domain too.
 Decision reply_without_records(const Query& query, size_t code, const Client& client) {
   Decision own = reply_with(query, kAuthoritative | code);
   if (query.name.find('.') == std::string::npos ||

@@ -1,9 +1,9 @@
 // Decides how to handle one DNS message from a container. Bytes in, bytes out, no I/O.
 //
 // The addresses of a name that the client sees are answered here. A name of the cluster that has no
-// address at the moment gets NXDOMAIN: a server outside must not answer for it. Other types, such as
-// TXT, are forwarded if the name has a dot. Otherwise, and after an outside error, they get an empty
-// answer: musl and nginx would take NXDOMAIN to mean that the A record is gone too.
+// address at the moment gets NXDOMAIN: a server outside must not answer for it. Other types, such
+// as TXT, are forwarded if the name has a dot. Otherwise, and after an outside error, they get an
+// empty answer: musl and nginx would take NXDOMAIN to mean that the A record is gone too.
 //
 // All other names are forwarded. A confined client's queries never go to the machine's servers. The
 // input is hostile; tests/fuzz/dns_fuzz.cpp feeds it.
@@ -38,12 +38,12 @@ struct Decision {
 Decision decide(std::string_view message, Transport transport, const NameTable& names,
                 const Client& client, std::minstd_rand& random);
 
-// The reply to a forwarded query. Requires: is_reply_to() held for `upstream`, if there is one.
+// The reply to a forwarded query. Requires: is_reply_to() is true for `upstream`, if there is one.
 std::string forwarded_reply(Decision decision, std::optional<std::string> upstream);
 
 // Whether an upstream's message is a response with the query's id.
 bool is_reply_to(std::string_view query, std::string_view reply);
-// Whether another upstream may do better: SERVFAIL or REFUSED. Requires: is_reply_to() held.
+// Whether another upstream may do better: SERVFAIL or REFUSED. Requires: is_reply_to() is true.
 bool is_server_failure(std::string_view reply);
 
 }  // namespace skep::dns

@@ -1,4 +1,5 @@
-// A command is the array [verb, fields]; a status is an object that is empty on success.
+// Encodes and decodes the control protocol of skep-dns. A command is the array [verb, fields]; a
+// status is an object that is empty on success.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/control.hpp"
 

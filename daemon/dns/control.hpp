@@ -16,7 +16,7 @@
 
 namespace skep::dns {
 
-// Far more than any part of a zone needs.
+// The longest line of the protocol. Far more than any part of a zone needs.
 inline constexpr size_t kControlLineBytesMax = 64 << 20;
 
 struct RemoveZone {

@@ -1,9 +1,9 @@
 // skep-dns: answers the DNS queries of a node's tasks, even while skepd is down.
 //
 // skepd starts it (process_link.hpp) and sends it names and tasks (control.hpp). It has one thread,
-// no rights (root_process.hpp) and no state on disk. It never has to be stopped. It exits after a few
-// seconds without a connected skepd, if it has no tasks left or the control socket's path no longer
-// refers to it.
+// no rights (root_process.hpp) and no state on disk. It never has to be stopped. It exits after a
+// few seconds without a connected skepd, if it has no tasks left or the control socket's path no
+// longer refers to it.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/socket.h>
 #include <unistd.h>
@@ -78,7 +78,8 @@ class NodeServer {
     loop_.stop();
   }
 
-  // One at a time: the last commands of a skepd that died must not overtake those of the next.
+  // Serves one skepd at a time: the last commands of a skepd that died must not overtake those of
+  // the next.
   asio::awaitable<void> accept_daemons() {
     while (true) {
       boost::system::error_code error;

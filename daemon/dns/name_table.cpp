@@ -1,4 +1,4 @@
-// Records by key, with one index for names and one for addresses.
+// The resolver's table of names: records by key, with one index for names and one for addresses.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/name_table.hpp"
 
@@ -115,7 +115,8 @@ std::optional<std::vector<model::Ipv4>> NameTable::look_up_in_zones(const Client
                                                                     const std::string& name) const {
   const std::string wanted = lower_case(name);
   std::optional<std::vector<model::Ipv4>> found;
-  // The lowest wins: a guest, of another stack, only reserved, idle, a host name, the zone's place.
+  // The records of the lowest rank win. In order of weight, a record loses if it is a standalone
+  // container's, of another stack, only reserved, idle, only a host name, or in a later zone.
   std::tuple<bool, bool, bool, bool, bool, size_t> best;
   for (size_t place = 0; place < client.zones.size(); ++place) {
     const auto known = zones_.find(client.zones[place]);

@@ -5,7 +5,7 @@
 //      proxy's network would otherwise reach each other's (moby 40129);
 //   2. of these, the ones that serve, if there are any;
 //   3. of these, the ones in its first network, so that one answer never mixes two networks.
-// An alias of its own (`--link`) comes before all that, while the name that it means exists.
+// The task's own aliases (`--link`) come before all of these, if the aliased name exists.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,13 +26,13 @@ class NameTable {
   // Takes time in proportion to the change, not to the zone.
   void apply(const ZoneChange& change);
   void remove_zone(const std::string& zone) { zones_.erase(zone); }
-  // Removes all other zones.
+  // Removes all zones but `zones`.
   void keep_zones(const std::set<std::string>& zones);
   // The ids of all zones.
   std::set<std::string> zones() const;
   // One change per zone that rebuilds it. It is `full` if the zone has had a full change.
   std::vector<ZoneChange> snapshot() const;
-  // Equal for tables with the same records. Linear in the number of zones.
+  // A hash that is equal for tables with the same records. Linear in the number of zones.
   uint64_t digest() const;
 
   // The sorted, unique addresses of "NAME" or "NAME.NETWORK" (case-insensitive, without the final

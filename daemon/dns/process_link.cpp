@@ -22,7 +22,7 @@ using Local = asio::local::stream_protocol;
 
 // A process that doesn't answer within this time is abandoned. This also bounds the queue.
 constexpr std::chrono::seconds kStallLimit{10};
-// Commands are encoded as the socket takes them, so a large zone doesn't hold the loop.
+// Commands are encoded as the socket takes them, so a large zone doesn't block the loop.
 constexpr size_t kBytesPerWrite = 64 << 10;
 
 }  // namespace

@@ -1,4 +1,5 @@
-// skepd's connection to one skep-dns process, which it has either found or started (base/companion.hpp).
+// skepd's connection to one skep-dns process, which it has either found or started
+// (base/companion.hpp).
 //
 // Commands can be sent without waiting for the process to be ready. All calls run on the loop.
 // SPDX-License-Identifier: Apache-2.0

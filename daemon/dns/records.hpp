@@ -22,9 +22,11 @@ struct Record {
   bool idle = false;  // no task serves at the address, so other records of a name come first
   // Names that belong to the cluster even while no record has an address for them.
   std::vector<std::string> reserved = {};
-  // The one of `names` that is only a container's host name. Other records of that name come first.
+  // The entry of `names` that is only a container's host name. Other records of that name come
+  // first.
   std::string hostname = {};
-  // It is a plain container on an overlay. Its node chose the names, so all other records come first.
+  // The record is for a standalone container on an overlay. Its node chose the names, so all other
+  // records come first.
   bool guest = false;
 };
 

@@ -32,7 +32,7 @@ constexpr std::chrono::seconds kCheckLimit{2};
 // The delay doubles while the process keeps failing before it has received the whole state.
 constexpr std::chrono::milliseconds kRestartDelayMin{10};
 constexpr std::chrono::milliseconds kRestartDelayMax{5000};
-// skep-dns answers no query while it applies a line.
+// Zones are sent in parts of this size, because skep-dns answers no query while it applies a line.
 constexpr ptrdiff_t kRecordsPerLine = 500;
 
 // A call of attach() or check() that waits for its answer.
@@ -156,7 +156,7 @@ class ProcessResolver final : public Resolver {
     if (!status) base::log_warning("dns", status.error().message);
   }
 
-  // Without a link nothing is queued: the next one gets the whole state.
+  // Without a link nothing is queued: the next link gets the whole state.
   void send(Command command) {
     if (link_) link_->send(std::move(command), log_failure);
   }

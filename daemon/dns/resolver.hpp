@@ -28,7 +28,8 @@ class Resolver {
   // Returns once the client's queries are being served, with all earlier changes in effect.
   // Idempotent. Errors: unavailable if the process can't be reached; otherwise the system's reason.
   virtual boost::asio::awaitable<Status> attach(Client client) = 0;
-  // Closes the task's sockets, which hold its namespace. Never waits; an unknown task is fine.
+  // Closes the task's sockets, which keep its namespace alive. Never waits; an unknown task is
+  // fine.
   virtual void detach(const std::string& task) = 0;
   // Removes an earlier skepd's zones and clients that this object doesn't know.
   virtual void drop_unknown() = 0;

@@ -1,4 +1,5 @@
-// A request is the text "VERB FIRST SECOND NAME". An answer begins with + or, for an error, with -.
+// The root process of skep-dns, and the server's calls to it. A request is the text "VERB FIRST
+// SECOND NAME". An answer begins with + or, for an error, with -.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/root_process.hpp"
 
@@ -7,6 +8,7 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 
+#include <fmt/core.h>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
@@ -81,7 +83,8 @@ Status carry_out(const std::string& line, const std::filesystem::path& control,
   return fail(ErrorKind::invalid, "unknown request");
 }
 
-// Without a time limit: the root process may wait long for a lock of the kernel. None at the link's end.
+// Waits for the next message; nullopt if the link is closed. There is no time limit, because the
+// root process may wait long for a lock in the kernel.
 std::optional<base::LinkMessage> next_message(int link) {
   return base::receive_on_link(link, /*timeout_ms=*/-1);
 }

@@ -1,9 +1,10 @@
-// The part of skep-dns that stays root: a child process, named skep-dns-root, that never sees a query.
+// The part of skep-dns that stays root: a child process, named skep-dns-root, that never sees a
+// query.
 //
-// The server has no rights (base/sandbox.hpp), and asks this process for sockets in tasks' namespaces and
-// for what it needs from files. A query may have taken the server over, so a request can do little:
-// it names no path and no rule, only a namespace in the folder of tasks' namespaces. The node's own
-// is refused. Each process exits when the other has gone.
+// The server has no rights (base/sandbox.hpp), and asks this process for sockets in tasks'
+// namespaces and for what it needs from files. A hostile query may have compromised the server, so
+// a request can do little: it names no path and no rule, only a namespace in the folder of tasks'
+// namespaces. The node's own is refused. Each process exits when the other has gone.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

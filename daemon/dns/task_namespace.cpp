@@ -13,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <fmt/core.h>
 #include <memory>
 
 #include "daemon/dns/control.hpp"
@@ -47,8 +48,8 @@ Result<RuleWriter> write_rules(const std::string& rules) {
   return fail(ErrorKind::internal, "redirecting port 53: " + reason.substr(0, reason.find('\n')));
 }
 
-// Every audit does this for every task. It is one request; a listing by libnftables would also
-// build a context, fetch tables, chains and sets, and print them.
+// Reads the rules with one netlink request, because every audit does this for every task. A listing
+// by libnftables would also build a context, fetch tables, chains and sets, and print them.
 Result<std::string> dump_rules(int netlink) {
   constexpr uint16_t kNftables = NFNL_SUBSYS_NFTABLES << 8;
   struct {
@@ -83,7 +84,8 @@ Result<std::string> dump_rules(int netlink) {
 }  // namespace
 
 Status in_namespace(const std::string& path, const std::function<Status()>& work) {
-  // A task on the host network has such a path. There a socket of root's could send into the tunnels.
+  // Refuse the node's own namespace, which a task on the host network has. There a socket that root
+  // made could send into the tunnels.
   if (os::file_identity(path) == os::file_identity("/proc/thread-self/ns/net"))
     return fail(ErrorKind::denied, path + " is the node's network namespace");
   const Descriptor own(open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC));
@@ -95,7 +97,8 @@ Status in_namespace(const std::string& path, const std::function<Status()>& work
   return status;
 }
 
-// libnftables doesn't tell which descriptor its socket has. So it gets the lowest, that of standard input, for a moment.
+// libnftables doesn't tell which descriptor its socket has. So standard input is closed for a
+// moment, which makes the socket descriptor 0.
 Result<RuleWriter> redirect_to(ResolverPorts ports) {
   const int input = dup(STDIN_FILENO);
   if (input < 0) return fail_errno("redirecting port 53");

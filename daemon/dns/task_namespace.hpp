@@ -1,4 +1,5 @@
-// skep-dns's access to a task's network namespace. All but loopback_is_up() needs root (root_process.hpp).
+// skep-dns's access to a task's network namespace. All but loopback_is_up() needs root
+// (root_process.hpp).
 //
 // A socket stays in the namespace where it was created. So a process enters the namespace, opens a
 // socket and leaves again, and one loop serves all tasks.
@@ -22,7 +23,8 @@ namespace skep::dns {
 
 inline constexpr const char* kResolverAddress = "127.0.0.11";
 
-// Runs `work` in the namespace at `path`, which must not be the process's own. `work` must not throw.
+// Runs `work` in the namespace at `path`, which must not be the process's own. `work` must not
+// throw.
 Status in_namespace(const std::string& path, const std::function<Status()>& work);
 
 struct ResolverPorts {
@@ -31,15 +33,16 @@ struct ResolverPorts {
 };
 
 // The connection to nftables that wrote the rules. They stay when it is closed. Closing it right
-// after a change blocks for an RCU grace period, many times the cost of the change; later it's free.
+// after a change blocks for an RCU grace period, many times the cost of the change; later it's
+// free.
 using RuleWriter = Descriptor;
 
 // Redirects port 53 of kResolverAddress to `ports`. Requires: called within in_namespace(), in a
 // single-threaded process that doesn't read its standard input.
 Result<RuleWriter> redirect_to(ResolverPorts ports);
 
-// Those rules in the kernel's encoding, for comparison only. Uses `writer` unless it is empty.
-// Requires: called within in_namespace().
+// The rules of redirect_to() in the kernel's encoding, for comparison only. Uses `writer` unless it
+// is empty. Requires: called within in_namespace().
 Result<std::string> read_rules(const RuleWriter& writer);
 
 // Whether `lo` is up in the namespace of this socket.

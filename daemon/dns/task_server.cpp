@@ -1,4 +1,5 @@
-// One coroutine for each socket, each connection and each forwarded datagram.
+// Serves one task's DNS queries, with a coroutine for each socket, connection and forwarded
+// datagram.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/task_server.hpp"
 
@@ -21,7 +22,8 @@ using asio::ip::udp;
 using asio::experimental::awaitable_operators::operator||;
 using RootVerb = RootProcess::Request::Verb;
 
-// Each holds a descriptor. Over the limit a query gets SERVFAIL and a connection is closed.
+// Each forwarded query and each connection takes a descriptor. Over the limit a query gets SERVFAIL
+// and a connection is closed.
 constexpr size_t kForwardsMax = 256;
 constexpr size_t kConnectionsMax = 32;
 // Kernel memory per connection of a client that doesn't read its replies.
@@ -30,14 +32,14 @@ constexpr int kSendBufferBytes = 64 << 10;
 constexpr std::chrono::seconds kExchangeLimit{10};
 // Keeps the loop from spinning on a socket that fails, for example without free descriptors.
 constexpr std::chrono::milliseconds kPauseAfterError{100};
-// See RuleWriter.
+// How long a RuleWriter stays open, so that closing it doesn't block.
 constexpr std::chrono::milliseconds kRuleWriterLife{200};
 // The work that a task may cause at once after it has been quiet.
 constexpr std::chrono::milliseconds kBurst{2};
 // Estimates of the work that isn't measured: a query's system calls, and those of forwarding it.
 constexpr std::chrono::microseconds kQueryCost{10};
 constexpr std::chrono::microseconds kForwardCost{100};
-// Anything longer was a stall of the machine, which the task doesn't pay for.
+// A query that took longer met a stall of the machine. The task is charged only this much.
 constexpr std::chrono::milliseconds kCostMax{20};
 
 asio::awaitable<void> close_later(RuleWriter writer) {

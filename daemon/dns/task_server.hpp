@@ -1,8 +1,8 @@
 // The DNS server of one task: a UDP and a TCP socket in its namespace.
 //
 // The socket that a query arrives on identifies the client, so a container can't pose as another.
-// Every limit is per task, and so is processor time: a task that has kept the loop busy must pause as
-// long again, on all its sockets. So a flood delays another task's query by a few milliseconds.
+// Every limit is per task, and so is processor time: a task that has kept the loop busy must pause
+// as long again, on all its sockets. So a flood delays another task's query by a few milliseconds.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

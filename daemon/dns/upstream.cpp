@@ -1,4 +1,4 @@
-// One attempt per server, each with a deadline.
+// Forwards a query to the upstream servers: one attempt per server, each with a deadline.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/dns/upstream.hpp"
 
@@ -25,9 +25,11 @@ using asio::experimental::awaitable_operators::operator||;
 
 constexpr uint16_t kDnsPort = 53;
 constexpr size_t kServersMax = 3;  // as in libc
-// Divided among the servers. It is below libc's 5 s, so that a client gets SERVFAIL, not silence.
+// The time for one query, divided among the servers. It is below libc's 5 s, so that a client gets
+// SERVFAIL, not silence.
 constexpr std::chrono::milliseconds kForwardLimit{4000};
-// A task's own server could otherwise keep the loop busy with messages that answer nothing.
+// The most datagrams that are read for one query. A task's own server could otherwise keep the loop
+// busy with messages that answer nothing.
 constexpr int kMessagesMax = 3;
 
 template <class Socket>

@@ -49,7 +49,8 @@ Status open_in(const RootProcess& root, const std::string& netns, Socket& socket
   return {};
 }
 
-// The first useful reply, else the last refusal, else none.
+// Asks the servers in turn. Returns the first useful reply, or else the last refusal, or else
+// nullopt.
 boost::asio::awaitable<Message> forward_query(std::string query, Transport transport,
                                               Upstreams upstreams);
 

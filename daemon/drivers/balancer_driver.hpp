@@ -38,7 +38,7 @@ class BalancerDriver : public BalancerClient {
   using BalancerClient::BalancerClient;
 
   virtual Reply<void> endpoint_attach(BalancerEndpoint endpoint);
-  // Whether apply() honours a port's address. A driver without that would open it on all.
+  // Whether apply() honours a port's address. Other drivers would open the port on all addresses.
   virtual Reply<bool> has_port_addresses();
   // Returns the generation in effect. Errors: also unimplemented, unless has_port_addresses() or no
   // port has an address. A driver that can't limit clients gets the ports of a service with `allow`
@@ -47,7 +47,8 @@ class BalancerDriver : public BalancerClient {
   virtual Reply<void> cut(std::string scope, std::string task);
   // One message for each difference between the kernel and the applied state.
   Reply<std::vector<std::string>> check(std::string scope) override;
-  // The driver may read all of its flows for this.
+  // Counts the connections and the use of the flow tables. The driver may read all its flows for
+  // this.
   virtual Reply<BalancerStats> stats(std::string scope);
   // `fabric` comes from NetworkDriver::fabric. Also succeeds if the driver doesn't need it.
   Reply<void> fabric_set(std::string scope, std::string fabric) override;
@@ -55,7 +56,8 @@ class BalancerDriver : public BalancerClient {
  private:
   Reply<void> close_unchecked_ports(NumberedChange<BalancedService>& change);
 
-  std::map<std::string, std::string> kept_closed_;  // a port of each such service
+  // By service whose `allow` the driver can't enforce: one of its ports.
+  std::map<std::string, std::string> kept_closed_;
 };
 
 }  // namespace skep::drivers

@@ -1,5 +1,5 @@
-// How a typed client makes a call: its key and deadline, the pages of a large set, and the reading of
-// replies. The clients' generated methods are included at the end.
+// How a typed client makes a call: its key and deadline, the pages of a large set, and the reading
+// of replies. The clients' generated methods are included at the end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/client.hpp"
 
@@ -24,7 +24,7 @@ namespace {
 namespace asio = boost::asio;
 
 constexpr int64_t kStopExtraMs = 15'000;  // added to the grace, for the kill and cleanup
-// Leaves space for the members around the entries.
+// Leaves space for the fields around the entries.
 constexpr size_t kPageBytesMax = SKEP_REQUEST_MAX - 1024;
 // Other handlers run after this much text, which takes a few milliseconds to write.
 constexpr size_t kBytesPerBatch = 64 << 10;
@@ -45,8 +45,8 @@ std::string key_of(const host::Operation& operation, const json& request) {
   // A read of the data plane waits too, so that it doesn't take a change in progress for drift.
   if (operation.interface == SKEP_NETWORK_1) return request.value("endpoint", key);
   if (operation.interface == SKEP_LB_1) return key;
-  // A reference with a digest is often longer than a key may be. Two that end alike merely wait for
-  // each other.
+  // A reference with a digest is often longer than a key may be. So only its end is used. Two
+  // references that end alike merely wait for each other.
   if (operation.interface == SKEP_RUNTIME_IMAGES_1 && operation.effect != host::Effect::reads)
     return key.substr(key.size() - std::min<size_t>(key.size(), SKEP_ID_MAX));
   return operation.effect == host::Effect::changes ? key : "";
@@ -82,8 +82,8 @@ asio::awaitable<Result<T>> ask(Plugin* plugin, const host::Operation& operation,
   co_return value;
 }
 
-// Parses each item of a stream for `on_item`. A malformed item is logged and skipped, since the next
-// may be fine.
+// Parses each item of a stream for `on_item`. A malformed item is logged and skipped, since the
+// next may be fine.
 template <class T>
 OnItem items_to(std::function<void(T)> on_item, const Plugin* plugin, Reader<T> read) {
   if (!on_item) return nullptr;
@@ -116,7 +116,8 @@ std::string page_text(const json& members, const std::string& entries) {
   return text;
 }
 
-// Splits the entries by their serialized size. Each page has `scope` in the field `key`, if there is one.
+// Splits the entries by their serialized size. Each page has `scope` in the field `key`, if there
+// is one.
 asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string scope,
                                                    NumberedChange<LazyDocument> change) {
   const auto loop = co_await asio::this_coro::executor;
@@ -143,8 +144,8 @@ asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string 
   co_return pages;
 }
 
-// Sends a change in as many messages as it needs, and returns the generation in force. Calls for one
-// scope run in order. Errors: also those of numbered_change.hpp.
+// Sends a change in as many messages as it needs, and returns the generation in force. Calls for
+// one scope run in order. Errors: also those of numbered_change.hpp.
 asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Operation& operation,
                                                 std::string scope,
                                                 NumberedChange<LazyDocument> change) {

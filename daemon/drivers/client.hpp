@@ -1,13 +1,15 @@
-// The base of the typed clients, through which the daemon calls a driver's operations as coroutines.
+// The base of the typed clients, through which the daemon calls a driver's operations as
+// coroutines.
 //
-// generate_clients.py writes a client for each kind of driver, from the C headers in sdk/include/skep.
-// Those say what each field means and how each operation fails. A client only translates: it has no
-// retries. An empty field is left out of a request, and a handle is opaque JSON text.
+// generate_clients.py writes a client for each kind of driver, from the C headers in
+// sdk/include/skep. Those say what each field means and how each operation fails. A client only
+// translates: it has no retries. An empty field is left out of a request, and a handle is opaque
+// JSON text.
 //
-// All calls run on the loop. Errors: those of Plugin::call(); ErrorKind::internal, naming the driver
-// and the field, if a reply lacks a field or has one of the wrong type. The values are the driver's
-// own, so callers must still bound them. A stream's `on_item` may be empty; it runs on the loop, in
-// order. A stream ends early if the coroutine is cancelled or the driver is lost.
+// All calls run on the loop. Errors: those of Plugin::call(); ErrorKind::internal, naming the
+// driver and the field, if a reply lacks a field or has one of the wrong type. The values are the
+// driver's own, so callers must still bound them. A stream's `on_item` may be empty; it runs on the
+// loop, in order. A stream ends early if the coroutine is cancelled or the driver is lost.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Walks the configuration and the schema together.
+// Hides the secrets in a plugin's configuration, by walking it together with its schema.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/config_view.hpp"
 

@@ -1,7 +1,7 @@
 // Redacts a plugin's configuration for display by hiding the values that its schema marks as
 // secret.
 //
-// The mark ("secret": true) applies wherever the schema describes the member: in properties, in
+// The mark ("secret": true) applies wherever the schema describes the field: in properties, in
 // pattern properties (whether or not the pattern matches), in items, behind a reference, or in any
 // alternative. A value that no schema describes is shown, so authors must mark their secrets.
 // SPDX-License-Identifier: Apache-2.0

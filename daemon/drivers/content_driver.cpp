@@ -1,7 +1,7 @@
 // ContentDriver and FilesDriver: the runtime's calls that move bytes, each through its own FIFO.
 //
-// We hold both ends of the FIFO from before the call. So the driver can open it at any time without
-// losing bytes, and sees its end only when we close ours.
+// skepd opens both ends of the FIFO before the call. So the driver can open it at any time without
+// losing bytes, and reads EOF only when skepd closes its writing end.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/content_driver.hpp"
 
@@ -47,7 +47,8 @@ struct TransferFifo {
     return fail(ErrorKind::internal, "can't make " + path + ": " + std::strerror(errno));
   }
 
-  // Ends the bytes, and leaves the outcome to the other half of the transfer, which cancels this one.
+  // Closes the writing end, and waits to be cancelled by the other half of the transfer, which
+  // decides the outcome.
   asio::awaitable<void> close_and_wait() {
     writer.close();
     for (;;) co_await async::sleep_for(std::chrono::hours(1));
@@ -58,7 +59,7 @@ struct TransferFifo {
   asio::posix::stream_descriptor writer;
 };
 
-// Returns only if the source fails.
+// Writes the source's bytes into the FIFO. Returns only if the source fails.
 asio::awaitable<Error> fill_fifo(TransferFifo& fifo, const Source& source) {
   for (;;) {
     const Result<std::optional<std::string>> piece = co_await source();
@@ -68,7 +69,7 @@ asio::awaitable<Error> fill_fifo(TransferFifo& fifo, const Source& source) {
   }
 }
 
-// Returns only if the call fails.
+// Awaits the driver's call, and then closes the FIFO's writing end. Returns only if the call fails.
 asio::awaitable<Error> call_then_close(TransferFifo& fifo, asio::awaitable<Status> call) {
   const Status reply = co_await std::move(call);
   if (reply) co_await fifo.close_and_wait();

@@ -31,7 +31,7 @@ class ContentDriver {
   ContentDriver(Plugin* plugin, std::string folder)
       : runtime_(plugin), folder_(std::move(folder)) {}
 
-  // Those of `digests` that the node has.
+  // The blobs among `digests` that the node has.
   Reply<std::vector<Blob>> stat(std::vector<std::string> digests);
   Reply<ImageManifest> manifest(std::string reference_or_id);
   // A missing blob is not_found, before `sink` gets anything.
@@ -42,15 +42,15 @@ class ContentDriver {
   // fully qualified, with a tag or a digest.
   Reply<void> tag(std::string image, std::string name, Keep keep);
 
-  // With Keep::no the images get only their ids, and their names are merely reported. After an error
-  // the node has none of them.
+  // With Keep::no the images get only their ids, and their names are merely reported. After an
+  // error the node has none of them.
   Reply<std::vector<LoadedImage>> load(Source source, Keep keep);
   // A missing image is not_found, before `sink` gets anything.
   Reply<void> save(std::vector<std::string> references_or_ids, Sink sink);
   // Returns the manifest that the registry now has. `on_progress` may be empty.
   Reply<Blob> push(std::string reference, std::optional<RegistryAuth> auth,
                    std::function<void(PullProgress)> on_progress);
-  // Of the file system that holds the images.
+  // The used and free space of the file system that stores the images.
   Reply<images::DiskSpace> space();
 
  private:

@@ -1,4 +1,4 @@
-// Directory listings; no file is opened.
+// Finds Docker's plugins by listing directories, and configures the bridge driver for each.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/docker_plugins.hpp"
 

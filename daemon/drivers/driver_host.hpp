@@ -37,7 +37,7 @@ struct RunReport {
   std::string reason;  // explains any state but serving
   pid_t pid = 0;       // 0: it currently has no process of its own
   uint64_t restarts = 0;
-  uint64_t recent_losses = 0;  // as the breaker counts them
+  uint64_t recent_losses = 0;  // the losses that count towards the circuit breaker
 };
 
 // Opens and verifies the plugin file. Seals it unless debugging is enabled.

@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include <fmt/core.h>
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <utility>
@@ -114,7 +115,7 @@ void DriverProcess::give_up(uint64_t number) {
   const base::MonoTime deadline{std::chrono::milliseconds(call.deadline_ms)};
   auto timer = std::make_unique<asio::steady_timer>(
       loop_, std::max(deadline, base::mono_time()) + kOverdueTimer);
-  // After a stall of the loop, the timer fires in the same turn in which the reply is read.
+  // After a stall of the loop, the timer fires in the same iteration in which the reply is read.
   timer->async_wait([self = weak_from_this(), number, name = std::string(call.operation->name)](
                         const boost::system::error_code& stopped) {
     const std::shared_ptr<DriverProcess> process = self.lock();

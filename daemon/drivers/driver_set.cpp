@@ -36,7 +36,8 @@ void read_probe(const json& document, DriverState& state) {
   state.reason = document.value("reason", "");
 }
 
-// Two kinds of objects would need two owners, and neither would fully know what may be removed.
+// Refuses a plugin that is of two kinds. Its objects would have two owners in skepd, and neither
+// would fully know what may be removed.
 Status one_kind(const Plugin& plugin) {
   std::string first;
   for (const char* id : {SKEP_RUNTIME_1, SKEP_NETWORK_1, SKEP_LB_1, SKEP_VOLUME_1}) {
@@ -51,8 +52,8 @@ Status one_kind(const Plugin& plugin) {
   return {};
 }
 
-// A removed key reverts to its default, as on a fresh start, so the default mode is treated like an
-// explicit one.
+// Refuses a reload that would change the plugin's isolation. A removed key reverts to its default,
+// as on a fresh start, so the default mode is treated like an explicit one.
 Status check_same_isolation(const Plugin& plugin, const PluginConfig& fresh) {
   const Isolation wanted = isolation_of(fresh, plugin.identity());
   if (wanted == plugin.isolation()) return {};
@@ -388,7 +389,7 @@ std::vector<DriverState> DriverSet::states() const {
     DriverState& state = all.emplace_back(member->state);
     if (!member->plugin) continue;
     state.run = member->plugin->report();
-    // A reload may have changed them.
+    // A reload may have changed the version and the path.
     state.version = member->plugin->identity().version;
     state.path = member->plugin->config().path;
   }

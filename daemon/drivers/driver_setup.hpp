@@ -1,7 +1,7 @@
 // The steps after every driver start, in any process: validate and apply its configuration, then
 // restore its objects.
 //
-// The configuration is validated against the driver's schema, so a misspelt member is reported with
+// The configuration is validated against the driver's schema, so a misspelt field is reported with
 // its location in skepd.toml before any driver code sees it. An invalid schema is reported as the
 // driver's fault.
 // SPDX-License-Identifier: Apache-2.0

@@ -12,7 +12,7 @@ namespace skep::drivers {
 struct ContainerPath {
   std::string id;
   std::string path;
-  // What a container without a process is to have mounted. Absent if it has one.
+  // The mounts to set up for a stopped container. Absent if the container has a process.
   std::optional<std::vector<ContainerMount>> mounts{};
 };
 
@@ -23,7 +23,7 @@ struct ExtractRules {
 
 class FilesDriver {
  public:
-  // As ContentDriver's.
+  // The arguments are those of ContentDriver.
   FilesDriver(Plugin* plugin, std::string folder) : runtime_(plugin), folder_(std::move(folder)) {}
 
   boost::asio::awaitable<Result<FileFacts>> stat(ContainerPath where);

@@ -1,4 +1,4 @@
-// The receiver of driver callbacks, and the worker pool that calls the instance.
+// Runs a driver inside skepd: receives its callbacks, and calls it from a pool of threads.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/in_process.hpp"
 

@@ -1,5 +1,5 @@
-// The checks of a network driver's capabilities. A driver ignores fields that it doesn't know, so it is
-// asked first.
+// The checks of a network driver's capabilities. A driver ignores fields that it doesn't know, so
+// it is asked first.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/network_driver.hpp"
 

@@ -2,8 +2,8 @@
 // the driver's capabilities.
 //
 // Endpoint operations are serialized by endpoint id and network operations by network id. A create
-// precedes the joins that depend on it, because the caller awaits it first. A RestorePlan lists each
-// network before its endpoints.
+// precedes the joins that depend on it, because the caller awaits it first. A RestorePlan lists
+// each network before its endpoints.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,7 +17,8 @@ using JoinRequest = JoinEndpoint;
 using ReachRequest = Reach;
 using NetworkListing = NetworkList;
 
-// Balancers and firewall rules know a confined endpoint by it (skep/network.h).
+// Balancers and firewall rules know a confined endpoint by this start of its MAC address
+// (skep/network.h).
 inline constexpr const char* kConfinedMacPrefix = "02:43";
 
 // In place of a network's id: the set of nodes and the rules that guard their tunnels.

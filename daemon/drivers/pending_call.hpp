@@ -83,7 +83,7 @@ class CallTable {
  public:
   CallTable(std::string plugin_name, int32_t log_level);
 
-  // [any thread], down to wait_until_idle().
+  // The methods from here to wait_until_idle() may be called on any thread.
   std::shared_ptr<PendingCall> begin(boost::asio::any_io_executor executor,
                                      const host::Operation& operation, std::string key,
                                      std::string request, CallOptions options);

@@ -77,7 +77,8 @@ asio::awaitable<Result<std::shared_ptr<DriverHost>>> start_in_process(
   co_return driver_host;
 }
 
-// May outlive the plugin and, once started, its host.
+// Makes a call. The coroutine may outlive the plugin and, once the call has started, the plugin's
+// host.
 asio::awaitable<Result<std::string>> call_host(std::shared_ptr<DriverHost> driver_host,
                                                std::shared_ptr<CallTable> table,
                                                const host::Operation& operation, std::string key,

@@ -9,8 +9,8 @@
 // crashes, hangs or misbehaves, its calls in flight fail and it is restarted (supervisor.hpp). An
 // in-process driver (in_process.hpp) is trusted like the daemon.
 //
-// Everything runs on the loop, a single-threaded executor. Destroy plugins before the io_context that
-// their callers run on.
+// Everything runs on the loop, a single-threaded executor. Destroy plugins before the io_context
+// that their callers run on.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -45,9 +45,9 @@ class Plugin {
   // Checks the file, reads its note, starts the driver and configures it. Doesn't wait for the
   // driver's process; await_first_start() does. Errors: problems that the operator must fix, with
   // the messages of sdk/host/note.hpp plus `config_rejected` and `init_timed_out`. A process that
-  // dies during startup is not an error: report() shows it, and it is restarted. `changed` is called
-  // on the loop when report()'s state changes. Blocks the loop while the file is copied and, if
-  // in-process, linked.
+  // dies during startup is not an error: report() shows it, and it is restarted. `changed` is
+  // called on the loop when report()'s state changes. Blocks the loop while the file is copied and,
+  // if in-process, linked.
   static boost::asio::awaitable<Result<std::unique_ptr<Plugin>>> begin(
       PluginConfig config, PluginEnvironment place, std::function<void()> changed = {});
   // Waits until the process is up, lost or rejected. Only rejection is an error, and it leaves the

@@ -1,4 +1,4 @@
-// The arithmetic of restart_policy.hpp.
+// Computes the delay before a driver's restart, and when its circuit breaker opens.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/drivers/restart_policy.hpp"
 

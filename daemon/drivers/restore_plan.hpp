@@ -20,7 +20,7 @@ struct RestorePlan {
   struct Object {
     std::string id;
     std::string handle;       // JSON text from the driver
-    std::string more = "{}";  // a JSON object with extra request members ("holders")
+    std::string more = "{}";  // a JSON object with extra request fields ("holders")
   };
   std::vector<Object> objects;
   // All known objects, including those with no handle yet. If absent, the full set isn't known yet

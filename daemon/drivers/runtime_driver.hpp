@@ -1,9 +1,9 @@
 // The client of the container runtime: the operations of skep/runtime.h (see client.hpp), with
 // containers in the model's terms.
 //
-// Changes that must be ordered (create, start, stop, remove) are keyed by container. Reads and waits
-// have no key. Neither does signal, because `kill` must get through during a `stop` with a long grace
-// period. Times are RFC 3339 text.
+// Changes that must be ordered (create, start, stop, remove) are keyed by container. Reads and
+// waits have no key. Neither does signal, because `kill` must get through during a `stop` with a
+// long grace period. Times are RFC 3339 text.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -84,12 +84,13 @@ class RuntimeDriver : public RuntimeClient {
   // Errors: also unimplemented, if the request needs a capability that the driver lacks.
   virtual Reply<CreatedContainer> create(ContainerRequest request);
   virtual Reply<ContainerState> inspect(std::string id);
-  // The bytes of the files that it has written, or 0 if the driver can't measure them.
+  // The size in bytes of the files that the container has written; 0 if the driver can't measure
+  // it.
   virtual Reply<int64_t> size(std::string id);
   virtual Reply<std::vector<ContainerState>> list();
-  // Its processes and threads, or 0 if the driver has no number for it.
+  // The number of the container's processes and threads; 0 if the driver can't count them.
   virtual Reply<int64_t> process_count(std::string id);
-  // Gives a running container the resources of `request`. The rest of it is ignored.
+  // Gives a running container the resources of `request`. The rest of the request is ignored.
   virtual Reply<void> update(ContainerRequest request);
   // Kills the process and, if the driver can, its children. It must still be waited for.
   virtual Reply<void> exec_kill(std::string id, std::string exec_id);

@@ -109,14 +109,14 @@ class Supervisor final : public DriverHost, public std::enable_shared_from_this<
   base::MonoTime served_since_;
   boost::asio::steady_timer pause_;  // before the next start
   async::Signal first_start_;        // notified when the first start has an outcome
-  bool settled_ = false;             // resolved
+  bool settled_ = false;             // the first start has an outcome
   bool awaited_ = true;              // a caller is waiting to get a rejection
   std::optional<Error> refusal_;     // if rejected
   bool trying_ = false;              // keep_trying() runs
   bool reloading_ = false;
   bool exchanging_ = false;  // a reload moves the objects
   ProcessPtr restoring_;     // target of restore_from()
-  std::string unrestored_;   // why it failed at process_; empty: it did not
+  std::string unrestored_;   // why the restore of process_ failed; empty if it didn't
   bool stopped_ = false;
   RunState state_ = RunState::restarting;
   std::string reason_;

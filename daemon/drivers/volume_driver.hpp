@@ -1,5 +1,5 @@
-// The client of a volume driver: the operations of skep/volume.h (see client.hpp), and the steps of a
-// cluster volume.
+// The client of a volume driver: the operations of skep/volume.h (see client.hpp), and the steps of
+// a cluster volume.
 //
 // Calls are serialized by volume name. Every publish, unpublish and restore carries the complete
 // list of holders, which the caller tracks.
@@ -32,7 +32,8 @@ class VolumeDriver : public VolumeClient {
   virtual Reply<void> unpublish(VolumeHolding holding);
   virtual Reply<int64_t> usage(std::string volume);  // -> bytes; may take long
 
-  // From the capabilities and node_info, without the names. Nullopt: it has no cluster volumes.
+  // What the driver supports for cluster volumes, from its capabilities and node_info. The caller
+  // fills in the driver's names. Nullopt if it has no cluster volumes.
   virtual Reply<std::optional<model::ClusterDriver>> cluster_support();
   // Makes the call that `step` stands for; the arguments must outlive it. A call that a driver may
   // lack counts as done. Requires: the action isn't confirm_unmount. Errors: the driver's.

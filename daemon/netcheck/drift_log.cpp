@@ -1,4 +1,5 @@
-// A difference is identified by its network and its message.
+// Tracks the differences that audits find, and their repairs. A difference is identified by its
+// network and its message.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/drift_log.hpp"
 

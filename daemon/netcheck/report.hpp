@@ -1,8 +1,8 @@
 // The result of `skep net check` for one node.
 //
-// State flows from the store to the kernel in two steps. Each step is checked where both sides are known.
-// A node compares its kernel with its view of the networks; a manager compares that view with the
-// store (view_digest.hpp).
+// State flows from the store to the kernel in two steps. Each step is checked where both sides are
+// known. A node compares its kernel with its view of the networks; a manager compares that view
+// with the store (view_digest.hpp).
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

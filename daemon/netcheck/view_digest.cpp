@@ -1,4 +1,5 @@
-// FNV-1a over the entries' fields as text. It guards against mistakes, not against an attacker.
+// Computes the digests of topics, as FNV-1a over the entries' fields as text. It guards against
+// mistakes, not against an attacker.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/netcheck/view_digest.hpp"
 

@@ -11,7 +11,7 @@
 
 namespace skep::netcheck {
 
-// Scans the whole table.
+// The digest of one topic. Scans the whole table.
 uint64_t digest_of(const endpoints::Table& table);
 
 // Every network's topic and the directory, derived from the rows. Scans the whole store.
@@ -23,8 +23,8 @@ struct StoreDigests {
   ViewDigests before;
   ViewDigests after;
 
-  // Whether `node`'s copy of this topic differs from the store. False if the topic has changed meanwhile: the change
-  // may still have been in flight.
+  // Whether `node`'s copy of this topic differs from the store. False if the topic has changed
+  // meanwhile: the change may still have been in flight.
   bool contradict(const ViewDigests& node, endpoints::Topic topic) const;
 };
 

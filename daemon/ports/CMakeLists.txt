@@ -1,4 +1,5 @@
-# The sockets of published ports: the skep-ports program, and the library with which skepd makes them.
+# The sockets of published ports: the skep-ports program, and the library with which skepd makes
+# them.
 find_package(Boost 1.81 REQUIRED)
 
 skep_library(skep_ports SOURCES reservations.cpp sockets.cpp

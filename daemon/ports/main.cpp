@@ -1,8 +1,9 @@
 // skep-ports: keeps published ports reserved while skepd is away, and relays their IPv6 clients.
 //
-// skepd starts it (base/companion.hpp) and makes its sockets, so it needs no rights. It has one thread
-// and no state on disk, and never has to be stopped. Without a linked skepd it closes its sockets as soon
-// as the link's file is gone, and exits when it has neither a socket nor a connection.
+// skepd starts it (base/companion.hpp) and makes its sockets, so it needs no rights. It has one
+// thread and no state on disk, and never has to be stopped. Without a linked skepd it closes its
+// sockets as soon as the link's file is gone, and exits when it has neither a socket nor a
+// connection.
 //
 // skepd sends these messages (base/link.hpp). A socket's id is its inode number.
 //
@@ -12,8 +13,8 @@
 //   sync                       The answer is "done PROGRAM", with the file_identity() of the program.
 //   list                       The same, after one message "socket" for each socket.
 //
-// A skep-ports may be older than its skepd, which asks it for its sockets and then replaces it. So `list`
-// and its answer may never change.
+// A skep-ports may be older than its skepd, which asks it for its sockets and then replaces it. So
+// `list` and its answer may never change.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/socket.h>
@@ -64,14 +65,15 @@ class PortKeeper {
 
   void leave_if_unneeded() {
     struct stat file {};
-    // The C library would make another call, which the sandbox refuses.
+    // Calls fstat directly, because the C library would use a system call that the sandbox refuses.
     if (::syscall(SYS_fstat, link_file_.get(), &file) == 0 && file.st_nlink == 0) {
       for (const auto& socket : relay_.sockets()) relay_.drop(socket.first);
     }
     if (relay_.idle()) ::_exit(0);
   }
 
-  // One at a time: the last messages of a skepd that died must not overtake those of the next.
+  // Serves one skepd at a time: the last messages of a skepd that died must not overtake those of
+  // the next.
   asio::awaitable<void> serve_daemons() {
     while (co_await ready(listener_, Watched::wait_read)) {
       Watched link = watch(loop_.get_executor(),
@@ -110,7 +112,7 @@ class PortKeeper {
     return true;
   }
 
-  // skepd has checked the words. One that can't be read admits nobody.
+  // skepd has checked the arguments. A range that can't be parsed admits no client.
   static Relay::Rule read_rule(std::istream& words) {
     Relay::Rule rule;
     boost::system::error_code error;
@@ -136,7 +138,7 @@ class PortKeeper {
 
 int main(int argc, char** argv) {
   const std::string path = skep::base::companion_path(argc, argv);
-  // Without rights it could look at neither of them.
+  // Look at the program and the link's file now: without rights, the process could reach neither.
   std::string program = skep::os::file_identity("/proc/self/exe");
   skep::Descriptor link_file(::open(path.c_str(), O_PATH | O_CLOEXEC));
   if (!link_file) return errno;

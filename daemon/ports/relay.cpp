@@ -1,4 +1,5 @@
-// Every turn of a loop begins with a wait, so a busy client can't keep the others from their turns.
+// Relays IPv6 clients to the IPv4 side of a published port. Every iteration of a loop begins with a
+// wait, so a busy client can't starve the others.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/relay.hpp"
 
@@ -24,7 +25,8 @@ namespace {
 namespace asio = boost::asio;
 namespace ip = boost::asio::ip;
 
-// Each takes one of the node's 28 000 ephemeral ports. One /64 gets half of the free connections.
+// Each relayed client takes one of the node's 28 000 ephemeral ports. One /64 gets half of the free
+// connections.
 constexpr size_t kConnectionsMax = 16'384;
 constexpr size_t kFlowsMax = 4'096;  // a new one replaces the one that was silent longest
 constexpr std::chrono::seconds kFlowSilenceMax{120};
@@ -51,7 +53,8 @@ void reset_on_close(int socket) {
   ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &none, sizeof none);
 }
 
-// A TCP connection is complete when the socket becomes writable. None if it has failed already.
+// Begins to connect a new socket. A TCP connection is complete when the socket becomes writable.
+// None if it has failed already.
 Descriptor connect_to(const ip::udp::endpoint& target, int type) {
   const ip::udp::endpoint source(ip::address_v4(model::kRelaySource.bits), 0);
   Descriptor socket(::socket(AF_INET, type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
@@ -140,7 +143,7 @@ struct Relay::Port {
   Rule rule;
 };
 
-// Counts for as long as it exists.
+// A relayed connection. It counts against the limits for as long as this object exists.
 struct Relay::Connection {
   Connection(Relay& owner, std::shared_ptr<Port> asked, const Endpoint& from, Descriptor socket)
       : relay(owner),
@@ -258,8 +261,8 @@ asio::awaitable<void> Relay::pump(std::shared_ptr<Connection> connection, Watche
     if (size < 0) break;
     if (size == 0) {
       ::shutdown(to.native_handle(), SHUT_WR);
-      // Nobody reads this side any more, but it may still fail (kubernetes 8891). The wait also ends
-      // when its other direction does.
+      // Nobody reads this side any more, but it may still fail (kubernetes 8891). The wait also
+      // ends when its other direction does.
       const bool open = co_await ready(from, Watched::wait_error);
       if (open && option_of(from.native_handle(), SO_ERROR) == 0) co_return;
       break;

@@ -26,7 +26,7 @@ using Watched = boost::asio::posix::stream_descriptor;
 
 // Gives a descriptor to the loop. The result is closed if that fails, or if `socket` is empty.
 Watched watch(const boost::asio::any_io_executor& loop, Descriptor socket);
-// Waits for an event. False if the socket is closed. It must outlive the wait.
+// Waits for an event. False if the socket is closed. The socket must outlive the wait.
 boost::asio::awaitable<bool> ready(Watched& socket, Watched::wait_type event);
 boost::asio::awaitable<void> rest_for(std::chrono::milliseconds time);
 // Runs a coroutine by itself. An exception ends the process.
@@ -42,11 +42,12 @@ class Relay {
   // The object must outlive the loop's run.
   explicit Relay(boost::asio::any_io_executor loop) : loop_(std::move(loop)) {}
 
-  // For a known id this only changes the rule, also for the clients that are connected.
+  // Keeps the socket open. For a known id this only changes the rule, also for the clients that are
+  // connected.
   void hold(uint64_t id, Descriptor socket, Rule rule);
-  // Connections that were accepted go on.
+  // Closes the socket. Connections that it has accepted go on.
   void drop(uint64_t id);
-  // The descriptors, by id. They stay this object's.
+  // The descriptors of the sockets, by id. This object still owns them.
   std::map<uint64_t, int> sockets() const;
   // Whether there is neither a socket nor a connection.
   bool idle() const { return ports_.empty() && connection_count_ == 0; }
@@ -58,7 +59,7 @@ class Relay {
   struct Port;
   struct Connection;
   struct Flow;
-  // The port, the client, and the node's address that it asked.
+  // Identifies a UDP flow: the port, the client, and the node's address that the client sent to.
   using FlowKey = std::tuple<const Port*, Endpoint, boost::asio::ip::address_v6>;
 
   boost::asio::awaitable<void> accept_clients(std::shared_ptr<Port> port);

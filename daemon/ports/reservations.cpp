@@ -37,8 +37,8 @@ void add_taken(Taken& taken, model::Port port, const Address& address) {
   if (address.is_v4()) taken[port].insert(model::Ipv4{address.to_v4().to_uint()});
 }
 
-// Leaves the node half of its source ports and skepd half of its descriptors. Without those it could
-// reach no manager, and nobody could remove the service.
+// Leaves the node half of its source ports and skepd half of its descriptors. Without those it
+// could reach no manager, and nobody could remove the service.
 class Quota {
  public:
   Quota() {
@@ -64,7 +64,7 @@ class Quota {
 // Finds or starts skep-ports, and tells it which sockets to keep. main.cpp describes the messages.
 //
 // Any failure closes the link. The owner then starts another process and gives it all sockets; the
-// one before it lets go of its copies, and ends with its last connection. All calls block, for
+// previous process closes its copies, and ends with its last connection. All calls block, for
 // seconds if the process is stalled.
 class Keeper {
  public:
@@ -101,7 +101,7 @@ class Keeper {
     return static_cast<bool>(link_);
   }
 
-  // Lets the process end. Call it when that has no socket left.
+  // Lets the process exit. Call this when the process has no socket left.
   void dismiss() {
     if (sync()) ::unlink(options_.path.c_str());
     link_.reset();
@@ -256,7 +256,7 @@ class SocketTable {
     }
   }
 
-  // The listeners that aren't ours. One for both families is listed twice.
+  // The listening sockets of other processes. A socket for both IPv4 and IPv6 is listed twice.
   Result<std::vector<Binding>> strangers_on(const std::set<model::Port>& ports) const {
     SKEP_TRY_ASSIGN(const std::vector<Binding> listeners, listeners_on(ports));
     std::vector<Binding> strangers;
@@ -284,7 +284,7 @@ class SocketTable {
       PortState& state = ports_.at(one.port);
       const model::Ipv4 only = state.wanted->address;
       if (only && one.address != ipv4_address(only) && one.address != ipv4_address({})) continue;
-      // Its clients ask for `localhost`, and try ::1 first.
+      // The clients of a port on loopback ask for `localhost`, and try ::1 first.
       if (one.address == Address(asio::ip::address_v4::loopback()))
         state.strangers.insert_or_assign(Address(asio::ip::address_v6::loopback()), now);
       if (!state.strangers.insert_or_assign(one.address, now).second) continue;
@@ -317,7 +317,8 @@ class SocketTable {
     return addresses;
   }
 
-  // Makes these the port's sockets of one family.
+  // Opens and closes the port's sockets of one family, so that it has them at exactly these
+  // addresses.
   void bind_all(model::Port port, PortState& state, const Address& any,
                 const std::set<Address>& addresses) {
     close_if(state.sockets, [&](const auto& one) {
@@ -331,7 +332,8 @@ class SocketTable {
         state.sockets.emplace(address, Socket{std::move(*socket), at->inode});
       } else if (socket || socket.error().kind != ErrorKind::unimplemented) {
         state.settled = false;
-        // A conflict is with a connection, which will end, or with a listener that is seen next time.
+        // A conflict is with a connection, which will end, or with a listener that is seen next
+        // time.
         if (!socket && socket.error().kind != ErrorKind::conflict)
           problems_.push_back(socket.error().message);
       }
@@ -350,7 +352,8 @@ class SocketTable {
     for (auto& [address, socket] : state.sockets) {
       std::string text = "hold " + std::to_string(socket.inode);
       if (address.is_v6()) {
-        // Never to a process's address: it may listen on loopback to keep others out.
+        // Never relay to an address that another process has: it may listen on loopback to keep
+        // others out.
         const Address& target = state.sockets.begin()->first;
         text += " " + (target.is_unspecified() ? "127.0.0.1" : target.to_string());
         for (const std::string& range : state.wanted->ipv6_clients) text += " " + range;

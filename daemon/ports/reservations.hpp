@@ -3,9 +3,9 @@
 //
 // A port gets one wildcard socket for each family. Where a process listened first, it gets one
 // socket for each other address of the node instead. It keeps those when the process has gone,
-// because a local user could bind while they are exchanged. The process skep-ports has copies of all
-// sockets, relays IPv6 clients, and runs only while there is a socket. What an earlier skepd has
-// reserved stays so until the first apply(). All calls run on the loop, and work on a thread.
+// because a local user could bind while they are exchanged. The process skep-ports has copies of
+// all sockets, relays IPv6 clients, and runs only while there is a socket. What an earlier skepd
+// has reserved stays so until the first apply(). All calls run on the loop, and work on a thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,7 +22,7 @@
 namespace skep::ports {
 
 struct Wanted {
-  model::Ipv4 address = {};  // the node's only one at which it answers; none: all, IPv6 too
+  model::Ipv4 address = {};  // the port's only address on the node; unset: all, IPv6 too
   std::vector<std::string> ipv6_clients = {"::/0"};  // CIDRs
   bool operator==(const Wanted&) const = default;
 };

@@ -1,4 +1,5 @@
-// /proc prints an address as 32-bit words of network order, read in the machine's order.
+// Makes the sockets that reserve ports, and finds other processes' listeners. /proc prints an
+// address as 32-bit words of network order, read in the machine's order.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/ports/sockets.hpp"
 
@@ -24,7 +25,7 @@ namespace ip = boost::asio::ip;
 using SocketAddress = ip::udp::endpoint;  // of either protocol
 
 constexpr int kReservedMark = 0x736b6570;  // SKEP_LB_RESERVED_MARK of skep/lb.h
-// Only a wildcard socket is in the way here.
+// An unused loopback address. Binding to it fails only if a wildcard socket has the port.
 constexpr uint32_t kUnusedLoopback = 0x7ffffffe;
 
 Address address_in_proc(const char* hex) {
@@ -82,7 +83,8 @@ bool reserve_ipv4(const Descriptor& socket, bool tcp, const SocketAddress& at) {
 }
 
 bool reserve_ipv6(const Descriptor& socket, bool tcp, const SocketAddress& at) {
-  // The last two are how net-bridge's opening in ip6tables knows the socket (decision 0063).
+  // The last two options are how net-bridge's opening in ip6tables knows the socket (decision
+  // 0063).
   if (!set_option(socket, IPPROTO_IPV6, IPV6_V6ONLY, 1) ||
       !set_option(socket, IPPROTO_IP, IP_TRANSPARENT, 1) ||
       !set_option(socket, SOL_SOCKET, SO_MARK, kReservedMark)) {
@@ -113,7 +115,7 @@ Result<std::vector<Binding>> listeners_on(const std::set<model::Port>& ports) {
 
 bool has_ipv4_wildcard(model::Port port) {
   const Descriptor probe = new_socket(AF_INET, port.protocol);
-  // So a server that restarts at this moment can bind too.
+  // With SO_REUSEADDR, this probe doesn't keep a restarting server from binding the port.
   if (port.protocol == model::PortProtocol::tcp) set_option(probe, SOL_SOCKET, SO_REUSEADDR, 1);
   return !bind_to(probe, SocketAddress(ip::address_v4(kUnusedLoopback), port.number));
 }

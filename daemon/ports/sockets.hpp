@@ -16,29 +16,32 @@
 
 namespace skep::ports {
 
-// Never an IPv4 address in the form of IPv6. All IPv4 addresses sort first.
+// An IPv4 or IPv6 address, but never an IPv4-mapped IPv6 address. IPv4 addresses sort first.
 using Address = boost::asio::ip::address;
 
-// A socket's place. The address 0.0.0.0 or :: stands for all of its family.
+// A socket's port and address. The address 0.0.0.0 or :: stands for all of its family.
 struct Binding {
   model::Port port;
   Address address;
   uint64_t inode = 0;  // set by binding_of() only
 };
 
-// The TCP sockets that listen on one of `ports`, and the UDP sockets there that have no peer. One at
-// :: may or may not take IPv4 too. Blocks for milliseconds. Errors: internal if /proc can't be read.
+// The TCP sockets that listen on one of `ports`, and the UDP sockets there that have no peer. A
+// socket at :: may or may not take IPv4 too. Blocks for milliseconds. Errors: internal if /proc
+// can't be read.
 Result<std::vector<Binding>> listeners_on(const std::set<model::Port>& ports);
 // Whether a socket has the port on all IPv4 addresses.
 bool has_ipv4_wildcard(model::Port port);
 // The addresses of the interfaces, without link-local IPv6 ones. Errors: internal.
 Result<std::set<Address>> interface_addresses();
 
-// A socket beside which nobody can bind. With TCP, an IPv6 one listens. An IPv4 one doesn't, and is
-// bound even if the port is in use: look for listeners first. Needs CAP_NET_ADMIN. Errors: conflict
-// (another socket is in the way), unimplemented (the kernel has no IPv6), internal.
+// Makes a socket that keeps all others from binding this port and address. With TCP, an IPv6 socket
+// listens. An IPv4 socket doesn't, and is bound even if the port is in use: look for listeners
+// first. Needs CAP_NET_ADMIN. Errors: conflict (another socket is in the way), unimplemented (the
+// kernel has no IPv6), internal.
 Result<Descriptor> reserving_socket(model::Port port, const Address& address);
-// Where such a socket is. None if it is no IP socket, or if `ss --kill` has ended its listening.
+// The port and address of a reserving socket. Nullopt if it is no IP socket, or if `ss --kill` has
+// ended its listening.
 std::optional<Binding> binding_of(const Descriptor& socket);
 
 }  // namespace skep::ports

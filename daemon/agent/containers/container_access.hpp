@@ -1,7 +1,9 @@
-// The ways into a container of this node, other than exec: its main process's streams, and its files.
+// Access to a container of this node other than by exec: the streams of its main process, and its
+// files.
 //
-// They are the same for a task's container and a standalone one. Ids are full ones. Runs on the loop.
-// Errors: those of containers.hpp; unimplemented if the runtime driver lacks the interface.
+// The calls work alike for tasks and standalone containers, and take full container ids. Runs on
+// the loop. Errors: those of containers.hpp; unimplemented if the runtime driver lacks the
+// interface.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -10,7 +12,8 @@
 
 namespace skep::agent {
 
-// Either `source` is set, or `on_facts` and perhaps `sink`.
+// One `docker cp`. A copy into the container sets `source`. A copy out of it sets `on_facts`, and
+// also `sink` unless only the file's metadata is wanted.
 struct FileCopy {
   std::string path;
   std::function<void(const drivers::FileFacts&)> on_facts{};  // called first
@@ -25,16 +28,19 @@ class ContainerAccess {
  public:
   virtual ~ContainerAccess() = default;
 
-  // The streams of the process that runs now, or else of the next one, from its first byte. They end
-  // after its exit, or when the container is removed. While the caller doesn't read, the process
-  // waits. Errors: exhausted if the container has too many.
+  // The streams of the process that runs now, or else of the next one, from its first byte. They
+  // end after its exit, or when the container is removed. While the caller doesn't read, the
+  // process waits. Errors: exhausted if the container has too many clients attached.
   virtual asio::awaitable<Result<std::unique_ptr<ExecStreams>>> attach(std::string id,
                                                                        WithInput input) = 0;
-  // Sets the size of its terminal. If it doesn't run, that is kept for its next start.
+  // Sets the size of the container's terminal. If the container isn't running, the size is kept for
+  // its next start.
   virtual asio::awaitable<Status> resize(std::string id, uint16_t rows, uint16_t columns) = 0;
-  // May be cancelled. Errors: the driver's; exhausted if the node has too many copies in progress.
+  // Copies files into or out of the container. May be cancelled. Errors: the driver's; exhausted if
+  // the node has too many copies in progress.
   virtual asio::awaitable<Status> copy(std::string id, FileCopy wanted) = 0;
-  // The bytes of the files that it has written, without its mounts. The driver reads their folders.
+  // The size in bytes of the files that the container has written outside its mounts. May be slow,
+  // because the driver walks the folders.
   virtual asio::awaitable<Result<int64_t>> size(std::string id) = 0;
 };
 

@@ -25,7 +25,7 @@ Status copy_container_file(const std::string& from, const std::string& to) {
   return fail(ErrorKind::invalid, from + " has 1 MiB or more; restart its container");
 }
 
-// The task's other links never have IPv6.
+// Only the loopback interface matters: a task's other interfaces never have IPv6.
 bool has_ipv6_loopback(const model::ContainerSpec& spec) {
   for (const char* name : {"net.ipv6.conf.lo.disable_ipv6", "net.ipv6.conf.all.disable_ipv6"}) {
     if (spec.sysctls.contains(name)) return spec.sysctls.at(name) == "0";

@@ -28,20 +28,22 @@ struct ContainerFiles {
   std::string resolv() const { return folder + "/resolv.conf"; }
 };
 
-// Errors: internal, with path and reason.
+// Creates the folder and the three files. Errors: internal, with path and reason.
 Status write_container_files(const ContainerFiles& files, const model::TaskSpec& task,
                              std::string_view hostname, std::string_view resolv);
-// Call once the container has an address.
+// Adds the container's address to its /etc/hosts. Call once the container has an address.
 Status rewrite_hosts(const ContainerFiles& files, const model::ContainerSpec& spec,
                      std::string_view hostname, std::string_view address, std::string_view gateway);
-// Call instead on the host network. Blocks, because the node's file may be large.
+// Gives a container on the host network the node's /etc/hosts, in place of rewrite_hosts(). Blocks,
+// because the node's file may be large.
 Status copy_node_hosts(const ContainerFiles& files, const model::ContainerSpec& spec);
 // Removes a folder recursively. Succeeds if it doesn't exist.
 Status remove_folder(const std::string& folder);
 // The paths of a folder's entries, as far as it can be read.
 std::vector<std::filesystem::path> entries_of(const std::string& folder);
 
-// Copies /etc/hosts and resolv.conf in place. Blocks. Errors: invalid if one is too large; internal.
+// Copies /etc/hosts and resolv.conf in place. Blocks. Errors: invalid if one is too large;
+// internal.
 Status copy_network_files(const ContainerFiles& from, const ContainerFiles& to);
 
 }  // namespace skep::agent

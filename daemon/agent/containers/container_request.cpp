@@ -1,4 +1,5 @@
-// Field-by-field conversions.
+// Converts a container's configuration into the runtime's request and into the row that the API
+// shows.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/container_request.hpp"
 
@@ -102,13 +103,14 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
   container.name = config.name;
   container.image = config.spec.container.image;
   container.labels = config.spec.container.labels;
-  container.labels.insert(image.labels.begin(), image.labels.end());  // the others win
+  container.labels.insert(image.labels.begin(), image.labels.end());  // the spec's labels win
   container.exposed_ports = image.exposed_ports;
   container.image_volumes = image.volumes;
   container.spec = config.spec.container;
   const auto check = health::effective_check(container.spec.health_check, image.health_check);
   if (check) container.spec.health_check = check;
-  // Tools recreate a container from what `inspect` shows, so the two parts stay apart.
+  // Tools recreate a container from what `inspect` shows, so the entrypoint and its arguments stay
+  // apart.
   if (container.spec.command.empty()) {
     container.spec.command = image.entrypoint;
     if (container.spec.args.empty()) container.spec.args = image.command;

@@ -17,16 +17,18 @@
 
 namespace skep::agent {
 
-// A task's is the same for its whole life.
+// All that is needed to create a container. For a task it never changes.
 struct ContainerConfig {
   std::string id;  // 64 hex
   std::string name;
   SandboxId sandbox;
   model::TaskSpec spec;      // final: the steps take every value as it is
-  bool keeps_files = false;  // it can be prepared and started again after it has ended
-  std::vector<std::string> own_volumes{};  // named ones that are removed with it, unless in use
-  std::string network_of{};  // the id of the container whose namespace it uses; it has none then
-  // If set, its anonymous volumes get names that begin so, and outlive it.
+  bool keeps_files = false;  // the container can be started again after it has ended
+  // Named volumes that are removed with the container, unless they are in use.
+  std::vector<std::string> own_volumes{};
+  // The id of a container whose network namespace this container shares, or empty.
+  std::string network_of{};
+  // If set, anonymous volumes get names with this prefix, and outlive the container.
   std::string anonymous_volume_prefix{};
   std::vector<std::string> expected_volumes{};  // as in model::Task
   bool awaits_expected_volumes = false;         // as in model::Task
@@ -51,8 +53,8 @@ drivers::ContainerRequest container_request(const ContainerConfig& config,
                                             const AgentOptions& options,
                                             const std::string& netns_path);
 
-// `mounts`, which are those of the spec in some form, and the volumes of the image. Anonymous volumes
-// that outlive the container have their names.
+// Returns the spec's `mounts` plus the volumes that the image declares. Anonymous volumes that
+// outlive the container get their names here.
 std::vector<model::Mount> all_mounts(const ContainerConfig& config,
                                      std::vector<model::Mount> mounts, const ImageConfig& image);
 
@@ -63,7 +65,7 @@ drivers::ContainerMount runtime_mount(const model::Mount& mount);
 // otherwise hide it. For equal targets the spec's mount goes last and wins.
 void put_mounts(std::vector<drivers::ContainerMount> mounts, drivers::ContainerRequest* request);
 
-// What the container gets for Docker's socket and folders.
+// The node's paths that replace Docker's socket and folders in the container's binds.
 model::NodePaths node_paths(const ContainerConfig& config, const AgentOptions& options);
 
 // The initial row for the container table, before any state from the runtime.
@@ -71,7 +73,7 @@ Container container_record(const ContainerConfig& config, const ImageConfig& ima
 
 // Updates the row with what the runtime made of the image and the spec: the command, for example.
 void apply_process(const drivers::ContainerState& state, Container* container);
-// The same, and with the state reported by the runtime.
+// Like apply_process(), and also copies the state, exit code and times that the runtime reports.
 void apply_state(const drivers::ContainerState& state, Container* container);
 
 // The grace period for stopping a container.

@@ -148,7 +148,7 @@ class ExecStreams {
   virtual asio::awaitable<std::optional<Chunk>> read() = 0;
   virtual asio::awaitable<Status> write(std::string bytes) = 0;  // standard input
   virtual asio::awaitable<void> close_input() = 0;
-  virtual void leave_input_open() {}  // even when this object is destroyed
+  virtual void leave_input_open() {}  // keeps the input open even after this object is destroyed
 };
 
 // not_running is met immediately if the container isn't running, even if it never ran.

@@ -1,4 +1,4 @@
-// FIFO setup and readiness-based reads.
+// The FIFOs of an exec: creates them, reads and writes them, and drains them after a detach.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/exec_streams.hpp"
 
@@ -178,8 +178,8 @@ asio::awaitable<void> FifoExecStreams::close_input() {
   boost::system::error_code ignored;
   in_.close(ignored);
   const std::string container = progress_->state.config.container_id;
-  // A process that reads to the end of its input would wait for ever if an outage swallowed that end.
-  // Any other error means that it has exited, leaving no input to close.
+  // Retries during an outage of the runtime, or else a process that reads its input to the end
+  // would wait forever. Any other error means that the process has exited.
   constexpr std::chrono::milliseconds kOutagePause{500};
   do {
     const Status closed = co_await runtime_.exec_close_stdin(container, exec_id_);

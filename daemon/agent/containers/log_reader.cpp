@@ -1,4 +1,4 @@
-// Tracks files by inode, reads in chunks, and watches the folder.
+// Reads and follows a container's log files, across rotations.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_reader.hpp"
 
@@ -63,7 +63,7 @@ int64_t modified_ns(const struct stat& about) {
   return int64_t{about.st_mtim.tv_sec} * 1'000'000'000 + about.st_mtim.tv_nsec;
 }
 
-// The file, or its compressed copy. That may replace it at any time.
+// Finds the file or its compressed copy, which may replace the file at any time.
 std::optional<LogFile> find_log_file(const std::string& path) {
   for (const bool compressed : {false, true}) {
     const std::string name = compressed ? path + ".gz" : path;
@@ -110,9 +110,11 @@ std::vector<LogFile> log_files(const std::string& folder) {
   }
 }
 
-// Also true if we can't tell, because another user owns the file or its file system has no leases.
+// Whether some process has the file open for writing. Also true if we can't tell, because another
+// user owns the file or its file system has no leases.
 bool may_have_writer(int fd) {
-  // A writer that opens the file during the lease causes a signal. The default, SIGIO, would end skepd.
+  // A writer that opens the file during the lease causes a signal. The default, SIGIO, would end
+  // skepd.
   fcntl(fd, F_SETSIG, SIGURG);
   if (fcntl(fd, F_SETLEASE, F_RDLCK) != 0) return true;
   fcntl(fd, F_SETLEASE, F_UNLCK);
@@ -247,8 +249,8 @@ class Reader {
     return open(files[back + 1 >= files.size() ? 0 : files.size() - 1 - back]);
   }
 
-  // Leaves only the last `bytes` of the file to be read. Returns false if it is no longer than that,
-  // or compressed. The rest of a record that is cut isn't valid JSON, so it is skipped.
+  // Leaves only the last `bytes` of the file to be read. Returns false if it is no longer than
+  // that, or compressed. The rest of a record that is cut isn't valid JSON, so it is skipped.
   bool skip_to_last(off_t bytes) {
     struct stat about {};
     return !unpacked_ && fstat(file_->get(), &about) == 0 && about.st_size > bytes &&
@@ -355,7 +357,7 @@ class Reader {
   }
 
   std::string folder_;
-  // Set for a compressed file. If it holds null, the file is skipped.
+  // The decompressor, if the open file is compressed. If the pointer is null, the file is skipped.
   std::optional<std::unique_ptr<gzFile_s, int (*)(gzFile)>> unpacked_;
   std::shared_ptr<const Descriptor> file_;
   ino_t inode_ = 0;

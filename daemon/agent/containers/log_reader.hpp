@@ -4,8 +4,9 @@
 // Lines are returned oldest first. Files are tracked by inode, because rotation renames them during
 // a read. The next file is the one numbered just below the current inode's present number, or the
 // oldest file if that inode is gone. An unterminated last line is held back until it is complete.
-// A rotated file may be replaced by NAME.gz, which is known by having the same time of modification.
-// A file that is truncated is read again from its start. Following uses inotify and never polls.
+// A rotated file may be replaced by NAME.gz, which is known by having the same time of
+// modification. A file that is truncated is read again from its start. Following uses inotify and
+// never polls.
 //
 // A line too long for one object is stored in pieces, all but the last marked "partial": true. The
 // reader joins them into a single line with the first piece's timestamp. It buffers at most 1 MiB
@@ -13,9 +14,9 @@
 // first has `begins` set. So a line is delivered when it is complete, when it reaches that size, or
 // when the log ends.
 //
-// For a tail, lines are counted first and then read again, to avoid buffering them. The count starts
-// near the end, and further back each time that it finds too few. Without follow, the caller gets
-// the log as of the request, plus at most one chunk.
+// For a tail, lines are counted first and then read again, to avoid buffering them. The count
+// starts near the end, and further back each time that it finds too few. Without follow, the caller
+// gets the log as of the request, plus at most one chunk.
 //
 // Note that the log can grow after the container exits, because the writer process lags slightly. A
 // reader therefore waits, for a limited time, until the file has no writer (detected with a

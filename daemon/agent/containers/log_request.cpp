@@ -17,7 +17,8 @@ namespace {
 
 constexpr size_t kLogProblemBytesMax = 600;
 
-// Matching runs on the event loop. At worst it takes each step of a pattern for each byte of a name.
+// Matching runs on the event loop. At worst it takes each step of a pattern for each byte of a
+// name.
 constexpr int64_t kLogPatternStepsMax = 10'000'000;
 
 RE2::Options log_pattern_options() {
@@ -84,7 +85,7 @@ Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& 
   extras.forward->tag = tag->empty() ? facts.id.substr(0, 12) : *tag;
   extras.forward->container_name = facts.name;
   extras.forward->image = facts.image;
-  // The rotated files are the buffer.
+  // The rotated files buffer the lines that the log server hasn't taken yet.
   request->log_max_files = std::max<int64_t>(request->log_max_files, 2);
   request->log_max_bytes =
       std::max(request->log_max_bytes, settings.buffer_bytes / (request->log_max_files - 1));

@@ -1,7 +1,7 @@
-// Turns a container's log driver into the runtime's request: its tag is expanded, and its labels and
-// environment are chosen. From then on the runtime's logger needs nothing from skepd.
+// Turns a container's log driver into the runtime's request: its tag is expanded, and its labels
+// and environment are chosen. From then on the runtime's logger needs nothing from skepd.
 //
-// The logger talks back through one file in the log folder, which holds what is wrong.
+// The logger reports its errors through the file `problem` in the log folder.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -12,12 +12,12 @@
 
 namespace skep::agent {
 
-// The check of a valid driver that core/ can't make: whether its regular expressions compile.
+// Checks that the regular expressions in a log driver's options compile, which core/ can't do.
 // Errors: invalid, starting with `field`.
 Status check_log_patterns(const std::string& field, const model::LogDriver& driver);
 
 // Adds the driver's settings to a request that has the node's defaults. In `facts`, a later entry
-// of the environment overrides an earlier one. Errors: invalid, if the driver or its tag is.
+// of the environment overrides an earlier one. Errors: invalid, for a bad option or tag.
 Status put_log_driver(const model::LogDriver& driver, const model::LogTagFacts& facts,
                       drivers::ContainerRequest* request);
 

@@ -30,11 +30,13 @@ namespace {
 
 constexpr size_t kAttachedMax = 32;  // per container; a stalled one costs a socket's buffer
 constexpr size_t kPacketBytes = 1 + (size_t{64} << 10);
-// A process that reads to the end of its input would wait for ever if an outage swallowed that end.
+// Closing the input is retried during an outage of the runtime. Otherwise a process that reads its
+// input to the end would wait forever.
 constexpr int kEndOfInputTriesMax = 120;
 constexpr std::chrono::milliseconds kEndOfInputPause{500};
 
-// Goes through a descriptor, because the path may be too long for an address.
+// Connects to the runtime's output socket through /proc/self/fd, because the socket's path may be
+// too long for a socket address.
 Result<Descriptor> dial_output(const std::string& path) {
   const Descriptor file(::open(path.c_str(), O_PATH | O_CLOEXEC));
   os::Result<Descriptor> made = os::connect_unix("/proc/self/fd/" + std::to_string(file.get()),
@@ -60,7 +62,7 @@ struct StdioStreams::Link {
   asio::posix::stream_descriptor output;  // open once it is connected
   asio::posix::stream_descriptor input;
   bool input_ends = false;
-  bool exited = false;  // its process has, or it will get none
+  bool exited = false;  // the process has exited, or the link will never get a process
   std::string error_text;
 };
 
@@ -122,7 +124,8 @@ asio::awaitable<Result<std::unique_ptr<ExecStreams>>> StdioStreams::attach(std::
   links_.push_back(link);
   const Status connected = co_await connect(*link);
   if (!connected && !says_no_process(connected.error())) {
-    // Before a start the client can wait. If refused, `docker run --rm` leaves its container behind.
+    // Before a start the client can wait. If refused, `docker run --rm` leaves its container
+    // behind.
     const std::shared_ptr<const Container> row = table_.get(id);
     if (!row || row->has_process() || !is_temporary(connected.error().kind))
       co_return fail(connected.error());
@@ -137,7 +140,8 @@ asio::awaitable<Status> StdioStreams::connect(Link& link) {
   SKEP_CO_TRY_ASSIGN(Descriptor output, dial_output(points->output));
   if (link.with_input == WithInput::yes && !points->stdin_fifo.empty()) {
     SKEP_CO_TRY(mark_input_taken(link.id));
-    // For reading too, so that neither the open nor a write depends on the runtime's end.
+    // Opened for reading too, so that open() and write() work even if the runtime hasn't opened its
+    // end.
     const int input = ::open(points->stdin_fifo.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC);
     if (input < 0) co_return fail_errno(points->stdin_fifo);
     link.input.assign(input);
@@ -220,7 +224,8 @@ asio::awaitable<Status> StdioStreams::resize(std::string id, uint16_t rows, uint
 asio::awaitable<void> StdioStreams::before_start(std::string id) {
   const std::vector<std::shared_ptr<Link>> links = links_of(id);
   const auto has_input = [](const auto& link) { return link->input.is_open() && !link->exited; };
-  if (std::ranges::none_of(links, has_input)) ::unlink(input_mark(id).c_str());  // an earlier run's
+  // Removes the mark of an earlier run.
+  if (std::ranges::none_of(links, has_input)) ::unlink(input_mark(id).c_str());
   for (const std::shared_ptr<Link>& link : links) {
     if (link->output.is_open() || link->exited) continue;
     const Status connected = co_await connect(*link);

@@ -1,8 +1,9 @@
 // The clients that are attached to the main processes of this node's containers.
 //
-// `docker run` attaches before the start, when a standalone container has no process yet. Such a client
-// waits here, and the controller has it connected after the runtime has created the process and
-// before it starts. Each client has its own socket to the runtime, and nothing is buffered here.
+// `docker run` attaches before the start, when a standalone container has no process yet. Such a
+// client waits here, and the controller has it connected after the runtime has created the process
+// and before it starts. Each client has its own socket to the runtime, and nothing is buffered
+// here.
 //
 // With StdinOnce a process's input ends with its client, and no client outlives skepd. So a file in
 // the container's folder tells the next skepd that a client had the input.
@@ -37,7 +38,8 @@ class StdioStreams {
   asio::awaitable<void> before_start(std::string id);
   // Has the runtime send each client the rest of the output, and then its end.
   void note_exit(const std::string& id);
-  // For an adopted process: ends its input, if that had to end with a client of the last skepd.
+  // For a process adopted after a restart of skepd: closes its input if it has StdinOnce and a
+  // client of the previous skepd had that input.
   asio::awaitable<void> end_abandoned_input(std::string id);
 
  private:
@@ -45,7 +47,7 @@ class StdioStreams {
   class Streams;
 
   asio::awaitable<Status> connect(Link& link);
-  asio::awaitable<void> await_process(Link& link);  // until it is connected, or never will be
+  asio::awaitable<void> await_process(Link& link);  // until the link is connected, or never will be
   asio::awaitable<void> end_input(Link& link);
   asio::awaitable<void> send_end_of_input(const Link& link);
   Status mark_input_taken(const std::string& id) const;

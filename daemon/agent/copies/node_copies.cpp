@@ -1,4 +1,5 @@
-// Backs up and restores volumes. A copy's steps come first, then its users, then its end.
+// Backs up and restores volumes. First come the steps of a copy, then the handling of the volume's
+// containers, then the cleanup.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/copies/node_copies.hpp"
 
@@ -27,9 +28,10 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(CopyRecord, volume, holder, of_cluster, creat
 namespace {
 
 constexpr size_t kVolumeCopiesMax = 16;  // each is a process
-// For the volume's last copy, whose client may just have been interrupted.
+// How long to wait for the volume's previous copy, whose client may just have been interrupted.
 constexpr std::chrono::seconds kEarlierCopyWait{10};
-// The client may hear of a volume lease before this node does.
+// How long to retry the mount of a cluster volume. The client may hear of a volume lease before
+// this node does.
 constexpr std::chrono::seconds kGrantWait{10};
 constexpr std::chrono::milliseconds kGrantPoll{200};
 constexpr int kRecoveryAttempts = 12;  // for over a minute, which lets drivers start after a boot
@@ -239,7 +241,7 @@ Status NodeCopies::check_unused(const std::string& volume, model::WallTime since
   return {};
 }
 
-// Both succeed for a container that has ended or is gone.
+// set_paused() and set_stopped() succeed for a container that has ended or is gone.
 asio::awaitable<Status> NodeCopies::set_paused(std::string id, bool paused) {
   const Status done = co_await node_.runtime.pause(id, paused);
   const std::shared_ptr<const Container> row = node_.table.get(id);
@@ -263,7 +265,7 @@ asio::awaitable<Status> NodeCopies::set_stopped(std::string id, bool stopped) {
   co_return done ? Status() : fail(done.error().within("container " + name));
 }
 
-// --- the end
+// --- the cleanup
 
 // A backup must work on a full disk. It changes no files, so its record need not survive a reboot.
 asio::awaitable<Status> NodeCopies::save(CopyRecord record) {
@@ -335,7 +337,7 @@ asio::awaitable<Status> NodeCopies::recover_files(CopyRecord& record) {
   co_return Status();
 }
 
-// One that fails doesn't hold up the others.
+// A container that fails to resume doesn't delay the others.
 asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
   Status all;
   for (std::set<std::string>* ids : {&record.paused, &record.stopped}) {
@@ -353,7 +355,7 @@ asio::awaitable<Status> NodeCopies::resume_users(CopyRecord& record) {
 asio::awaitable<void> NodeCopies::recover_later(CopyRecord& record) {
   Backoff backoff(node_.options.retry_first, node_.options.retry_max);
   Status done = co_await recover(record);
-  // Nobody else can resume a task, so that is never given up.
+  // Paused containers are retried without limit, because a user can't unpause a task.
   for (int attempt = 1; !done && (attempt < kRecoveryAttempts || !record.paused.empty());
        ++attempt) {
     co_await async::sleep_for(backoff.next());

@@ -1,8 +1,8 @@
-// Implements VolumeCopies.
+// Implements VolumeCopies: backs up, restores and moves this node's volumes.
 //
-// A copy mounts its volume as a container does, under a holder's id of its own. Before it changes
-// anything, it writes down what will have to be recovered: a file in DATA/copies, named after the
-// volume. The end of a copy and the start of skepd both work that off, with the same code.
+// A copy mounts its volume as a container does, under its own user id. Before it changes anything,
+// it records what will have to be undone, in a file in DATA/copies that is named after the volume.
+// The same code undoes those changes at the end of the copy and after a crash.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -17,11 +17,11 @@
 
 namespace skep::agent {
 
-// What is to be recovered after a copy. Stored.
+// The stored record of what must be undone after a copy.
 struct CopyRecord {
   std::string volume;
   std::string holder;
-  bool of_cluster = false;          // a cluster volume, and the holder is a volume lease
+  bool of_cluster = false;          // a cluster volume; `holder` is then a volume lease's id
   bool created = false;             // the volume is removed again, unless it has data
   bool staging = false;             // the volume may have a staging folder
   std::set<std::string> paused{};   // container ids
@@ -36,37 +36,40 @@ class NodeCopies final : public VolumeCopies {
 
   // Reserves the volumes of interrupted copies. Call once, before any container is started.
   Status load();
-  // Finishes those copies in the background. Call once, when the containers have been adopted.
+  // Finishes the interrupted copies in the background. Call once, when the containers have been
+  // adopted.
   void begin();
 
   asio::awaitable<Status> run(VolumeCopy copy) override;
   asio::awaitable<Status> set_spare(std::string volume, bool spare) override;
 
-  // Those of the copies in progress, which the sweep must leave alone.
+  // The ids under which the running copies use their volumes. The sweep must not release them.
   std::set<std::string> holders() const;
 
  private:
   asio::awaitable<Status> read(const VolumeCopy& copy, CopyRecord& record);
   asio::awaitable<Status> write(const VolumeCopy& copy, CopyRecord& record);
-  // Mounts the volume, which it creates if it is missing. Fails if it can't take the archive.
+  // Mounts the volume for a restore, and creates it if it is missing. Fails if the volume lacks
+  // space, or has data that may not be replaced.
   asio::awaitable<Result<std::string>> prepare_target(const VolumeCopy& copy, CopyRecord& record);
   enum class Access : uint8_t { read, write };
-  // Returns the volume's path. Idempotent.
+  // Mounts the volume and returns its path. Idempotent.
   asio::awaitable<Result<std::string>> mount(CopyRecord& record, Access access);
-  // Removes the copy's staging folder, and returns the `room` message.
+  // Removes the copy's staging folder, and returns skep-archive's report of the free space.
   asio::awaitable<Result<archiver::Head>> tidy(const CopyRecord& record, std::string path);
 
   // The containers that mount the volume, whether or not they run.
   std::vector<std::shared_ptr<const Container>> users_of(const std::string& volume) const;
-  // Does to the running ones what `copy.users` says.
+  // Pauses, stops, refuses or warns about the volume's running containers, as `copy.users` says.
   asio::awaitable<Status> suspend_users(const VolumeCopy& copy, CopyRecord& record);
-  // Fails if one runs, or has run since. It may have had the volume before that was reserved.
+  // Fails if a container with this volume is running, or has run after `since`. A container may
+  // have mounted the volume before the copy reserved it.
   Status check_unused(const std::string& volume, model::WallTime since) const;
   asio::awaitable<Status> set_paused(std::string id, bool paused);
   asio::awaitable<Status> set_stopped(std::string id, bool stopped);
 
   asio::awaitable<Status> save(CopyRecord record);
-  // Does what the record asks for. May be repeated after an error.
+  // Undoes the changes that the record lists. May be repeated after an error.
   asio::awaitable<Status> recover(CopyRecord& record);
   asio::awaitable<Status> recover_files(CopyRecord& record);
   asio::awaitable<Status> resume_users(CopyRecord& record);

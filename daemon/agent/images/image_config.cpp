@@ -1,4 +1,4 @@
-// Reads the fields, and adds the volumes as Docker does.
+// Parses and validates an image's configuration, and adds the image's volumes as Docker does.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/image_config.hpp"
 

@@ -1,7 +1,7 @@
 // The part of an image's configuration that the agent acts on, or shows in `inspect`.
 //
-// The runtime applies the rest itself: user, environment, entrypoint, command, working directory and
-// stop signal. docs/registries.md lists every field. The image's author wrote this text, so a
+// The runtime applies the rest itself: user, environment, entrypoint, command, working directory
+// and stop signal. docs/registries.md lists every field. The image's author wrote this text, so a
 // field of the wrong type counts as absent. Pure.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -26,10 +26,11 @@ struct ImageConfig {
   std::vector<std::string> entrypoint{};
   std::vector<std::string> command{};  // of its CMD line
   std::string user{};
-  bool too_large = false;  // then nothing was read
+  bool too_large = false;  // the configuration exceeds the limit, and the other fields are empty
 };
 
-// Each container parses its image's configuration on the loop, and keeps copies.
+// The size is limited because each container parses its image's configuration on the loop, and
+// keeps copies of it.
 inline constexpr size_t kImageConfigBytesMax = 256 * 1024;
 
 // `json` is Image::config_json. Anything else gives an empty configuration.

@@ -60,7 +60,7 @@ struct ImageRemoval {
 
 using OnPullProgress = std::function<void(const PullProgress&)>;  // may be empty
 
-enum class HeldByManagers : uint8_t { no, yes, unknown };  // unknown: none can be asked
+enum class HeldByManagers : uint8_t { no, yes, unknown };  // unknown: no manager can be asked
 // If the managers store the image and this node may read it, brings it into the runtime under that
 // name. Errors: the runtime's; unavailable if no manager can supply it.
 using PullFromManagers =
@@ -80,23 +80,25 @@ class Images {
       std::string reference, std::optional<RegistryAuth> auth,
       std::function<void(const PullProgress&)> progress) = 0;
   virtual asio::awaitable<Result<ImageRemoval>> remove(std::string reference, bool force) = 0;
-  // Asks the registry, for 3 s at most. Errors: not_found, denied, unavailable; unimplemented if
-  // the runtime driver can't.
+  // Asks the registry for the reference's digest and platforms, for 3 s at most. Errors: not_found,
+  // denied, unavailable; unimplemented if the runtime driver can't resolve references.
   virtual asio::awaitable<Result<RemoteImage>> resolve(std::string reference,
                                                        std::optional<RegistryAuth> auth) = 0;
   // Checks the credentials with their registry, or Docker Hub if they name none. Stores nothing.
   virtual asio::awaitable<Status> login(RegistryAuth auth) = 0;
-  // The bytes of the images. It takes full names, and publishes no events.
+  // Access to the images' blobs and archives. Its calls take full image names, and publish no
+  // events.
   virtual drivers::ContentDriver& content() = 0;
   // Announces a change that was made through content(): "load", "tag", ...
   virtual void publish(std::string_view action, const std::string& name) = 0;
 };
 
-// Removes an image with all its names. Errors: busy if a container has it; it keeps a tag then.
+// Removes an image with all its names. Errors: busy if a container uses the image, which then keeps
+// one tag.
 asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image);
 
-// nullopt if `auth` is for another registry: a service keeps its login when an update moves it to
-// an image from elsewhere.
+// The credentials to send to `registry`. Nullopt if `auth` is for another registry: a service keeps
+// its login when an update moves it to an image from elsewhere.
 std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry,
                                                      const std::optional<RegistryAuth>& auth);
 

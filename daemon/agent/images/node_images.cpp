@@ -47,7 +47,8 @@ std::optional<drivers::RegistryAuth> credentials_for(const std::string& registry
   return model::registry_of_server(auth->server_address) == registry ? auth : std::nullopt;
 }
 
-// The extra tags go first. Removing all at once needs force, and that would ignore its containers.
+// Removes the extra tags one by one first. Removing all tags at once needs `force`, which would
+// remove the image even if containers use it.
 asio::awaitable<Result<ImageRemoval>> remove_whole(Images& store, const Image& image) {
   std::vector<std::string> untagged;
   for (size_t at = 1; at < image.tags.size(); ++at) {
@@ -214,7 +215,7 @@ asio::awaitable<Result<ImageRemoval>> NodeImages::remove(std::string reference, 
   co_return result;
 }
 
-// One round: measure, ask, remove, and report a change.
+// Each round measures the disk, removes unused images if needed, and reports a change of full().
 asio::awaitable<void> ImageCollector::run() {
   while (true) {
     Status done = co_await measure();
@@ -269,7 +270,7 @@ asio::awaitable<Status> ImageCollector::remove_some() {
   const auto is_wanted = [&wanted](const std::string& key) { return wanted.contains(key); };
   for (const images::StoredImage& next : unused) {
     const Image& image = *std::ranges::find(all, next.id, &Image::id);
-    // Someone may have taken it while we waited.
+    // A container may have begun to use the image during an earlier wait.
     const bool is_unused = !images::removable({facts_of(image)}).empty();
     if (!is_unused || std::ranges::any_of(images::keys_of(next), is_wanted)) continue;
     const Result<ImageRemoval> gone = co_await remove_whole(store_, image);

@@ -1,8 +1,9 @@
 // Implements Images with the runtime driver.
 //
-// The driver gets full image names, and callers get the familiar ones (core/model/image_reference.hpp). The number
-// of images is cached, so that `docker info` never waits for the driver. Every image event
-// refreshes it, including the event of a pull that a task started.
+// The driver gets full image names, and callers get the familiar ones
+// (core/model/image_reference.hpp). The number of images is cached, so that `docker info` never
+// waits for the driver. Every image event refreshes it, including the event of a pull that a task
+// started.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -64,10 +65,10 @@ class NodeImages final : public Images {
 
 // Watches the disk that holds the images, and removes unused ones when it fills.
 //
-// core/images/removal.hpp has the rules. A node knows only its own tasks, so it asks the leader which
-// images the services want. Without an answer it removes nothing: a node that is cut off can't pull
-// them again either. The disk is measured after each removal, because images share layers.
-// Runs on the loop.
+// core/images/removal.hpp has the rules. A node knows only its own tasks, so it asks the leader
+// which images the services want. Without an answer it removes nothing: a node that is cut off
+// can't pull them again either. The disk is measured after each removal, because images share
+// layers. Runs on the loop.
 class ImageCollector {
  public:
   using HasContainer = std::function<bool(const std::string& image_id)>;
@@ -76,12 +77,13 @@ class ImageCollector {
   ImageCollector(NodeImages& store, HasContainer has_container, const AgentOptions& options)
       : store_(store), has_container_(std::move(has_container)), options_(options) {}
 
-  // Ends when it is cancelled, or if the runtime driver can't measure the disk.
+  // Checks the disk periodically. Ends when the coroutine is cancelled, or if the runtime driver
+  // can't measure the disk.
   asio::awaitable<void> run();
   // Whether the disk was still full after the last removals.
   bool full() const { return full_; }
 
-  bool in_cluster = true;  // false: no service wants anything
+  bool in_cluster = true;  // if false, no leader is asked which images the services need
 
  private:
   asio::awaitable<Status> measure();

@@ -1,4 +1,4 @@
-// The rule, the sharing of pulls, and the watch for a pull that stalls.
+// Finds or pulls a task's image. Tasks share a pull, and give up on a pull that stalls.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/images/task_images.hpp"
 
@@ -18,7 +18,7 @@
 namespace skep::agent {
 namespace {
 
-// Once layers arrive there is a new build, which is worth this many times the wait.
+// Once layers arrive, the tag is known to have a new build. The timeout then grows by this factor.
 constexpr int kDownloadTimeoutFactor = 6;
 
 // As in Docker, the name is case-insensitive and the last duplicate wins.

@@ -45,7 +45,8 @@ class TaskImages {
   TaskImages(asio::any_io_executor loop, Images& images, const AgentOptions& options)
       : images_(images), options_(options), locks_(std::move(loop)) {}
 
-  // Cancel the coroutine to give up. Errors: the runtime's; not_found "No such image: X".
+  // Finds the image on this node, or pulls it. Cancel the coroutine to give up. Errors: the
+  // runtime's; not_found "No such image: X".
   asio::awaitable<Result<TaskImage>> ensure(ImageNeed need);
 
  private:
@@ -58,7 +59,7 @@ class TaskImages {
   Images& images_;
   const AgentOptions& options_;
   async::NameLocks locks_;                               // by deploy
-  std::map<std::string, std::weak_ptr<Outcome>> pulls_;  // by deploy; owned by those who wait
+  std::map<std::string, std::weak_ptr<Outcome>> pulls_;  // by deploy; owned by the waiting tasks
 };
 
 }  // namespace skep::agent

@@ -206,7 +206,8 @@ Container ContainerController::new_row() const {
   return row;
 }
 
-// Between the runs of a container that keeps its files, its owner knows more than the runtime.
+// Updates the row from the runtime's state. For a stopped container that keeps its files, only the
+// process's settings are taken: its owner knows its state better.
 void ContainerController::show_state(const drivers::ContainerState& state) {
   using State = drivers::ContainerState::State;
   const bool runs = state.state == State::running || state.state == State::paused;
@@ -220,7 +221,7 @@ void ContainerController::publish(std::string action, model::Labels more) {
 }
 
 void ContainerController::note_oom() {
-  if (exit_) return;  // the exit has overtaken the event, and has announced it
+  if (exit_) return;  // the exit came first, and note_exit() has published the event
   oom_announced_ = true;
   publish("oom");
 }
@@ -246,13 +247,13 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   const auto after = [&vanished](const Error& error) {
     return error.kind == ErrorKind::not_found ? std::optional(vanished) : std::nullopt;
   };
-  // If skepd died while a probe started, the runtime waits for a reader of its output, and tells
-  // nothing about the container meanwhile.
+  // If skepd died while a health probe started, the runtime waits for a reader of the probe's
+  // output, and answers no call about the container meanwhile. So open that FIFO.
   const Descriptor probe_output(
       open(probe_fifo_path(node_.options, id_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   const Result<drivers::ContainerState> state = co_await node_.runtime.inspect(id_);
   if (!state) co_return after(state.error());
-  // It was running before, so a reboot must have ended its process.
+  // The container was running before, so a reboot must have ended its process.
   if (state->state == drivers::ContainerState::State::created) co_return vanished;
   show_state(*state);
   const Result<drivers::ContainerExit> end = co_await wait_and_monitor();
@@ -264,7 +265,7 @@ asio::awaitable<std::optional<ProcessExit>> ContainerController::watch_once() {
   co_return exit;
 }
 
-// An outage of the runtime ends the wait, and with it the probes.
+// Waits for the exit, and runs the health check meanwhile. An outage of the runtime ends both.
 asio::awaitable<Result<drivers::ContainerExit>> ContainerController::wait_and_monitor() {
   if (!stored().health) co_return co_await node_.runtime.wait(id_);
   std::variant<Result<drivers::ContainerExit>, std::monostate> first =

@@ -50,19 +50,22 @@ class ContainerController {
   // Creates the container and shows it. Requires: the stored endpoints are reserved. Errors: the
   // steps'.
   asio::awaitable<Status> prepare();
-  // The same without a network and a process, so it needs a prepare() before each start. Requires:
-  // ContainerConfig::keeps_files.
+  // Like prepare(), but without a network and a process, so prepare() must still precede each
+  // start. Requires: ContainerConfig::keeps_files.
   asio::awaitable<Status> create();
-  // Counts from the next call on. Requires: the same id, and no call is being awaited.
+  // Replaces the configuration for all later calls. Requires: the same id, and no call is being
+  // awaited.
   void reconfigure(ContainerConfig config) { shared_.config = std::move(config); }
-  // Returns the PID, above 0. Errors: a temporary one, or a sentence that says why it will never start.
+  // Starts the process and returns its PID, which is above 0. Errors: a temporary error, or the
+  // reason why the container will never start.
   asio::awaitable<Result<int64_t>> start();
   // Returns once the process has ended, or if there is none. The defaults are the spec's. Errors:
   // the runtime's.
   asio::awaitable<Status> stop(std::string signal = {},
                                std::optional<model::Nanoseconds> grace = {});
-  // Requires: the process doesn't run. Errors: the drivers'; the other steps are undone all the
-  // same. After Undo::remove the owner saves or deletes what it stores.
+  // Undoes the steps, as far as `extent` says. Requires: the process doesn't run. Errors: the
+  // drivers'; the other steps are undone all the same. After Undo::remove the owner saves or
+  // deletes what it stores.
   asio::awaitable<Status> undo(Undo extent);
 
   const ContainerConfig& config() const { return shared_.config; }
@@ -70,24 +73,26 @@ class ContainerController {
   const std::optional<ProcessExit>& exit() const { return exit_; }
   std::optional<bool> binds_files_only() const { return shared_.binds_files_only; }
   const std::string& probe_error() const { return shared_.probe_error; }
-  // Whether its owner wants it to run, now or later.
+  // Whether the owner wants the container to run, now or later.
   bool is_wanted() const { return shared_.owner.intent() == ContainerOwner::Intent::run; }
-  // Whether it may exist although users can't see it: it was never fully prepared, or they have
-  // removed it.
+  // Whether the container may exist although users can't see it: it was never fully prepared, or
+  // they have removed it.
   bool is_hidden() const;
-  // What it doesn't get as it was asked for. Usually empty.
+  // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const;
   // The source to store for a task that shows the latest result of warnings().
   ErrorSource warnings_source() const {
     return shared_.has_log_problem ? ErrorSource::log_driver : ErrorSource::other;
   }
-  // Notified when one of the above changes. The owner notifies it when its intent does.
+  // Notified when the container's exit, health or background work changes. The owner also notifies
+  // this signal when its intent changes.
   async::Signal& changed() { return shared_.changed; }
   // Announces an event of the container, if it has a row.
   void publish(std::string action, model::Labels more = {});
-  // Announces that the kernel has killed one of its processes for lack of memory.
+  // Announces that the kernel has killed one of the container's processes for lack of memory.
   void note_oom();
-  // The caller is about to stop the running container for this reason. Its exit then counts as a failure.
+  // The caller is about to stop the running container for this reason. Its exit then counts as a
+  // failure.
   void note_failure(std::string reason) { failure_ = std::move(reason); }
 
  private:

@@ -6,8 +6,9 @@
 //
 // Looks through /proc/PID/root, because the node's own path may have a new mount already.
 //
-// Each look costs a process. So only FUSE mounts are looked at, and one that isn't dead only once in
-// a round. A container can change where its paths lead, so a dead one says nothing about the others.
+// Each check costs a process. So only FUSE mounts are checked, and a working mount only once in a
+// round. A dead mount is checked again for each container, because a container can change where its
+// own paths lead.
 // SPDX-License-Identifier: Apache-2.0
 #include <fstream>
 #include <set>
@@ -23,10 +24,12 @@ namespace skep::agent {
 namespace {
 
 constexpr std::chrono::seconds kMountRoundPeriod{5};
-// GlusterFS gives the same error while it reconnects.
+// A mount must look dead in this many rounds in a row, because GlusterFS gives the same error while
+// it reconnects.
 constexpr int kDeadRoundsMin = 3;
 
-// The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has ended.
+// The device numbers of all FUSE mounts of a process, as one text. Empty if it has none, or has
+// ended.
 std::string fuse_devices(const std::string& process) {
   std::ifstream table(process + "/mountinfo");
   std::string devices;
@@ -39,7 +42,8 @@ std::string fuse_devices(const std::string& process) {
   return devices;
 }
 
-// The name of a dead volume of the container, or "". `alive` has the mounts that passed in this round.
+// The name of a dead volume of the container, or "". `alive` has the mounts that passed in this
+// round.
 asio::awaitable<std::string> dead_volume(NodeContext& node, PathProbes& paths, const Container& row,
                                          std::set<std::string>& alive) {
   const std::string process = "/proc/" + std::to_string(row.pid);
@@ -75,7 +79,8 @@ asio::awaitable<void> stop_for_dead_volume(NodeContext& node, Containers& contai
 }  // namespace
 
 asio::awaitable<void> watch_for_dead_mounts(NodeContext& node, Containers& containers) {
-  PathProbes paths(node.loop);         // not the node's: a server that hangs must not hold up binds
+  // Separate from node.paths, so that a hung server doesn't delay the checks of binds.
+  PathProbes paths(node.loop);
   std::map<int64_t, int> dead_rounds;  // in a row, by the container's PID
   while (true) {
     co_await async::sleep_for(kMountRoundPeriod);

@@ -33,7 +33,7 @@ class FilesStep final : public ContainerStep {
     if (extent < Undo::remove) co_return Status();
     const std::string files = container_files_folder(container_.node.options, container_.config.id);
     const std::string logs = container_log_folder(container_.node.options, container_.config.id);
-    // The task may have ended too soon for its status to show this.
+    // The task may have ended too soon for its status to show the log driver's error.
     if (const std::string problem = warning(); !problem.empty()) {
       base::log_warning("agent", "container " + container_.config.name + " is removed; " + problem);
     }

@@ -1,9 +1,10 @@
-// Decides whether a container has a health check, and runs it. core/health/health.hpp has the rules.
+// Decides whether a container has a health check, and runs it. core/health/health.hpp has the
+// rules.
 //
 // The decision is made once, when the container is prepared, so an upgrade of skepd never begins to
-// check a container that runs. A probe without a result, as during an outage of the runtime, doesn't
-// count, but is reported.
-// After a restart of skepd, probes go on with the stored state and the container's real age.
+// check a container that runs. A probe without a result, as during an outage of the runtime,
+// doesn't count, but is reported. After a restart of skepd, probes go on with the stored state and
+// the container's real age.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -32,16 +33,19 @@
 namespace skep::agent {
 namespace {
 
-// For a killed probe. containerd waits 2 s for the output of its children.
+// How long to wait for the exit of a killed probe. containerd waits 2 s for the output of its
+// children.
 constexpr std::chrono::seconds kKillWaitMax{3};
-// A runtime that takes longer for a simple question is slow itself.
+// If the runtime takes longer for a simple call, a late probe is blamed on the runtime and not on
+// the container.
 constexpr std::chrono::seconds kPromptAnswerMax{1};
 
 // Runs a health check's command in a container, one probe at a time.
 //
-// All probes of a container have the same exec id. So at most one exists, and the next skepd can kill
-// one that this skepd left behind. A probe that exceeds its timeout is killed with its children. The
-// timeout counts from the start of the process, so a slow runtime doesn't fail a probe.
+// All probes of a container have the same exec id. So at most one exists, and the next skepd can
+// kill one that this skepd left behind. A probe that exceeds its timeout is killed with its
+// children. The timeout counts from the start of the process, so a slow runtime doesn't fail a
+// probe.
 //
 // Both output streams go to one FIFO in the container's folder.
 // The FIFO is open for writing too, so it never ends and serves all probes.
@@ -67,9 +71,10 @@ class Prober {
     request_.stdout_fifo = request_.stderr_fifo = path;
   }
 
-  // A command that can't start for a reason inside the container is a failed probe. `pids_max` is the
-  // container's limit; 0 or less: none. Errors: the runtime is unavailable, the node's disk is full, or the
-  // container doesn't run; none of them says anything about its health.
+  // Runs the command once. A command that can't start for a reason inside the container is a failed
+  // probe. `pids_max` is the container's limit; 0 or less: none. Errors: the runtime is
+  // unavailable, the node's disk is full, or the container doesn't run; none of them says anything
+  // about its health.
   asio::awaitable<Result<health::Probe>> probe(model::Nanoseconds timeout, int64_t pids_max) {
     if (std::exchange(outcome_unknown_, true)) co_await kill_probe();
     read_output();  // what the children of an earlier probe wrote
@@ -108,8 +113,8 @@ class Prober {
   asio::awaitable<Result<std::optional<std::string>>> start(int64_t pids_max) {
     using Reason = std::optional<std::string>;
     if (pids_max > 0) {
-      // The kernel lets the runtime add a process beyond the limit, so the command could pass.
-      // Without a number, the start shows what is wrong.
+      // The kernel lets the runtime add a process beyond the limit, so the command could pass. If
+      // the processes can't be counted, the start below reports any error.
       const Result<int64_t> count = co_await runtime_.process_count(request_.id);
       if (count.value_or(0) >= pids_max)
         co_return Reason(fmt::format("the container is at its limit of {} processes", pids_max));
@@ -118,11 +123,12 @@ class Prober {
     if (!made && made.error().kind == ErrorKind::not_found) co_return fail(made.error());
     Result<int64_t> pid = made.map([] { return int64_t{0}; });
     if (made) pid = co_await runtime_.exec_start(request_.id, request_.exec_id);
-    // A start that hangs holds up the next create too.
+    // After an exec_start that hangs, the next exec_create times out too.
     start_hangs_ = !pid && pid.error().kind == ErrorKind::deadline && (made || start_hangs_);
     if (pid) co_return Reason();
     if (start_hangs_) {
-      // If the runtime answers other calls, the container is starved of memory or of processor time.
+      // If the runtime answers other calls, the container is starved of memory or of processor
+      // time.
       const base::MonoTime asked_at = base::mono_time();
       SKEP_CO_TRY(co_await runtime_.process_count(request_.id));
       if (base::mono_time() - asked_at > kPromptAnswerMax) co_return fail(pid.error());
@@ -152,7 +158,8 @@ class Prober {
   }
 
   asio::awaitable<void> keep_reading() {
-    // `||` goes on waiting for its other side if this one throws, as it does without a FIFO.
+    // Without a FIFO the wait below throws. The `||` in read_for() then goes on waiting for its
+    // timer.
     while (true) {
       // Wait before each read, so that a probe with endless output can't starve the loop.
       co_await fifo_.async_wait(asio::posix::stream_descriptor::wait_read, asio::use_awaitable);
@@ -174,7 +181,7 @@ class Prober {
   drivers::ExecRequest request_;
   asio::posix::stream_descriptor fifo_;
   std::string output_;
-  bool start_hangs_ = false;      // each try since a start that hung has run out of time
+  bool start_hangs_ = false;      // a start hung, and each attempt since then has timed out
   bool outcome_unknown_ = false;  // of the last probe, which may still run
 };
 
@@ -223,10 +230,11 @@ void note_no_result(StepContext& container, const Error& error) {
   container.changed.notify();
 }
 
-// A probe's output is stored, logged and sent to the managers. A secret is looked for line by line,
-// because a program may print a part of it. Shorter lines than this would match by chance.
+// Secrets are hidden in a probe's output, because it is stored, logged and sent to the managers. A
+// secret is looked for line by line, because a program may print a part of it. Shorter lines than
+// this would match by chance.
 constexpr size_t kHiddenLineBytesMin = 4;
-// Of the secrets, and of the output once for each of their lines.
+// Bounds the search for secrets. Each line of a secret costs its own size plus the output's size.
 constexpr size_t kSearchedBytesMax = 2 * 1024 * 1024;
 
 using SecretTexts = std::vector<std::shared_ptr<const std::string>>;
@@ -285,7 +293,7 @@ asio::awaitable<void> probe_forever(StepContext& container, model::HealthCheck c
   const std::vector<std::string> shell = parse_image_config(container.stored.image_config).shell;
   Prober prober(node.loop, node.runtime, node.options, container.config.id,
                 health::probe_argv(check, shell));
-  // The wall clock is read once: a later step of it changes no pause and no start period.
+  // The wall clock is read once: setting the clock later changes no pause and no start period.
   const auto moment = [wall = node.options.clock(), mono = base::mono_time()](model::WallTime at) {
     return mono - (wall - std::min(at, wall));
   };

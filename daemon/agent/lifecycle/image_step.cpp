@@ -23,7 +23,8 @@ asio::awaitable<Status> ensure_image(StepContext& container) {
   if (container.image) co_return Status();
   ImageNeed need = container.owner.image_need();
   if (container.config.keeps_files && !container.stored.image_config.empty()) {
-    // Its owner has chosen the build, and once its files exist it does without the image.
+    // A standalone container's image was fixed at its creation. Once the container's files exist,
+    // it no longer needs the image.
     container.image = TaskImage{
         .reference = need.image, .config_json = container.stored.image_config, .id = need.image};
     co_return Status();

@@ -94,7 +94,8 @@ class MountsStep final : public ContainerStep {
     return container_.config.awaits_expected_volumes && is_expected(volume);
   }
 
-  // The error is temporary, so the task waits whatever its restart policy says.
+  // Fails if a node that has joined again lacks a volume that the task had here. The error is
+  // temporary, so the task waits whatever its restart policy says.
   Status check_not_lost(const model::Mount& mount) const {
     const std::string &name = mount.source, &node = container_.node.options.hostname;
     if (mount.type != model::MountType::volume || !is_awaited(name) ||
@@ -108,7 +109,8 @@ class MountsStep final : public ContainerStep {
                     name, node));
   }
 
-  // The managers expect the data in a spare copy at the end of a move, and after `move --no-copy`.
+  // Refuses to mount the outdated copy that a move has left here. The exception is a copy in which
+  // the managers expect the data: at the end of a move, and after `move --no-copy`.
   Status check_not_spare(const std::string& name) const {
     const Result<Volume> volume = container_.node.volumes.find(name);
     if (is_expected(name) || !volume || !volume->labels.contains(kSpareVolumeLabel)) return {};
@@ -119,7 +121,8 @@ class MountsStep final : public ContainerStep {
                     "copy to start empty");
   }
 
-  // Only a warning, because removing a volume is the usual way to reset a database.
+  // Warns if the task's former volume is gone. That is no error, because removing a volume is the
+  // usual way to reset a database.
   void warn_if_removed(const model::Mount& mount) {
     NodeVolumes& volumes = container_.node.volumes;
     if (mount.type != model::MountType::volume || !is_expected(mount.source) ||
@@ -142,8 +145,8 @@ class MountsStep final : public ContainerStep {
     co_return Status();
   }
 
-  // As in Docker, a volume stays if another container or its driver needs it. Any other holder soon
-  // lets go: it is a copy in progress, or what a crash left of one.
+  // As in Docker, a volume stays if another container or its driver needs it. Any other user soon
+  // releases the volume: it is a copy in progress, or a copy that a crash interrupted.
   bool is_used_for_long(const std::string& name) const {
     const Result<Volume> volume = container_.node.volumes.find(name);
     return !volume || volume->holders.empty() ||
@@ -152,14 +155,17 @@ class MountsStep final : public ContainerStep {
            });
   }
 
-  // `inspect` goes on showing Docker's paths, by which programs recognise these binds.
+  // The spec's mounts, with Docker's paths replaced by this node's. `inspect` still shows Docker's
+  // paths, by which programs recognise these binds.
   std::vector<model::Mount> wanted() const {
     return model::node_mounts(container_.config.spec, paths());
   }
 
   model::NodePaths paths() const { return node_paths(container_.config, container_.node.options); }
 
-  // Otherwise the runtime would make the socket's mount point in the node's /run, or fail to.
+  // If docker.sock is to be mounted inside a bind of the node's /run, binds the entries of /run one
+  // by one. Otherwise the runtime would make the socket's mount point in the node's /run, or fail
+  // to.
   asio::awaitable<Status> make_room_for_socket(std::vector<model::Mount>* mounts) {
     split_warning_.clear();
     const model::Mount* folder = model::bind_around_socket(*mounts, paths());

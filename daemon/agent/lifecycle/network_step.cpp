@@ -60,7 +60,7 @@ class NetworkStep final : public ContainerStep {
     co_await await_sent();
     SKEP_CO_TRY(co_await container_.node.sandboxes.release(container_.config.sandbox));
     container_.stored.endpoints.clear();
-    // If the old record is read again, the release is only repeated.
+    // If the save fails, the next skepd merely repeats the release.
     warn_on_error(container_.owner.save_container(), container_.config.name);
     co_return Status();
   }

@@ -1,9 +1,9 @@
-// Implements ContainerAccess.
+// Implements ContainerAccess: attaches to containers, and copies their files.
 //
-// A running container's files are what its process sees. A stopped one has no mounts, so a copy
-// borrows its volumes, under a holder's id of its own: the container's own use of them is never
-// touched. A task that has ended may have handed a disk over to another node, so such a volume stays
-// unmounted.
+// A running container's files are what its process sees. A stopped container has no mounts, so a
+// copy borrows its volumes, under a user id of its own: the container's own use of them is never
+// touched. A task that has ended may have handed a disk over to another node, so such a volume
+// stays unmounted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/errors.hpp"
 #include "daemon/agent/identity_text.hpp"
@@ -27,7 +27,7 @@ class NodeAccess final : public ContainerAccess {
     return node_.stdio.resize(std::move(id), rows, columns);
   }
 
-  // One copy: borrow, stat, transfer, give back.
+  // Mounts the volumes if needed, transfers the files, and releases the volumes again.
   asio::awaitable<Status> copy(std::string id, FileCopy wanted) override {
     if (node_.file_copies.size() >= kCopiesMax) {
       co_return fail(ErrorKind::exhausted,
@@ -35,8 +35,8 @@ class NodeAccess final : public ContainerAccess {
     }
     SKEP_CO_TRY_ASSIGN(const std::string holder, random_hex_id());
     node_.file_copies.insert(holder);
-    // In the background, so that a client that leaves doesn't cancel it. A cancelled copy may end
-    // after this object.
+    // The volumes are released in the background, so that a client that leaves doesn't cancel the
+    // release. The guard is needed because a cancelled copy may outlive this object.
     const auto at_the_end = node_.background.guard(
         [this, holder](void*) { node_.background.start(give_back(holder)); });
     std::shared_ptr<void> guard(nullptr, at_the_end);

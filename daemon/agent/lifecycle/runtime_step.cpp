@@ -1,6 +1,7 @@
 // Has the runtime create the container, from what the earlier steps have made.
 //
-// The controller removes it, because that must have succeeded before any step is undone.
+// The controller, not this step, removes the container, because the removal must succeed before any
+// step is undone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/containers/log_request.hpp"
 #include "daemon/agent/lifecycle/steps.hpp"
@@ -38,7 +39,7 @@ class RuntimeStep final : public ContainerStep {
   std::string warning() const override { return warning_; }
 
  private:
-  // Populating a volume can take minutes.
+  // The call is cancelled if the owner gives up, because populating a volume can take minutes.
   asio::awaitable<Result<drivers::CreatedContainer>> create() {
     NodeContext& node = container_.node;
     SKEP_CO_TRY_ASSIGN(const std::string netns, namespace_of(container_));

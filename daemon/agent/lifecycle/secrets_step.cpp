@@ -1,4 +1,5 @@
-// The container's secrets and configs: files in a tmpfs of its own, each bound read-only at its target.
+// The container's secrets and configs: files in a tmpfs of its own, each bound read-only at its
+// target.
 //
 // Nothing is written to a disk. The tmpfs outlives skepd, so a running container keeps its files
 // through a restart of the daemon. It goes when the container has ended.
@@ -38,8 +39,8 @@ std::string secret_file_path(const std::string& folder, size_t index) {
   return folder + "/" + std::to_string(index);
 }
 
-// Mounts a new tmpfs at `folder`, in place of any earlier one, and fills it. Owners and modes are as
-// given, whatever the umask. Blocks. Errors: internal.
+// Mounts a new tmpfs at `folder`, in place of any earlier one, and fills it. Owners and modes are
+// as given, whatever the umask. Blocks. Errors: internal.
 Status write_secret_files(const std::string& folder, const std::vector<SecretFile>& files) {
   SKEP_TRY(remove_secret_files(folder));
   SKEP_TRY(base::make_folder(folder, base::FolderMode::closed));
@@ -60,7 +61,8 @@ class SecretsStep final : public ContainerStep {
  public:
   using ContainerStep::ContainerStep;
 
-  // A template that can't be expanded then stops an update before the old task is taken away.
+  // Expands the templates early, so that a broken template stops an update before the old task is
+  // taken away.
   asio::awaitable<Status> prefetch() override {
     if (has_files()) SKEP_CO_TRY(co_await expand_files());
     co_return Status();
@@ -87,8 +89,9 @@ class SecretsStep final : public ContainerStep {
   }
 
  private:
-  // A spec's weight can't know of the templates in its files. So after costly ones, the loop gets as
-  // much time for other work.
+  // Expands the templates in the secrets and configs. The limits on a spec don't cover their cost.
+  // So after a slow expansion, the next waits as long again, which leaves the loop time for other
+  // work.
   asio::awaitable<Result<std::vector<SecretFile>>> expand_files() {
     constexpr std::chrono::milliseconds kCostly{1};
     base::MonoTime& next = container_.node.next_expansion;
@@ -122,8 +125,9 @@ std::string secrets_folder(const AgentOptions& options) {
 }
 
 Status remove_secret_files(const std::string& folder) {
-  // The files go first: a container that binds the node's root holds a copy of the mount. That the
-  // mount point itself stays is expected, and any other error comes again below.
+  // Delete the files before unmounting: a container that binds the node's root has a copy of the
+  // mount. remove_all() is expected to fail on the mount point itself. remove_folder() below
+  // reports any other error.
   std::error_code still_mounted;
   std::filesystem::remove_all(folder, still_mounted);
   if (still_mounted) umount2(folder.c_str(), MNT_DETACH | UMOUNT_NOFOLLOW);

@@ -1,4 +1,5 @@
-// One part of a container's surroundings, which a step prepares and later undoes.
+// The interface of a step. A step prepares one thing that a container needs, such as its network or
+// its mounts, and later undoes that.
 //
 // Each container has its own object of each step (steps.hpp has their order). A step may be asked
 // again at any point: after an error, and after a restart of skepd, when it remembers only what is
@@ -23,7 +24,7 @@
 
 namespace skep::agent {
 
-// Decides when a container is prepared, started and removed, and stores its state. That is a
+// Decides when a container is prepared, started and removed, and stores its state. The owner is a
 // task, or a standalone container.
 class ContainerOwner {
  public:
@@ -34,11 +35,12 @@ class ContainerOwner {
   };
 
   virtual ~ContainerOwner() = default;
-  // The owner notifies StepContext::changed when this changes.
+  // What the owner wants for the container. The owner notifies StepContext::changed of each change.
   virtual Intent intent() const = 0;
-  // Asked before each pull, because credentials may change while a container waits.
+  // The image and its credentials. Asked before each pull, because credentials may change while a
+  // container waits.
   virtual ImageNeed image_need() const = 0;
-  // Its secrets and configs, with their data. Errors: as a step's.
+  // The container's secrets and configs, with their data. Errors: as a step's.
   virtual Result<std::vector<SecretFile>> secret_files() const = 0;
   // Writes the StoredContainer to disk. Errors: internal.
   virtual Status save_container() = 0;
@@ -54,7 +56,8 @@ struct StepContext {
   ContainerConfig config;  // never changes during a call of a step
   async::Signal changed;   // the owner's intent, the process, its health, or background work
   std::optional<TaskImage> image{};  // once it is known to be on the node
-  // For the runtime's request. Each attempt to prepare begins with none.
+  // The mounts that the steps have collected for the runtime. Cleared before each attempt to
+  // prepare.
   std::vector<drivers::ContainerMount> mounts{};
   std::optional<bool> binds_files_only{};  // as in TaskStatus, once the binds were checked
   std::string probe_error{};               // why the last probe had no result; usually empty
@@ -62,9 +65,10 @@ struct StepContext {
   bool has_log_problem = false;            // the latest warnings include one about the log server
 };
 
-// How much to undo. Each extent includes the ones before it. The process never runs by then.
+// How much to undo. Each extent includes the ones before it. The container's process has always
+// ended before.
 enum class Undo : uint8_t {
-  hand_over,   // what a successor may wait for; the owner reports the stop after this
+  hand_over,   // the volumes that a successor may wait for; the owner then reports the stop
   disconnect,  // its networks and secrets
   release,     // all that only a running container needs; it can still be inspected
   remove,      // everything
@@ -75,7 +79,8 @@ class ContainerStep {
   explicit ContainerStep(StepContext& container) : container_(container) {}
   virtual ~ContainerStep() = default;
 
-  // Does early what takes nothing from another container. prepare() can't rely on it.
+  // Does work in advance that takes nothing from another container, such as a pull. prepare() can't
+  // assume that this was called.
   virtual asio::awaitable<Status> prefetch() { co_return Status(); }
   // Runs after the prepare() of all earlier steps.
   virtual asio::awaitable<Status> prepare() { co_return Status(); }
@@ -84,7 +89,7 @@ class ContainerStep {
   // Runs at the same time as the other steps' undo(), so one slow driver delays no other. With
   // Undo::remove, the runtime's container is gone already.
   virtual asio::awaitable<Status> undo(Undo) { co_return Status(); }
-  // What the container doesn't get as it was asked for. Usually empty.
+  // How the container differs from what was asked for. Usually empty.
   virtual std::string warning() const { return {}; }
 
  protected:

@@ -1,4 +1,5 @@
-// The steps that make a container, in the order in which they prepare. Each is in a file of its name.
+// The steps that make a container, in the order in which they prepare. Each is in a file of its
+// name.
 //
 // The runtime's step is the last, because it uses what the others have made.
 // SPDX-License-Identifier: Apache-2.0
@@ -10,7 +11,7 @@
 
 namespace skep::agent {
 
-// The context outlives the step.
+// Creates a step. The context must outlive the step.
 using MakeStep = std::unique_ptr<ContainerStep>(StepContext& container);
 MakeStep files_step, network_step, image_step, mounts_step, secrets_step, health_step, runtime_step;
 
@@ -24,8 +25,9 @@ inline constexpr MakeStep* kContainerSteps[] = {
     runtime_step,  // creates the container
 };
 
-// Sets StepContext::image and stores the image's configuration, unless the former is set already.
-// Errors: those of TaskImages and while_wanted(); invalid if no container can have that image.
+// Sets StepContext::image and stores the image's configuration, unless StepContext::image is set
+// already. Errors: those of TaskImages and while_wanted(); invalid if no container can have that
+// image.
 asio::awaitable<Status> ensure_image(StepContext& container);
 
 // Probes the running container, and keeps its stored health, its row and its owner up to date. Ends
@@ -36,7 +38,7 @@ asio::awaitable<void> monitor_health(StepContext& container);
 // container's, which doesn't run.
 Result<std::string> namespace_of(const StepContext& container);
 
-// Where the probes of a container write. It exists once the container was probed.
+// The FIFO for the output of a container's health probes. It exists once the container was probed.
 std::string probe_fifo_path(const AgentOptions& options, const std::string& container);
 
 // The folder that has a tmpfs for each container's secrets, named by its id.

@@ -16,9 +16,9 @@ namespace skep::agent {
 // Blocks for milliseconds. Errors: internal if /proc can't be read.
 Result<std::set<model::Port>> listening_ports(const std::set<model::Port>& ports);
 
-// Whether a closed TCP socket has data or a FIN that its peer hasn't acknowledged. Sockets on loopback don't
-// count, nor those whose peer has been silent for some seconds. Blocks for milliseconds. Errors:
-// internal if /proc can't be read.
+// Whether a closed TCP socket has data or a FIN that its peer hasn't acknowledged. Sockets on
+// loopback don't count, nor those whose peer has been silent for some seconds. Blocks for
+// milliseconds. Errors: internal if /proc can't be read.
 Result<bool> has_unsent_data();
 
 // `address` if the machine has it, or else the source of the route to it: behind one-to-one NAT,

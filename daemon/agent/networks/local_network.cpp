@@ -95,7 +95,7 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
   Result<std::vector<StoredNetwork>> networks = db_.networks();
   if (!networks) base::log_error("agent", networks.error().message);
   if (networks) {
-    // Ours comes first: until the driver has it back, its firewall doesn't know it.
+    // Restore the node's own bridge first: until then, the driver's firewall rules don't know it.
     std::ranges::stable_sort(*networks, {}, &StoredNetwork::user_defined);
     for (StoredNetwork& network : *networks) {
       if (network.name != kName && !network.user_defined) continue;  // cluster-wide
@@ -120,8 +120,8 @@ drivers::RestorePlan LocalNetwork::plan(KnownEndpoints known) {
 asio::awaitable<void> LocalNetwork::restore(std::function<KnownEndpoints()> known) {
   drivers::RestoreSource source = [this, known = std::move(known)] { return plan(known()); };
   warn_on_error(co_await driver_.restore_from(std::move(source)), "networks are not restored yet");
-  // Create it now: users expect to see it before the first task, and that task need not wait for
-  // it.
+  // Create the network now: users expect to see it before the first task, and that task then starts
+  // sooner.
   warn_on_error(co_await ensure(), "network " + std::string(kName));
 }
 

@@ -27,7 +27,7 @@
 
 namespace skep::agent {
 
-// The next two are shared by the bridges and the overlays. Both return the driver's errors.
+// The next two functions serve bridges and overlays. Both return the driver's errors.
 
 // Requests the endpoint's address and MAC, if set. Returns the endpoint with the driver's response
 // filled in.
@@ -50,11 +50,12 @@ class LocalNetwork {
   // A sandbox's planned endpoint, before any driver call.
   StoredEndpoint planned(SandboxId sandbox) const;
   // Creates the network and endpoint if needed, and adds the interface as `join` specifies. The
-  // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a namespace
-  // adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the driver.
+  // result has the driver's handle and addresses. Here and in rejoin(), a `join` without a
+  // namespace adds no interface. An empty `address`, or MAC in `endpoint`, leaves the choice to the
+  // driver.
   asio::awaitable<Result<StoredEndpoint>> attach(StoredEndpoint endpoint, drivers::JoinRequest join,
                                                  std::string address);
-  // Also for an endpoint on a user-defined bridge.
+  // Removes an endpoint, from this bridge or from a user-defined bridge.
   asio::awaitable<Status> detach(StoredEndpoint endpoint, std::string netns_path);
 
   // One message for each discrepancy in the kernel, including endpoints.

@@ -22,14 +22,16 @@ constexpr std::chrono::milliseconds kConfirmPause{100};
 // Time allowed for a network to send its pending changes to the drivers.
 constexpr std::chrono::seconds kSettleLimit{2};
 constexpr std::chrono::seconds kReportLimit{10};
-// An audit reads every entry back from the kernel. The period is for this many, and grows with more.
+// An audit reads every entry back from the kernel. The period is for this many, and grows with
+// more.
 constexpr size_t kEntriesPerAuditPeriod = 1'000;
-// The digest of this many tasks holds the loop for a quarter of a second.
+// The digest of this many tasks blocks the loop for a quarter of a second.
 constexpr size_t kComparedTasksMax = 100'000;
 // Maximum log lines per audit.
 constexpr size_t kLoggedMax = 20;
 
-// A repair also helps a driver that has lost the network or whose check fails.
+// Adds a driver's answer to `found`. If the driver has lost the network or its check fails, that
+// counts as drift too, because a repair may help.
 void add_drift(const std::string& network, const Result<std::vector<std::string>>& drift,
                std::set<Finding>& found) {
   if (drift) {
@@ -125,7 +127,7 @@ asio::awaitable<netcheck::NodeReport> NetworkAudit::report() {
   co_return report;
 }
 
-// A balancer that fails here has failed the audit's check too, which reports that.
+// A balancer's error is skipped here, because the audit's check reports it.
 asio::awaitable<netcheck::Traffic> NetworkAudit::traffic() {
   std::vector<model::NetworkId> ids;
   for (const auto& [id, network] : cluster_.all()) ids.push_back(id);
@@ -203,7 +205,7 @@ asio::awaitable<NetworkAudit::Findings> NetworkAudit::check_all() {
   const std::vector<std::string> probe_namespaces = cluster_.probes().probe_namespaces();
   for (const std::string& probe_namespace : probe_namespaces) {
     const auto drift = co_await cluster_.plane().overlay().check(probe_namespace, "");
-    // A driver that has just started learns of it with the next probe.
+    // A driver that has just started learns of the probe namespace with the next probe.
     if (drift || drift.error().kind != ErrorKind::not_found)
       add_drift(drivers::kIngressScope, drift, found);
   }

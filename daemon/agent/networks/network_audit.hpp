@@ -50,8 +50,9 @@ class NetworkAudit {
   netcheck::DriftLog log_;
   uint64_t requests_ = 0;
   uint64_t requests_served_ = 0;
-  std::vector<netcheck::Finding> answer_;  // their result, before the repair
-  netcheck::TableUses tables_;             // at that time
+  // The findings for the served requests, before the repair.
+  std::vector<netcheck::Finding> answer_;
+  netcheck::TableUses tables_;  // the use of the balancer's tables at that time
   async::Signal requested_;
   async::Signal served_;
 };

@@ -26,7 +26,7 @@ class Networks {
     std::string subnet;
     std::string gateway;
     model::WallTime created_at;
-    bool user_defined = false;  // only such a one has the rest
+    bool user_defined = false;  // a user's bridge; other networks lack the fields below
     bool internal = false;
     bool attachable = false;
     model::Labels labels{};
@@ -35,8 +35,8 @@ class Networks {
     model::Labels auxiliary{};  // likewise
   };
   virtual std::vector<Local> local_networks() const = 0;
-  // Returns the new network's id. Errors: those of UserBridges::create(); unavailable on a node that
-  // can't serve names.
+  // Returns the new network's id. Errors: those of UserBridges::create(); unavailable on a node
+  // that can't serve names.
   virtual boost::asio::awaitable<Result<std::string>> create_bridge(model::NetworkSpec spec) = 0;
   // Errors: not_found; conflict while a running container is on it; the driver's.
   virtual boost::asio::awaitable<Status> remove_bridge(std::string id) = 0;

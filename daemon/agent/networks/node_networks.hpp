@@ -28,7 +28,7 @@ class NodeNetworks final : public Networks {
   std::vector<model::Network> cluster_networks() const override { return cluster.list(); }
   bool supports_overlays() const override { return cluster.plane().usable().has_value(); }
 
-  // As `docker inspect` shows a task's networks.
+  // A task's networks, as `docker inspect` shows them.
   std::vector<ContainerNetwork> shown(const Endpoints& endpoints) const;
   // The same for a standalone container. It has no `endpoints` unless it runs.
   std::vector<ContainerNetwork> shown(const Sandbox& sandbox, const Endpoints& endpoints) const;

@@ -1,5 +1,6 @@
 // Creates and names standalone containers.
-// A name is taken by a row of the table, or by a container that is being created and has no row yet.
+// A name is taken by a row of the table, or by a container that is being created and has no row
+// yet.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/plain/node_plain_containers.hpp"
 

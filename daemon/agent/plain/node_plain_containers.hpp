@@ -1,4 +1,5 @@
-// Implements PlainContainers: keeps a PlainContainer for each, and their names unique.
+// Implements PlainContainers: keeps a PlainContainer for each standalone container, and their names
+// unique.
 //
 // A request is completed here before it is stored: its image becomes an id, and each anonymous
 // volume gets a name. So nothing about a container depends on what a tag means later.
@@ -19,7 +20,8 @@ class NodePlainContainers final : public PlainContainers {
  public:
   // `node` must outlive this object.
   explicit NodePlainContainers(NodeContext& node) : node_(node) {}
-  // Gives a container its owner, which does nothing yet. Add the stored ones before begin().
+  // Creates the owner of a container, which does nothing yet. Add the stored containers before
+  // begin().
   PlainContainer& add(StoredStandalone stored);
   // Call once, after the drivers' state is restored.
   void begin();
@@ -29,7 +31,8 @@ class NodePlainContainers final : public PlainContainers {
   Status rename(const std::string& id, std::string name) override;
 
  private:
-  // Returns it without the slash that Docker allows in front.
+  // Checks that the name is valid and unused. Returns it without the leading slash that Docker
+  // allows.
   Result<std::string> free_name(std::string name) const;
   asio::awaitable<void> run(std::string id);
   asio::awaitable<void> flush_when_asked();

@@ -41,7 +41,7 @@ ContainerConfig standalone_config(const PlainRecord& record) {
           record.spec.network_of};
 }
 
-// With the numbers that they have now.
+// The container's published ports, with the numbers that they have now.
 std::vector<model::PortConfig> open_ports(const PlainRecord& record) {
   std::vector<model::PortConfig> ports = record.spec.task.host_ports;
   ports.resize(std::min(ports.size(), record.port_numbers.size()));
@@ -67,7 +67,7 @@ bool wants_restart(const PlainRecord& record) {
   return has_failed && (spec.restarts_max == 0 || record.restarts < spec.restarts_max);
 }
 
-// As a shell would report it, and Docker does.
+// The exit code for a command that couldn't start, as a shell and Docker report it.
 int64_t exit_code_for(const Error& failed_start) {
   const auto says = [&](const char* text) {
     return failed_start.message.find(text) != std::string::npos;
@@ -109,7 +109,8 @@ void PlainContainer::adopt() {
   PlainRecord& own = stored_.record;
   released_ = false;
   if (own.stage == PlainStage::creating) own.stage = PlainStage::removing;
-  // Docker's difference between `always` and `unless-stopped`.
+  // As in Docker, `always` restarts even a container that a user had stopped; `unless-stopped`
+  // doesn't.
   if (own.stage == PlainStage::idle && own.spec.restart == RestartRule::always && own.started_at) {
     own.stopped_by_user = false;
     own.stage = PlainStage::restarting;
@@ -159,7 +160,7 @@ asio::awaitable<void> PlainContainer::run() {
 asio::awaitable<Result<PlainContainer::Lock>> PlainContainer::take_lock(bool kills) {
   ++waiting_;
   if (kills && has_process() && locks_.is_held(record().id)) {
-    // If this fails, so does the stop that follows it, or that has nothing to do.
+    // A failure is only logged: the stop that follows either fails too, or has nothing to do.
     const Status sent = co_await node_.runtime.signal(record().id, "SIGKILL");
     if (!sent) base::log_debug("agent", record().name + ": " + sent.error().message);
   }
@@ -251,7 +252,7 @@ asio::awaitable<Status> PlainContainer::update(std::function<Status(PlainSpec&)>
     limits.spec = spec.task.container;
     limits.limits = spec.task.limits.value_or(model::Resources());
     const Status done = co_await node_.runtime.update(std::move(limits));
-    // If it has just ended, its next start has the new limits.
+    // If the container has just ended, its next start has the new limits.
     if (!done && done.error().kind != ErrorKind::precondition) {
       enter_or_warn(record().stage);  // stores the old spec again
       co_return done;
@@ -284,7 +285,7 @@ asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
   if (has_process()) {
     const Result<Endpoints> changed =
         co_await node_.sandboxes.change_networks(sandbox_id(record()), wanted);
-    if (!changed) note_endpoints();  // a network that it had to join again gave it a new address
+    if (!changed) note_endpoints();  // the rollback may have given it a new address
     SKEP_CO_TRY_ASSIGN(stored_.container.endpoints, changed);
   }
   stored_.record.spec.task = std::move(wanted);
@@ -299,7 +300,8 @@ asio::awaitable<Status> PlainContainer::set_networks(model::TaskSpec wanted) {
 }
 
 void PlainContainer::note_endpoints() {
-  // Its network is being released. If it is being removed too, a write would bring its files back.
+  // Without a process, the container's network is being released. If the container is being removed
+  // too, a write would bring its files back.
   if (!has_process()) return;
   const model::TaskSpec& spec = record().spec.task;
   const std::string address = own_address(spec, stored_.container.endpoints);
@@ -309,7 +311,8 @@ void PlainContainer::note_endpoints() {
   warn_on_error(write_network_files(), record().name);
 }
 
-// In place, because they are mounted. Its name servers change only together with its own address.
+// Rewrites the container's files in /etc, in place because they are mounted. A container's name
+// servers change only together with its address.
 Status PlainContainer::write_network_files() {
   const ContainerConfig config = standalone_config(record());
   const Endpoints& endpoints = stored_.container.endpoints;
@@ -356,7 +359,7 @@ asio::awaitable<Status> PlainContainer::start_for_user() {
   delay_ = std::chrono::milliseconds(0);
   const Status started = co_await launch();
   if (started) co_return started;
-  // The user gets the error, so the rule doesn't try again.
+  // The user gets the error, so the restart policy doesn't try again.
   stored_.record.stopped_by_user = true;
   plan_next();
   warn_on_error(co_await settle(), record().name);
@@ -454,7 +457,8 @@ Status PlainContainer::enter(PlainStage stage) {
   return {};
 }
 
-// For what has happened, whether or not it can be stored.
+// Like enter(), but only logs a failure. For changes that have happened whether or not they can be
+// stored.
 void PlainContainer::enter_or_warn(PlainStage stage) {
   const Status saved = enter(stage);
   if (!saved) base::log_error("agent", record().name + ": " + saved.error().message);
@@ -479,7 +483,7 @@ void PlainContainer::complete_row(Container& row) const {
   for (const std::string& port : own.spec.exposed_ports) {
     if (std::ranges::count(row.exposed_ports, port) == 0) row.exposed_ports.push_back(port);
   }
-  // An image must not pass it off as a task.
+  // An image's labels must not make a standalone container look like a task.
   std::erase_if(row.labels,
                 [](const auto& label) { return label.first.starts_with(model::kTaskLabelPrefix); });
   if (has_process() && !is_new) return;  // the controller follows the process

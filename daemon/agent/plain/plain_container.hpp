@@ -1,4 +1,5 @@
-// The owner of one standalone container: it does what users ask, and restarts it by its rule.
+// The owner of one standalone container. It carries out users' requests, and restarts the container
+// according to its restart policy.
 //
 //   creating -> idle -> starting -> running -> idle | restarting -> starting ...;  any -> removing
 //
@@ -6,11 +7,11 @@
 // start prepares it again, with the steps that tasks use. A user's request makes one attempt, and
 // its error is the answer. Work that no user waits for is retried by run().
 //
-// Changes run one at a time: each holds the container's lock, and first does what is due after an exit.
-// So a client that has seen the container exit can start or remove it at once.
+// Changes run one at a time: each holds the container's lock, and first does what is due after an
+// exit. So a client that has seen the container exit can start or remove it at once.
 //
-// Errors of all requests: not_found once it is being removed; conflict if its state forbids them; the
-// steps' and the runtime's. Runs on the loop.
+// Errors of all requests: not_found once the container is being removed; conflict if its state
+// forbids them; the steps' and the runtime's. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,7 +27,7 @@
 
 namespace skep::agent {
 
-// What the container had of the networks when it was stored.
+// The container's network state at the time when it was stored.
 StoredSandbox stored_sandbox_of(const StoredStandalone& stored);
 
 class PlainContainer final : private ContainerOwner {
@@ -43,14 +44,15 @@ class PlainContainer final : private ContainerOwner {
   // `flush_db` has the rows written to the disk soon, and doesn't wait.
   PlainContainer(NodeContext& node, std::function<void()> flush_db, StoredStandalone stored);
 
-  // Call one of these two first, and then run(). After a failed create(), run() removes what is left.
+  // Call create() or adopt() first, and then run(). After a failed create(), run() removes what is
+  // left.
   asio::awaitable<Status> create();
   void adopt();  // from an earlier run of skepd
-  // Follows the process, and does what is due after its exit. Returns once the container is gone and
-  // no request is left.
+  // Follows the process, and does what is due after its exit. Returns once the container is gone
+  // and no request is left.
   asio::awaitable<void> run();
 
-  // Each of these two returns false if there was nothing to do.
+  // start() and stop() return false if there was nothing to do.
   asio::awaitable<Result<bool>> start();
   // A grace of zero doesn't wait for an earlier stop to end.
   asio::awaitable<Result<bool>> stop(Stop how);
@@ -59,16 +61,17 @@ class PlainContainer final : private ContainerOwner {
   asio::awaitable<Status> set_paused(bool paused);
   // `edit` may change the limits and the restart rule. Its error is returned.
   asio::awaitable<Status> update(std::function<Status(PlainSpec&)> edit);
-  // Connects it or disconnects it. `edit` changes its list of networks, and is told whether it runs.
+  // Connects or disconnects the container. `edit` changes the list of networks, and is told whether
+  // the container runs.
   using NetworksEdit = std::function<Status(std::vector<model::NetworkAttachment>&, bool runs)>;
   asio::awaitable<Status> change_networks(NetworksEdit edit);
-  // Stores and shows the endpoints that its sandbox has now.
+  // Stores and shows the endpoints that the container's sandbox has now.
   void note_endpoints();
   // Requires: the name is valid and free.
   Status rename(std::string name);
 
   const PlainRecord& record() const { return stored_.record; }
-  // What it doesn't get as it was asked for. Usually empty.
+  // The ways in which the container differs from what was asked for. Usually empty.
   std::string warnings() const { return container_.warnings(); }
 
  private:
@@ -89,11 +92,11 @@ class PlainContainer final : private ContainerOwner {
   asio::awaitable<Status> settle();
   // Changes the interfaces, then the record, then the files. An error may come after any of them.
   asio::awaitable<Status> set_networks(model::TaskSpec wanted);
-  // Every start, a user's or by the rule. After a failure the container is left for settle().
+  // Starts the container, for a user or by its restart policy. After a failure, settle() cleans up.
   asio::awaitable<Status> launch();
   // Reserves the endpoints, prepares, and starts the process.
   asio::awaitable<Status> begin_process();
-  // After each exit or failed start: gives up the process's remains, the network and the ports.
+  // After each exit or failed start: releases the runtime's resources, the network and the ports.
   asio::awaitable<Status> release();
   asio::awaitable<Status> start_for_user();
   // Ends the process, and leaves the container idle, also if it is to be removed after its exit.
@@ -112,7 +115,7 @@ class PlainContainer final : private ContainerOwner {
   async::NameLocks locks_{node_.loop};  // one name: the container's id
   StoredStandalone stored_;
   ContainerController container_;
-  bool released_ = true;    // since its last start
+  bool released_ = true;    // release() has succeeded since the last start
   bool discarded_ = false;  // a user waits for its removal
   bool gone_ = false;
   size_t waiting_ = 0;                  // requests that don't have the lock yet

@@ -1,5 +1,5 @@
-// The standalone containers of this node, as the Engine API needs them. They are listed, inspected and
-// waited for like all others, through Containers. Everything runs on the daemon's loop.
+// The standalone containers of this node, as the Engine API needs them. They are listed, inspected
+// and waited for like all others, through Containers. Everything runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -22,10 +22,11 @@ class PlainContainers {
  public:
   virtual ~PlainContainers() = default;
 
-  // Never pulls. Requires: the spec is valid. Errors: not_found "No such image: X"; invalid or
-  // conflict for the name; the steps'.
+  // Creates a container, but never pulls its image. Requires: the spec is valid. Errors: not_found
+  // "No such image: X"; invalid or conflict for the name; the steps'.
   virtual boost::asio::awaitable<Result<CreatedPlain>> create(PlainRequest request) = 0;
-  // By full id. The pointer is good for one request, which must be awaited at once. Errors: not_found.
+  // Finds a container's owner by the full id. The pointer is good for one request, which must be
+  // awaited at once. Errors: not_found.
   virtual Result<PlainContainer*> owner(const std::string& id) = 0;
   // Errors: not_found; invalid or conflict for the name.
   virtual Status rename(const std::string& id, std::string name) = 0;

@@ -19,12 +19,12 @@ namespace skep::agent {
 // agent.db stores the numbers of this enum and of PlainStage, so only append to them.
 enum class RestartRule : uint8_t { no, on_failure, unless_stopped, always };
 
-// For `-p 8000-8010:80`: the first and the last number that a port without one may get, by the port's
-// place in `host_ports`.
+// For `-p 8000-8010:80`: the first and the last number that a port without one may get, by the
+// port's place in `host_ports`.
 using PortRanges = std::map<size_t, std::pair<uint16_t, uint16_t>>;
 
 struct PlainSpec {
-  // core/model/attachments.hpp explains its networks. Its ports are `host_ports`.
+  // core/model/attachments.hpp explains `task.networks`. The published ports are `task.host_ports`.
   model::TaskSpec task;
   RestartRule restart = RestartRule::no;
   int64_t restarts_max = 0;  // with on_failure; 0: no limit
@@ -33,7 +33,8 @@ struct PlainSpec {
   std::vector<std::string> exposed_ports{};  // "80/tcp", beside the image's
   // JSON: the fields of the client's request that `inspect` shows as they were given.
   std::string as_given{};
-  // The id of the container in whose network namespace it runs. Its own network is "none" then.
+  // The id of the container in whose network namespace this container runs. Its own network is
+  // "none" then.
   std::string network_of{};
   PortRanges port_ranges{};
 };
@@ -42,15 +43,16 @@ struct PlainSpec {
 struct PlainRequest {
   std::string name;  // empty: one is made up
   PlainSpec spec;
-  std::vector<std::string>
-      volumes{};                // paths that get an anonymous volume, unless they have a mount
-  std::string volume_driver{};  // of those and of the image's; empty: local
+  // Paths that get an anonymous volume, unless they have a mount.
+  std::vector<std::string> volumes{};
+  std::string volume_driver{};              // for `volumes` and the image's volumes; empty: local
   std::vector<std::string> volumes_from{};  // "NAME[:ro|:rw]"; the API turns them into mounts
   bool publish_all = false;                 // each exposed port without a binding gets one
   std::vector<uint16_t> console_size{};     // rows and columns, for its first start
 };
 
-// How far the owner has come. It is stored before the work, so the next skepd can finish that.
+// A standalone container's stage. It is stored before the work begins, so the next skepd can finish
+// the work.
 enum class PlainStage : uint8_t {
   creating,    // its client has no answer yet; the next skepd removes it
   idle,        // created or exited
@@ -60,7 +62,7 @@ enum class PlainStage : uint8_t {
   removing,
 };
 
-// A standalone container, apart from its preparation.
+// What the node stores about a standalone container, besides its StoredContainer.
 struct PlainRecord {
   std::string id;  // 64 hex
   std::string name;

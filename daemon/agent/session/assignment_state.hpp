@@ -1,6 +1,6 @@
 // The receiving end of the assignment stream. Turns stream items into tasks and network changes.
 //
-// Holds the last full state. A full item replaces it. A delta applies only to the generation it
+// Keeps the last full state. A full item replaces it. A delta applies only to the generation it
 // names; a mismatch is a gap. A malformed item leaves the tasks unchanged. A state that spans
 // several items is `complete` once the last one arrives, and must not be acted on before that. No
 // I/O.
@@ -22,13 +22,13 @@ class AssignmentsRequest;
 
 namespace skep::agent {
 
-// The digests of the topics that the node has. They outlast a stream, so that the next one can go on
-// from them.
+// The digests of the topics that the node has. They outlast a stream, so that the next one can go
+// on from them.
 class HeldTopics {
  public:
   // Call for each item. Its digests count once its state is complete.
   void note(const rpc::AssignmentsItem& item);
-  // Lists them in the request for a new stream.
+  // Lists the digests in the request for a new stream.
   void offer(rpc::AssignmentsRequest& request) const;
   // 0 if the node doesn't have the topic.
   uint64_t digest(endpoints::Topic topic) const;

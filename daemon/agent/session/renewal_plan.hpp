@@ -23,7 +23,8 @@ class RenewalPlan {
     return told_ ? told_ + (base::mono_now() - told_at_) : options_.clock();
   }
 
-  // Takes the time from a leader's message, and ignores zero. Returns whether the plan is a new one.
+  // Takes the time from a leader's message, and ignores zero. Returns whether the plan is a new
+  // one.
   bool take_time(model::WallTime time) {
     if (!time) return false;
     const bool stepped = !told_ || std::chrono::abs(time - now()) > kStepMin;
@@ -33,7 +34,8 @@ class RenewalPlan {
     return stepped;
   }
 
-  // Plans for the present certificate. If that isn't the wanted one, a renewal is due after `delay`.
+  // Plans for the present certificate. If that isn't the wanted one, a renewal is due after
+  // `delay`.
   void start_over(model::Nanoseconds delay = kRetryDelay) {
     const transport::NodeCredentials& mine = options_.credentials;
     renewal = identity::Renewal(mine.life, mine.draw);
@@ -56,12 +58,13 @@ class RenewalPlan {
   }
 
   identity::Renewal renewal;  // its times are those of now()
-  // As the managers last said.
+  // The role and the issuer that the managers last asked for.
   std::optional<model::NodeRole> wanted_role;
   std::optional<model::Issuer> wanted_issuer;
 
  private:
-  // After a renewal that didn't return the wanted certificate. The rows may still be propagating.
+  // The pause after a renewal that didn't return the wanted certificate. The rows may still be
+  // propagating.
   static constexpr model::Nanoseconds kRetryDelay = std::chrono::seconds(10);
   static constexpr model::Nanoseconds kStepMin =
       std::chrono::minutes(1);  // no message is this late

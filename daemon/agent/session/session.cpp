@@ -1,7 +1,8 @@
 // The dial loop, and the four coroutines that share a connection.
 //
-// `run` lives as long as the session. While no session stands, it begins one attempt after another,
-// without waiting for those that hang. The first that a manager accepts ends the others.
+// `run` lives as long as the session. While it isn't connected, it begins one attempt after
+// another, without waiting for attempts that hang. The first attempt that a manager accepts ends
+// the others.
 //
 // A Link lives as long as one connection. A link's coroutines know only that link. The first to hit
 // an error closes it with the reason, the others then fail and exit, and so does the attempt.
@@ -47,10 +48,11 @@ constexpr milliseconds kFirstItem{5'000};     // until the manager has accepted 
 constexpr milliseconds kCallDeadline{5'000};  // leave, renew
 constexpr milliseconds kAwayDeadline{2'000};  // never commits without a quorum
 constexpr milliseconds kStatusDeadline{10'000};
-// Reports may wait behind those of all other nodes. Heartbeats show meanwhile that the leader lives.
+// The deadline of a status report grows by this many spreads, because it may wait behind the
+// reports of all other nodes. Heartbeats show meanwhile that the leader is alive.
 constexpr int kSpreadsPerStatus = 12;
 constexpr int kSpreadsPerFirstItem = 3;
-constexpr int kLeaderRetries = 2;              // with a spread
+constexpr int kLeaderRetries = 2;              // dials of a busy leader, in a large cluster
 constexpr milliseconds kReopenPause{100};      // before asking for the full state again
 constexpr milliseconds kStableSession{2'000};  // a session this long was healthy
 constexpr uint32_t kBeatMinMs = 50;
@@ -117,7 +119,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   void end_attempt(const std::string& address, const LinkPtr& link);
   void announce_failure(const std::string& address, const LinkPtr& link, Error reason);
   milliseconds longest_pause() const;
-  // A time from now, at random between the two.
+  // A random time between `least` and `most` from now.
   base::MonoTime draw_time(milliseconds least, milliseconds most) {
     std::uniform_int_distribution<int64_t> draw(std::min(least, most).count(), most.count());
     return base::mono_time() + milliseconds(draw(random));
@@ -180,17 +182,17 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   StatusQueue queue;
   HeldTopics held_topics;
-  LinkPtr current;                          // the link whose session stands
+  LinkPtr current;                          // the link of the established session
   std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
   std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
   int64_t last_turn = 0;
   milliseconds spread = options.spread;  // as a manager last said
   std::string presumed_leader;           // its address
-  int spreads_per_pause = 1;             // grows while managers turn it away
-  int leader_retries = 0;                // left, if it takes no connection
+  int spreads_per_pause = 1;             // grows while managers refuse this node as busy
+  int leader_retries = 0;                // how often the leader is still dialled if it refuses
   base::MonoTime next_dial;
   bool started = false;
-  bool renewing = false;  // an expired certificate
+  bool renewing = false;  // an expired certificate is being renewed
   bool stopped = false;
   bool hurry = false;       // dial next without a delay
   bool redirected = false;  // the last dial followed a redirect without a delay
@@ -292,8 +294,9 @@ void AgentSession::State::announce_failure(const std::string& address, const Lin
   }
 }
 
-// Decides when the next attempt begins. While another one is under way, that keeps its head start:
-// a busy leader is slow to answer, and its followers must not be dialled all the more.
+// Decides when the next attempt begins. While another attempt is in progress, the time isn't
+// brought forward: a busy leader is slow to answer, and its followers must not be dialled all the
+// more.
 void AgentSession::State::end_attempt(const std::string& address, const LinkPtr& link) {
   attempts.erase(address);
   turns[address] = ++last_turn;
@@ -314,7 +317,7 @@ void AgentSession::State::end_attempt(const std::string& address, const LinkPtr&
     next_dial = base::mono_time();
   } else if (stood && spread.count() > 0) {
     // If all nodes have lost their sessions, they dial as evenly as they sent heartbeats. If only
-    // this one has, it is back before its lease ends.
+    // this node has, it is back before its lease ends.
     dial_first(address);
     next_dial = link->renewed + spread;
   } else if (stood || (attempts.empty() && !hurry)) {
@@ -630,8 +633,9 @@ asio::awaitable<void> AgentSession::State::statuses(LinkPtr link) {
   }
 }
 
-// A new session would fail the requests that managers send to this node meanwhile. So it is only
-// opened if the leader doesn't take the description here. That session then gets the reason.
+// Sends a changed description within the session, because opening a new session would fail the
+// requests that managers send meanwhile. If the leader refuses the description, the link is closed,
+// and the next session is refused with the reason.
 asio::awaitable<void> AgentSession::State::send_description(LinkPtr link) {
   rpc::StatusRequest request;
   request.set_session(link->session);

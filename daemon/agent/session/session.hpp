@@ -4,9 +4,9 @@
 // heartbeat interval), an Assignments stream, heartbeats and status reports. If it is lost for any
 // reason, the session dials the next manager after a random delay, so that ten thousand nodes don't
 // reconnect at once. The delay's upper bound doubles from 100 ms to 1 s, or less with several
-// managers. One that doesn't answer is waited for, but the next is dialled meanwhile. So a leader is
-// found within dispatcher::kSearchMax, whichever minority of the managers is gone. In a large
-// cluster all these times are longer (core/dispatcher/timing.hpp).
+// managers. A manager that doesn't answer is waited for, but the next is dialled meanwhile. So a
+// leader is found within dispatcher::kSearchMax, whichever minority of the managers is gone. In a
+// large cluster all these times are longer (core/dispatcher/timing.hpp).
 //
 // Guarantees: `on_assignments` receives only full states. Deltas are applied here, and a gap
 // triggers a new request. A report is resent, across reconnects, until a manager commits it or a
@@ -17,7 +17,8 @@
 // immediately when the managers want a different role or root (see core/identity/renewal.hpp), and
 // adopts the trusted roots they announce. Existing connections stay open, and new ones use the new
 // credentials. Only a role change forces a reconnect, because a manager learns a connection's role
-// from the handshake. If a manager denies the session, the certificate has expired, and is renewed first.
+// from the handshake. If a manager denies the session, the certificate has expired, and is renewed
+// first.
 //
 // It doesn't store anything or interpret assignments. Losing the session doesn't affect the tasks.
 //
@@ -74,15 +75,16 @@ struct SessionOptions {
   std::chrono::milliseconds pause_max{1'000};
   std::chrono::milliseconds connect_timeout{1'500};
   std::function<model::WallTime()> clock = base::wall_now;
-  // Optional. The credentials with which an expired certificate is renewed; by default, with itself.
+  // Optional. The credentials with which an expired certificate is renewed; by default, with
+  // itself.
   std::function<transport::NodeCredentials()> renewal_credentials;
 };
 
 struct SessionEvents {
   std::function<void(const AssignmentSet&)> on_assignments;
   std::function<void(const NetworkChanges&)> on_networks;
-  // If set, it replaces those two: it receives the stream's items as they are, and the session
-  // keeps nothing of them. For the light agents of tests/bench/scale.
+  // If set, it replaces on_assignments and on_networks: it receives the stream's items as they are,
+  // and the session keeps nothing of them. For the light agents of tests/bench/scale.
   std::function<void(const rpc::AssignmentsItem&)> on_item;
   // Receives each tunnel that a manager has asked for. If empty, none is opened.
   transport::TunnelHandler on_tunnel;
@@ -92,11 +94,13 @@ struct SessionEvents {
   std::function<void(const std::vector<ManagerAddress>&)> on_managers;
   // Called when the managers have a newer generation. Must persist it before returning.
   std::function<Status(raft::Generation)> on_generation;
-  // Called when the spread changes. The callback should persist it: after a power cut, all nodes dial
-  // before a manager can tell them.
+  // The spread is the time over which a large cluster's nodes spread their dials. Called when the
+  // spread changes. The callback should persist it: after a power cut, all nodes dial before a
+  // manager can tell them.
   std::function<void(std::chrono::milliseconds)> on_spread;
-  // Called when a manager rejects this node because it was removed, its description is too large, or its certificate isn't
-  // accepted. Not called again until a session has been established. The session keeps retrying.
+  // Called when a manager rejects this node because it was removed, its description is too large,
+  // or its certificate isn't accepted. Not called again until a session has been established. The
+  // session keeps retrying.
   std::function<void(const Error&)> on_refused;
   // Called when the certificate or the trusted roots change. Must persist them and pass them to the
   // node's listeners. On error the old credentials stay in use and the change is retried later.
@@ -133,11 +137,12 @@ class AgentSession {
   // Makes a unary call on the session's connection. Errors: unavailable if not connected.
   asio::awaitable<Result<std::string>> call(transport::Method method, std::string payload,
                                             std::chrono::milliseconds deadline);
-  // Replaces this node's standalone containers on overlays, and returns them as the leader has stored
-  // them. Errors: those of call(), and of planner::set_guests().
+  // Replaces this node's standalone containers on overlays, and returns them as the leader has
+  // stored them. Errors: those of call(), and of planner::set_guests().
   asio::awaitable<Result<std::vector<model::OverlayGuest>>> set_guests(
       std::vector<model::OverlayGuest> guests);
-  // Returns once the leader has committed the report, or found it outdated. Errors: those of call().
+  // Returns once the leader has committed the report, or found it outdated. Errors: those of
+  // call().
   asio::awaitable<Status> report_volume(model::VolumeReport report);
   // Announces that the agent will be down for up to keep_ms while its tasks keep running. Call
   // `stop` afterwards.
@@ -155,10 +160,10 @@ class AgentSession {
 //
 // Daemons are often restarted together, so the session may have just ended with the leader's own
 // restart. This waits a few seconds for the next one. If there is no leader for that long, the next
-// leader assumes that any node may be restarting (docs/decisions/0095-a-restart-needs-no-leader.md).
-// Runs on the loop. `session` is its owner's pointer, which must outlive the call and may change
-// during it; with null there is nothing to announce. Stop the session afterwards.
-// Errors: those of the last AgentSession::away().
+// leader assumes that any node may be restarting
+// (docs/decisions/0095-a-restart-needs-no-leader.md). Runs on the loop. `session` is its owner's
+// pointer, which must outlive the call and may change during it; with null there is nothing to
+// announce. Stop the session afterwards. Errors: those of the last AgentSession::away().
 asio::awaitable<Status> announce_restart(const std::unique_ptr<AgentSession>& session);
 
 }  // namespace skep::agent

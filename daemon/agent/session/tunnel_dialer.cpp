@@ -12,7 +12,8 @@
 namespace skep::agent {
 namespace {
 
-// Short, because after a check of all nodes a manager has a connection from each.
+// How long a connection without tunnels stays open. Short, because after `net check` a manager has
+// a connection from every node.
 constexpr std::chrono::seconds kLineIdleMax{5};
 
 asio::awaitable<void> send_messages(transport::RpcClient& client,

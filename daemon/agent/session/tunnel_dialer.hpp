@@ -4,7 +4,7 @@
 // seconds after its last tunnel, so the requests of one `docker exec` need one handshake. Tunnels
 // outlive a lost session: an election doesn't interrupt a backup.
 //
-// Held by a shared pointer, which its coroutines retain. Runs on the loop.
+// Owned by a shared pointer, which its coroutines retain. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

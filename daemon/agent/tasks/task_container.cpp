@@ -56,7 +56,7 @@ Status name_after_node(const AssignedTask&, const AgentOptions& options, model::
   return {};
 }
 
-// Last in the list, so they replace the service's own variables of these names.
+// The variables are appended, so they override the service's own variables of the same names.
 Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
                               model::TaskSpec* spec) {
   for (std::string& variable : model::resource_variables(assigned.task.generic_resources)) {
@@ -65,7 +65,8 @@ Status name_generic_resources(const AssignedTask& assigned, const AgentOptions&,
   return {};
 }
 
-// The scheduler may have seen an older configuration.
+// Checks the task's access to the host again, because the scheduler may have seen an older
+// configuration of this node.
 Status check_grants(const AssignedTask&, const AgentOptions& options, model::TaskSpec* spec) {
   for (const std::string& grant : model::grants_needed(spec->container)) {
     if (std::ranges::count(options.grants, grant) > 0) continue;
@@ -177,7 +178,7 @@ Result<std::vector<SecretFile>> task_files(const AssignedTask& assigned,
         if (!text) return fail(text.error().within(std::string(kind->noun) + " " + reference.name));
         data = std::make_shared<const std::string>(std::move(*text));
       }
-      // The managers have checked the owner.
+      // The managers have checked that the uid and gid are numbers.
       files.push_back(
           {model::target_path(*kind, reference), model::owner_number(reference.uid).value_or(0),
            model::owner_number(reference.gid).value_or(0), reference.mode, std::move(data)});

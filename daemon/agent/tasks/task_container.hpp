@@ -25,18 +25,17 @@ templates::Value template_context(const AssignedTask& assigned, const AgentOptio
 
 TaskContainer task_container(const AssignedTask& assigned, const AgentOptions& options);
 
-// What the task needs from the networks, and what it had of them when it was stored.
+// What the task needs from the networks, and its network state when it was stored.
 Sandbox sandbox_of(const AssignedTask& assigned);
 StoredSandbox stored_sandbox_of(const StoredTask& stored);
 
 // The files that a task's container gets for its secrets and configs, with templates expanded.
 //
-// As in Docker, a template can name the task, a variable of the container (`env "NAME"`), and another
-// of its files by target (`secret "TARGET"`, `config "TARGET"`). That file isn't expanded in turn.
-// All templates of a task share one budget. Pure.
-// `container` is the task's, with its own templates expanded; `context` is model::template_context().
-// Errors, which never quote the data: busy (no manager has sent the files yet), not_found
-// (one was removed), invalid (a template).
+// As in Docker, a template can name the task, a variable of the container (`env "NAME"`), and
+// another of its files by target (`secret "TARGET"`, `config "TARGET"`). That file isn't expanded
+// in turn. All templates of a task share one budget. Pure. `container` is the task's, with its own
+// templates expanded; `context` is model::template_context(). Errors, which never quote the data:
+// busy (no manager has sent the files yet), not_found (one was removed), invalid (a template).
 Result<std::vector<SecretFile>> task_files(const AssignedTask& assigned,
                                            const model::ContainerSpec& container,
                                            const templates::Value& context);

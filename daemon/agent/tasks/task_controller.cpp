@@ -27,8 +27,8 @@ namespace {
 // Interval for polling whether a task is listening. Doubles each time.
 constexpr std::chrono::milliseconds kListenPauseFirst{5};
 constexpr std::chrono::milliseconds kListenPauseMax{200};
-// Between two reports about failed probes. Each is a write on every manager, and a check's output
-// may differ every time.
+// The least time between two reports about failed probes. Each report is a write on every manager,
+// and a check's output may differ every time.
 constexpr std::chrono::seconds kProbeReportPauseMin{5};
 
 std::string exit_error(const ProcessExit& exit) {
@@ -46,8 +46,8 @@ bool sends_logs(const model::TaskSpec& spec) {
   return settings && settings->server;
 }
 
-// Whether `other` is a task of a removed service with the same name, or one of the same slot that is
-// being stopped. Names are unique, so a service with this name and another id was removed.
+// Whether `other` is a task of a removed service with the same name, or one of the same slot that
+// is being stopped. Names are unique, so a service with this name and another id was removed.
 bool is_predecessor(const Container& other, const model::Task& task, const OwnedContainers& owned) {
   const auto label = [&](const std::string& name) {
     const auto found = other.labels.find("com.docker.swarm." + name);
@@ -77,8 +77,9 @@ std::vector<std::string> kept_anonymous_volumes(const ContainerController& conta
   return names;
 }
 
-// The old database may still be saving what the new one is about to load. The managers don't wait
-// for a task that they have rejected, given up with its node, or removed with its service.
+// Fails as busy while a predecessor that writes to the same mount still runs: an old database may
+// still be saving what its successor is about to load. The managers don't wait for a task that they
+// have rejected, given up with its node, or removed with its service.
 Status await_predecessor(const model::Task& task, const std::vector<model::Mount>& mounts,
                          const NodeContext& node) {
   const auto is_written = [](const model::Mount& mount) {
@@ -109,7 +110,8 @@ std::vector<std::string> nonlocal_volumes(const model::ContainerSpec& spec,
   return names;
 }
 
-// A path that can't be checked counts as local, which risks no data.
+// Returns the paths that are on a file system that several machines may share. A path that can't be
+// checked counts as local, which risks no data.
 asio::awaitable<std::vector<std::string>> shared_binds(std::vector<std::string> paths,
                                                        PathProbes& probes) {
   std::vector<std::string> shared;
@@ -175,7 +177,7 @@ TaskController::TaskController(NodeContext& node, Report report, StoredTask stor
   }
   const TaskState state = stored_.status.state;
   stored_.container.intended = state >= TaskState::preparing && state <= TaskState::running;
-  // Its progress is unknown and it may have run, so don't treat it as half-created.
+  // The container's progress is unknown and it may have run, so don't treat it as half-created.
   if (stored_.container.intended && !was_prepared())
     stored_.status.container = model::ContainerStatus{container_.config().id, 0, 0};
   if (stored_.container.intended && stored_.status.health_checked) {
@@ -198,7 +200,7 @@ void TaskController::assign(const AssignedTask& assigned) {
   const TaskState desired = std::max(stored_.assigned.task.desired, assigned.task.desired);
   const bool same = listed_ && desired == stored_.assigned.task.desired;
   if ((assigned.files && !stored_.assigned.files) || awaits_volumes_)
-    container_.changed().notify();  // it may wait for them
+    container_.changed().notify();  // the task may be waiting for its files or volumes
   stored_.assigned = assigned;
   stored_.assigned.task.desired = desired;
   listed_ = true;
@@ -244,7 +246,7 @@ Result<std::vector<SecretFile>> TaskController::secret_files() const {
 }
 
 Status TaskController::save_container() {
-  // Once its network is released, the managers may reuse its addresses.
+  // Once the task's network is released, the managers may reuse its addresses.
   if (stored_.container.endpoints.empty() && std::exchange(stored_.status.holds_addresses, false))
     publish_status();
   return node_.db->put(stored_);
@@ -362,7 +364,7 @@ bool TaskController::must_leave_volumes_to_predecessor() const {
              [this](const model::Mount& mount) { return node_.volumes.may_be_exclusive(mount); });
 }
 
-// The ports are opened this late because a task may be prepared beside the one that has them.
+// The ports are opened this late because a task may be prepared beside a task that still has them.
 asio::awaitable<Result<int64_t>> TaskController::start() {
   SKEP_CO_TRY(await_predecessor(stored_.assigned.task, mounts_of(container_), node_));
   if (!stored_.assigned.spec->host_ports.empty() && stored_.status.host_ports.empty()) {
@@ -383,7 +385,7 @@ asio::awaitable<void> TaskController::start_step() {
   if (pid) {
     stored_.status.container = model::ContainerStatus{container_.config().id, *pid, 0};
     if (!stored_.status.health_checked) co_return;
-    // It may stay STARTING for minutes.
+    // Report now, because a task with a health check may stay STARTING for minutes.
     stored_.status.error.clear();
     publish_status();
   } else if (is_temporary(pid.error().kind)) {
@@ -505,14 +507,16 @@ void TaskController::end_by_exit() {
 
 // The transaction that stops a task also withdraws it. The wait lets all nodes catch up.
 asio::awaitable<Status> TaskController::drain_and_stop() {
-  // Its volume is another node's now. It must not save anything.
+  // A task whose volume now belongs to another node is killed at once, so that it writes nothing
+  // more.
   if (has_lost_a_volume()) co_return co_await container_.stop("SIGKILL", model::Nanoseconds(0));
   if (!std::exchange(drained_, true) && stored_.status.state == TaskState::running &&
       node_.networks.cluster.is_backend(stored_.assigned.task)) {
     const Result<model::Nanoseconds> time = model::drain_time(stored_.assigned.service_labels);
     if (!time) warn(time.error());
     model::Nanoseconds wait = time.value_or(model::Nanoseconds(0));
-    // A longer wait is for proxies that poll, and they still see an unhealthy task as running.
+    // A longer drain is meant for proxies that poll the API. It wouldn't help here, because they
+    // still see an unhealthy task as running.
     if (stored_.status.unhealthy) wait = std::min(wait, model::kDrainDefault);
     const auto end = base::mono_time() + wait;
     // Once its service is removed, no other task could take over the requests.
@@ -547,12 +551,13 @@ asio::awaitable<void> TaskController::shut_down_step() {
   }
 }
 
-// The task has been reported as ended, so neither its replacement nor an update waits for this.
+// Releases the resources of a task that has ended. The task has been reported as ended, so neither
+// its replacement nor an update waits for this.
 asio::awaitable<void> TaskController::ended_step() {
   const TaskState desired = stored_.assigned.task.desired;
   const bool releases = base::mono_time() >= release_at_;
   Status done = co_await container_.undo(releases ? Undo::release : Undo::disconnect);
-  // Users couldn't tell what uses the volumes of a container that they can't see.
+  // Remove a container that users can't see, or they couldn't tell what keeps its volumes in use.
   const bool rejected = stored_.status.state == TaskState::rejected;
   if (container_.is_hidden() || (rejected && stored_.container.intended)) {
     done = co_await container_.undo(Undo::remove);

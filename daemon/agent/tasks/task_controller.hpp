@@ -1,6 +1,7 @@
 // A coroutine that drives one task through its states, from assignment to final cleanup.
 //
-//   ACCEPTED -> PREPARING -> READY (waits for desired > READY) -> STARTING -> RUNNING -> COMPLETE | FAILED
+//   ACCEPTED -> PREPARING -> READY -> STARTING -> RUNNING -> COMPLETE | FAILED
+//   a task stays READY until its desired state is beyond READY
 //   any -> SHUTDOWN when that is desired;  before STARTING a final error is REJECTED
 //
 // The task owns one container, and lifecycle/container_controller.hpp does the work on it.
@@ -12,8 +13,8 @@
 //
 // RUNNING means that the task accepts connections, so balancers and rolling updates wait for it. A
 // task stays STARTING until its health check passes or, without one, until it listens on its
-// published TCP ports. An unhealthy task is withdrawn at once, and is FAILED when it has stopped. The
-// stop signal is delayed briefly so that all nodes can withdraw the task.
+// published TCP ports. An unhealthy task is withdrawn at once, and is FAILED when it has stopped.
+// The stop signal is delayed briefly so that all nodes can withdraw the task.
 //
 // It deliberately never restarts anything. A finished task is kept until the managers unassign it
 // or request its removal. Its container is stopped but can be inspected. Volumes that another node
@@ -77,7 +78,7 @@ class TaskController final : private ContainerOwner {
   asio::awaitable<void> erase();
 
   asio::awaitable<Status> prepare();
-  // Opens its host-mode ports, and starts the process. Returns the pid.
+  // Opens the task's host-mode ports, and starts the process. Returns the pid.
   asio::awaitable<Result<int64_t>> start();
   void show_host_ports();
   asio::awaitable<Status> await_cluster_volumes();
@@ -85,13 +86,15 @@ class TaskController final : private ContainerOwner {
   // Whether the task is blocked, and has a volume that its predecessor may still need on another
   // node. It is then READY once it has its image; the rest is prepared when it is told to run.
   bool must_leave_volumes_to_predecessor() const;
-  // Returns a warning if it gave up on a task that listens on none of its ports.
+  // Waits until the task listens on its published ports. Returns a warning if it listens on none of
+  // them in time.
   asio::awaitable<std::string> await_listening();
   // Whether the process runs, and nothing says that it has to stop.
   bool goes_on() const;
   // Brings the status up to date with the container's health.
   void note_health();
-  // The same for whether its lines reach its log server. A failing health check is shown instead.
+  // Shows in the status whether the task's lines reach its log server. A failing health check takes
+  // precedence.
   void note_log_problem();
   // Stores where the status's error comes from, so that the next skepd can withdraw that error.
   void set_error_source(ErrorSource source);
@@ -116,7 +119,7 @@ class TaskController final : private ContainerOwner {
   NodeContext& node_;
   Report report_;
   StoredTask stored_;
-  Status usable_;  // of its spec
+  Status usable_;  // an error if this node can't run the task's spec
   ContainerController container_;
   bool listed_ = true;
   base::MonoTime release_at_{};  // until then, a stopped container is only disconnected

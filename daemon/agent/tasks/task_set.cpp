@@ -119,7 +119,8 @@ asio::awaitable<Status> TaskSet::all_removed(base::MonoTime deadline) {
 std::set<model::TaskId> TaskSet::lost_tasks() const {
   std::set<model::TaskId> lost;
   for (const auto& [id, task] : tasks_) {
-    // The managers have withdrawn the others. A probe has no room for a node's whole history.
+    // The managers have already withdrawn unwanted tasks. The list travels in a probe's packet,
+    // which has no room for a node's whole history.
     if (!task->stored().assigned.task.wanted()) continue;
     const model::TaskStatus& status = task->stored().status;
     if (status.state > model::TaskState::running || status.unhealthy) lost.insert(id);

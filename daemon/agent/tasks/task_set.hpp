@@ -1,4 +1,4 @@
-// The tasks of this node: keeps a controller for each assigned one, and batches their reports.
+// The tasks of this node: keeps a controller for each assigned task, and batches their reports.
 //
 // agent.hpp has the rules for assignments, for reports and for a lost database. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -18,7 +18,7 @@ class TaskSet {
 
   // Takes over the tasks of agent.db, which may have lost some unless `all_known`.
   void load(const std::vector<StoredTask>& stored, bool all_known);
-  // Runs those tasks. Call once, after the drivers' state is restored.
+  // Runs the loaded tasks. Call once, after the drivers' state is restored.
   void begin();
   // Sets the full desired state.
   void assign(const AssignmentSet& wanted);

@@ -23,7 +23,7 @@ class ArchiveProcess {
  public:
   explicit ArchiveProcess(const asio::any_io_executor& loop) : socket_(loop), reaper_(loop) {}
 
-  // `words` begin with the program's path. Call once.
+  // Starts the process. The first argument is the program's path. Call once.
   Status start(std::vector<std::string> words);
   // For measure and pack: passes everything to the callbacks of `copy`.
   asio::awaitable<Status> send_to(const VolumeCopy& copy);
@@ -35,9 +35,9 @@ class ArchiveProcess {
   // Kills the process if it still runs, and waits a few seconds at most for its exit.
   asio::awaitable<void> end();
 
-  // For one step of reading or writing.
+  // The time limit for one step of reading or writing.
   static constexpr std::chrono::minutes kStepMax{2};
-  // For syncing or deleting all files, which reports no progress.
+  // The time limit for syncing or deleting all files, which reports no progress.
   static constexpr std::chrono::minutes kFlushMax{60};
 
  private:

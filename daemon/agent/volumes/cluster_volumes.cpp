@@ -1,7 +1,8 @@
 // The calls to a driver for the steps of cluster volumes.
 //
-// A step and a publish each hold the volume's lock. The grant is checked again in the same iteration of
-// the loop in which its user becomes a holder. So no unmount is confirmed for a user that then mounts.
+// A step and a publish each hold the volume's lock. A publish checks the grant again in the same
+// iteration of the loop in which it records the new user. So no unmount is confirmed for a user
+// that mounts afterwards.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/cluster_volumes.hpp"
 
@@ -13,7 +14,8 @@ namespace {
 
 using model::VolumeAction;
 
-// Marks a volume's row from before a stage until a manager has confirmed that it came in time.
+// A volume's row has this label from before a stage until a manager has confirmed that the node
+// still had the volume.
 constexpr const char* kUnconfirmedStageLabel = "skep.unconfirmed-stage";
 
 bool stands_for(const std::string& holder, model::TaskId user) {
@@ -66,7 +68,7 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   SKEP_CO_TRY(co_await drivers_.ready(**owner, name));
   const StoredVolume* stored = table_.find(name);
   const bool is_ours = stored && stored->cluster;
-  // One of the same driver is the same volume, from before the managers knew it.
+  // A row with the same name and driver is the same volume, from before the managers knew it.
   const bool is_taken =
       stored && (stored->driver != (*owner)->named.name || (!is_ours && !stored->holders.empty()));
   const bool unstages =
@@ -102,8 +104,9 @@ asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::perform(
   co_return report;
 }
 
-// A node that was paused still believes in its attachment. But a node that is down has lost its
-// session, so a report that the leader accepts proves that the volume wasn't taken for its silence.
+// A node that was frozen may not know that its volume went to another node. But a node that was
+// declared down has lost its session. So if the leader accepts a report after the stage, the volume
+// wasn't taken away for that reason.
 asio::awaitable<Result<model::VolumeReport>> ClusterVolumes::stage_and_confirm(
     Driver& driver, const model::ClusterVolume& volume, model::VolumeStep step) {
   StoredVolume row = table_.at(volume.spec.name);

@@ -28,8 +28,8 @@ class ClusterVolumes {
   VolumeQueues& assigned() { return queues_; }
   // Unstages the unused cluster volumes that aren't assigned any more. `how` is unstage or discard.
   asio::awaitable<void> unstage_orphans(model::VolumeAction how);
-  // Stages the volume again for `holder`, because a reboot may have ended its mount, and returns its
-  // row. Requires: the volume's lock. Errors: busy without a grant; the driver's.
+  // Stages the volume again for `holder`, because a reboot may have ended its mount, and returns
+  // its row. Requires: the volume's lock. Errors: busy without a grant; the driver's.
   asio::awaitable<Result<StoredVolume>> ensure_staged(std::string name, std::string holder);
 
  private:
@@ -43,8 +43,8 @@ class ClusterVolumes {
   // Requires: the volume's lock.
   asio::awaitable<Result<model::VolumeReport>> perform(const model::ClusterVolume& volume,
                                                        model::VolumeStep step);
-  // For a driver whose stage may take the disk from another node. Errors: busy, if that may have
-  // happened; the driver's.
+  // Stages the volume, and has a manager confirm that this node still has it. For drivers whose
+  // stage may take the disk from another node. Errors: busy without the confirmation; the driver's.
   asio::awaitable<Result<model::VolumeReport>> stage_and_confirm(Driver& driver,
                                                                  const model::ClusterVolume& volume,
                                                                  model::VolumeStep step);

@@ -325,7 +325,7 @@ asio::awaitable<Result<PublishedVolume>> NodeVolumes::publish(std::string contai
   }
   if (row.cluster) {
     const Status whole = co_await recover_files(*path, container);
-    // A new restore is the cure, so it goes on. Its mount has no target.
+    // A new restore repairs the volume, so it may go on. Its mount is writable and has no target.
     if (!whole && (mount.read_only || !mount.target.empty()))
       co_return fail(whole.error().within("volume " + name));
     if (!whole) base::log_warning("agent", "volume " + name + ": " + whole.error().message);
@@ -508,7 +508,7 @@ asio::awaitable<void> NodeVolumes::settle() {
     if (row.stage != VolumeStage::made) names.push_back(name);
   }
   for (const std::string& name : names) {
-    // The lock's holder is already working on it, which may take minutes.
+    // Another coroutine is already working on this volume, which may take minutes.
     if (table_.is_locked(name)) continue;
     const async::NameLocks::Held lock = co_await table_.lock(name);
     warn_on_error(co_await settle_one(name), "volume " + name);

@@ -2,9 +2,9 @@
 //
 // The agent owns this state, not the drivers. It keeps these invariants. A row is written before a
 // driver creates or removes anything, and again with the response, so after a crash the row shows
-// what to finish. A volume's holders are the containers that use it or are about to, and every
-// driver call lists all of them. Until every driver has listed its volumes once, no volume is created
-// without an explicit driver.
+// what to finish. A volume's users (`holders`) are the containers that use it or are about to, and
+// every driver call lists all of them. Until every driver has listed its volumes once, no volume is
+// created without an explicit driver.
 //
 // Note that if the outcome of a create is unknown, the row is kept and the create is retried later.
 // Rolling it back could remove pre-existing data. Runs on the loop.
@@ -58,8 +58,8 @@ class NodeVolumes final : public Volumes {
   // Whether a mount's volume may be a disk that only one node can have at a time. That is any named
   // volume but a plain folder of the local driver.
   bool may_be_exclusive(const model::Mount& mount) const;
-  // Unpublishes a stopped container's volumes of that kind, so that another node can take them. They
-  // can't be removed until release(). Idempotent.
+  // Unpublishes a stopped container's volumes that may_be_exclusive(), so that another node can
+  // take them. They can't be removed until release(). Idempotent.
   asio::awaitable<Status> unmount(std::string container);
   // Releases a removed container's volumes and removes those it owned. Idempotent.
   asio::awaitable<Status> release(std::string container);
@@ -90,9 +90,11 @@ class NodeVolumes final : public Volumes {
   // Whether an earlier create may have been attempted, with an unknown outcome.
   enum class Attempt : uint8_t { first, repeated };
 
-  // Enforces reserve(). A spare copy loses its label, unless the mount is a copy's, without a target.
+  // Fails if the volume is reserved for another user. A container's mount also removes the labels
+  // that a move has left. The mount of a backup or restore, which has no target, doesn't.
   asio::awaitable<Status> admit(std::string holder, model::Mount mount);
-  // Completes or undoes a restore that was interrupted in the cluster volume at `path`, on any node.
+  // Completes or undoes a restore that was interrupted in the cluster volume at `path`, on any
+  // node.
   asio::awaitable<Status> recover_files(std::string path, std::string holder);
 
   // These require the caller to hold the volume's lock, which protects its row. choose() returns a
@@ -104,7 +106,7 @@ class NodeVolumes final : public Volumes {
   asio::awaitable<Status> destroy(std::string name, Driver& driver, bool force);
   enum class Leaving : uint8_t { stopped, removed };
   asio::awaitable<Status> leave(std::string name, std::string container, Leaving why);
-  // Takes each volume's lock in turn.
+  // Calls leave() for each affected volume of the container, under that volume's lock.
   asio::awaitable<Status> leave_all(std::string container, Leaving why);
   asio::awaitable<Status> settle_one(std::string name);
 
@@ -119,7 +121,7 @@ class NodeVolumes final : public Volumes {
   VolumeTable table_;
   VolumeDrivers drivers_;
   ClusterVolumes cluster_;
-  std::map<std::string, std::string> reserved_;  // the holder of each such volume
+  std::map<std::string, std::string> reserved_;  // by volume: the only user that may mount it
   // (volume, container) pairs of holders that haven't received the volume yet, so no event has been
   // published.
   std::set<std::pair<std::string, std::string>> arriving_;

@@ -1,5 +1,6 @@
 // The processes that check users' paths.
-// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, kShared, or an errno.
+// Uses clone3 and a pidfd. The child's exit code is 0 for a folder, kNoFolder, kShared, or an
+// errno.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/path_probes.hpp"
 
@@ -36,7 +37,8 @@ namespace {
 constexpr int kNoFolder = 255;  // above every errno
 constexpr int kShared = 254;
 
-// FUSE stands for GlusterFS and object stores. The numbers are those of GFS2, Lustre, GPFS and BeeGFS.
+// FUSE stands for GlusterFS and object stores. The numbers are those of GFS2, Lustre, GPFS and
+// BeeGFS.
 constexpr uint32_t kSharedFileSystems[] = {NFS_SUPER_MAGIC,  CIFS_SUPER_MAGIC, SMB2_SUPER_MAGIC,
                                            CEPH_SUPER_MAGIC, FUSE_SUPER_MAGIC, OCFS2_SUPER_MAGIC,
                                            V9FS_MAGIC,       0x01161970,       0x0bd00bd0,
@@ -103,7 +105,7 @@ Result<PathKind> answer_of(int number) {
   }
 }
 
-// Nothing while the process runs.
+// The result of a checking process; nullopt while it still runs.
 std::optional<Result<PathKind>> answer_of_process(int descriptor) {
   siginfo_t end{};
   const bool known = waitid(P_PIDFD, static_cast<id_t>(descriptor), &end, WEXITED | WNOHANG) == 0;
@@ -159,8 +161,9 @@ Result<std::shared_ptr<PathProbes::Probe>> PathProbes::begin(const Query& query)
   return probe;
 }
 
-// A wake-up doesn't prove the end. Asio reuses its record of a closed descriptor, with any event
-// that is still queued for it, and reaping the previous process queues one.
+// A wake-up doesn't prove that the process has ended. Asio reuses its record of a closed
+// descriptor, with any event that is still queued for it, and reaping the previous process queues
+// one.
 void PathProbes::watch(std::shared_ptr<State> state, std::shared_ptr<Probe> probe, Query query) {
   probe->process.async_wait(asio::posix::stream_descriptor::wait_read,
                             [state, probe, query](const boost::system::error_code& aborted) {

@@ -1,8 +1,9 @@
-// Backups and restores of this node's volumes, as tar with zstd. A move is one of each.
+// Backups and restores of this node's volumes, as tar with zstd. A move is a backup on one node and
+// a restore on another.
 //
 // A volume has one copy at a time. Whatever a copy has paused, stopped or half written is recovered
-// when it ends, or else at the next start of skepd. Tasks are never stopped here: the managers do that,
-// for a volume lease. Runs on the loop.
+// when it ends, or else at the next start of skepd. Tasks are never stopped here: the managers do
+// that, for a volume lease. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,14 +15,14 @@
 
 namespace skep::agent {
 
-// What files take of a disk.
+// The disk space and the number of inodes that a volume's files take.
 struct VolumeSize {
   uint64_t bytes = 0;
   uint64_t files = 0;
 };
 
-// What a copy does about the running containers that mount its volume. With the last three, no other
-// container can mount it meanwhile.
+// What a copy does about the running containers that mount its volume. With the last three, no
+// other container can mount it meanwhile.
 enum class VolumeUsers : uint8_t {
   warn,
   refuse_plain,  // tasks may run
@@ -51,10 +52,10 @@ struct VolumeCopy {
 
   // For check and restore.
   drivers::Source source;
-  VolumeSize needs;      // must be free
-  bool replace = false;  // data that the volume has
-  // The copy is verified, and may replace a spare one. It gets the labels of `volume`,
-  // and must have its options.
+  VolumeSize needs;      // the space that must be free in the volume
+  bool replace = false;  // whether existing data may be replaced
+  // In a move, the restored files are verified, and may replace a spare copy. The volume gets the
+  // labels of `volume`, and must have the same options.
   bool is_move = false;
 };
 
@@ -62,9 +63,9 @@ class VolumeCopies {
  public:
   virtual ~VolumeCopies() = default;
 
-  // Returns once the users run again. Requires: it isn't cancelled. Errors: not_found; conflict for its
-  // users or its data; busy; exhausted; invalid for a bad archive; deadline if the storage or the client
-  // hangs; the driver's.
+  // Makes the copy, and returns once the volume's containers run again. Requires: the coroutine
+  // isn't cancelled. Errors: not_found; conflict for its users or its data; busy; exhausted;
+  // invalid for a bad archive; deadline if the storage or the client hangs; the driver's.
   virtual boost::asio::awaitable<Status> run(VolumeCopy copy) = 0;
   // Adds or removes kSpareVolumeLabel. Errors: not_found; conflict if it is added while in use.
   virtual boost::asio::awaitable<Status> set_spare(std::string volume, bool spare) = 0;

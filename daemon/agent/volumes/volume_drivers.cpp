@@ -1,7 +1,7 @@
 // Restores each driver's volumes after startup, and after each restart of the driver.
 //
-// No volume lock is taken while a driver is being restored, because the lock's holder may be
-// waiting for that driver. This is safe: all other users of its rows wait for ready().
+// No volume lock is taken while a driver is being restored, because the lock's owner may be waiting
+// for that driver. This is safe: all other users of its rows wait for ready().
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/volume_drivers.hpp"
 
@@ -89,7 +89,7 @@ void VolumeDrivers::begin_restore(VolumeHolders found) {
   for (auto& [name, holders] : found_) {
     for (const std::string& container : released_early_) holders.erase(container);
     const StoredVolume* stored = table_.find(name);
-    if (!stored || stored->cluster) continue;  // stopped containers don't use those
+    if (!stored || stored->cluster) continue;  // stopped containers use no cluster volume
     StoredVolume row = *stored;
     std::ranges::set_difference(holders, row.stopped,
                                 std::inserter(row.holders, row.holders.end()));
@@ -153,8 +153,8 @@ asio::awaitable<Status> VolumeDrivers::restore_first(Driver& driver) {
   co_return co_await driver.named.driver->restore_from(std::move(source));
 }
 
-// Runs while the driver is serving. Doesn't list its volumes again: one that is being removed could
-// still appear and would be adopted as unknown.
+// Retries the volumes whose restore failed, while the driver is serving. Doesn't list its volumes
+// again: a volume that is being removed could still appear and would be adopted as unknown.
 asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   std::erase_if(driver.withheld, [this](const auto& one) {
     const StoredVolume* stored = table_.find(one.first);
@@ -164,7 +164,8 @@ asio::awaitable<Status> VolumeDrivers::restore_again(Driver& driver) {
   const VolumeHolders before = holders_at(driver);
   drivers::RestoreSource source = [this, &driver] { return plan(driver); };
   SKEP_CO_TRY(co_await driver.named.driver->restore_from(std::move(source)));
-  // A container that was releasing a volume during the restore was sent to the driver as a holder again.
+  // A container that was releasing a volume during the restore was sent to the driver as a holder
+  // again.
   driver.outdated = before != holders_at(driver);
   co_return Status();
 }
@@ -182,7 +183,7 @@ asio::awaitable<Status> VolumeDrivers::adopt(Driver& driver) {
   std::string token;
   for (size_t pages = 0; pages < kPagesMax; ++pages) {
     drivers::VolumePage page;
-    if (!driver.cluster || !driver.cluster->single_node) {  // or all are the managers'
+    if (!driver.cluster || !driver.cluster->single_node) {  // else it has only cluster volumes
       SKEP_CO_TRY_ASSIGN(page, co_await driver.named.driver->list(kPageVolumes, token));
     }
     for (drivers::KnownVolume& known : page.volumes) {
@@ -285,7 +286,8 @@ void VolumeDrivers::refresh_all() {
   }
 }
 
-// The last answer stands meanwhile. The probes report a driver that is down.
+// The driver's previous answer stays valid meanwhile. A failure needs no warning, because the
+// driver's probe reports it.
 asio::awaitable<void> VolumeDrivers::refresh(Driver& driver) {
   const Status read = co_await read_cluster_support(driver);
   if (!read) base::log_debug("agent", "driver " + driver.named.name + ": " + read.error().message);

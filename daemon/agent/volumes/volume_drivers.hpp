@@ -1,12 +1,12 @@
 // This node's volume drivers: restores the volumes of each, and says when it may be used.
 //
 // A driver is used only after its volumes have been restored (restore, restore_done), and a volume
-// whose restore is still pending is not used. No volume is restored until the existing containers are
-// known. A slow or unavailable driver delays only its own volumes.
+// whose restore is still pending is not used. No volume is restored until the existing containers
+// are known. A slow or unavailable driver delays only its own volumes.
 //
-// A driver may have volumes with no row, because the database was lost or another node created them.
-// They are adopted as they are. Data is never removed or hidden because the agent forgot about it.
-// Runs on the loop.
+// A driver may have volumes with no row, because the database was lost or another node created
+// them. They are adopted as they are. Data is never removed or hidden because the agent forgot
+// about it. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -66,7 +66,7 @@ class VolumeDrivers {
   Status load();
   // Restores every driver's volumes in the background, retrying until that succeeds, and again
   // after each driver restart. `found` lists holders known to exist in addition to the stored ones.
-  // One that was released since load() doesn't count. Call once, after load().
+  // A user that was released since load() doesn't count. Call once, after load().
   void begin_restore(VolumeHolders found);
   // Adds a driver and restores it like the others.
   void add(NamedVolumeDriver driver);
@@ -75,7 +75,8 @@ class VolumeDrivers {
   bool inventory_incomplete() const;
   // Records why begin_restore() is delayed. Callers that need a volume get this reason.
   void set_wait_reason(const std::string& why);
-  // Keeps the restore from making a removed container a holder again: nobody would release that.
+  // Keeps the restore from recording a removed container as a volume's user again, which nothing
+  // would ever undo.
   void note_released(const std::string& container);
 
   const std::vector<std::unique_ptr<Driver>>& all() const { return drivers_; }
@@ -88,7 +89,8 @@ class VolumeDrivers {
   asio::awaitable<Status> await_inventories();
   // The drivers that can have cluster volumes, as they last said.
   std::vector<model::ClusterDriver> cluster_drivers() const;
-  // Asks them again in the background. A reload or a plugin's start may have changed the answer.
+  // Asks the drivers for their capabilities again in the background. A reload or a plugin's start
+  // may have changed the answer.
   void refresh_all();
 
  private:
@@ -109,7 +111,7 @@ class VolumeDrivers {
   async::CoroutineGroup& background_;
   std::function<void()> on_ready_;
   std::vector<std::unique_ptr<Driver>> drivers_;
-  VolumeHolders found_;                   // of volumes not yet adopted
+  VolumeHolders found_;                   // the users of volumes that aren't adopted yet
   std::set<std::string> released_early_;  // containers, before begin_restore()
   bool restore_begun_ = false;
 };

@@ -1,5 +1,5 @@
-// The coroutine that works off one cluster volume's steps.
-// A queue holds no steps. It looks at the row again after every wait.
+// The coroutine that carries out one cluster volume's steps. It stores no steps, but derives them
+// from the volume's row after every wait.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/volumes/volume_queues.hpp"
 

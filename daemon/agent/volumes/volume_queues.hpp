@@ -1,11 +1,11 @@
-// Works off the steps that the managers' volumes ask of this node (core/model/volume_steps.hpp).
+// Carries out the steps that cluster volumes need from this node (core/model/volume_steps.hpp).
 //
 // Each volume has its own queue: one step at a time, and a pause after each failure that doubles up
-// to half a minute. So storage that hangs holds up no other volume, and causes no storm.
+// to half a minute. So storage that hangs delays no other volume, and gets no flood of calls.
 //
-// Two rules guard against a node that acts on outdated rows. Without a session it begins nothing and
-// grants nothing. And a step that has succeeded is only reported again, never repeated: a second
-// unfence could lift a newer fence. Runs on the loop.
+// Two rules guard against a node that acts on outdated rows. Without a session it begins nothing
+// and grants nothing. And a step that has succeeded is only reported again, never repeated: a
+// second unfence could lift a newer fence. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -48,7 +48,8 @@ class VolumeQueues {
   // Whether `user` may mount the volume now. Errors: as model::check_grant().
   Status check_grant(std::string_view name, model::TaskId user) const;
   // Tells the leader that the storage refused the stage before a mount, so that it lifts the fence.
-  // `volume` is the row that granted the mount. Doesn't wait. If the report is lost, the next mount repeats it.
+  // `volume` is the row that granted the mount. Doesn't wait. If the report is lost, the next mount
+  // repeats it.
   void report_refusal(const model::ClusterVolume& volume);
 
  private:

@@ -1,7 +1,7 @@
 # Small well-behaved and misbehaving drivers for the tests of sdk/host and daemon/drivers.
 #
-# Each uses the SDK's version script, but may deliberately lack something, so not all use the strict linking of
-# skep_add_plugin (-z defs).
+# Each uses the SDK's version script, but may deliberately lack something, so not all use the strict
+# linking of skep_add_plugin (-z defs).
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 find_package(nlohmann_json REQUIRED)
 

@@ -58,7 +58,7 @@ static skep_status answer(struct self* self, skep_op* op, skep_status status, co
   return SKEP_OK;
 }
 
-/* The text of a member whose value is a string or a list, without its quotes and brackets. */
+/* The text of a field whose value is a string or a list, without its quotes and brackets. */
 static void member(skep_str document, const char* name, char* out, size_t size) {
   char text[4096] = {0};
   char wanted[64];

@@ -59,7 +59,7 @@ class FaultyDisk {
 
   void fail(Fault fault);
   void heal();  // forgets all faults
-  // Writes beyond it are refused with ENOSPC.
+  // Writes beyond this capacity are refused with ENOSPC.
   void set_capacity(uint64_t bytes);
   // Every sync blocks until release().
   void hang();
@@ -73,7 +73,7 @@ class FaultyDisk {
 
   std::vector<std::string> paths() const;
   std::string content(const std::string& path) const;
-  // Damage at rest, durable at once. Requires: the file exists.
+  // Damages a stored file, and makes the damage durable at once. Requires: the file exists.
   void flip_bit(const std::string& path, uint64_t bit);
   void set_content(const std::string& path, const std::string& content);
   void erase(const std::string& path);

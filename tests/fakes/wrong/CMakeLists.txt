@@ -1,7 +1,7 @@
 # One driver per mistake, plus a correct one of each kind: wrong-volumes-nothing.so and so on.
 #
-# The bodies are compiled once. Each fake adds a short C file that names its mistake. The kit's expected findings are
-# in tests/release/conformance, and only those tests build the fakes.
+# The bodies are compiled once. Each fake adds a short C file that names its mistake. The kit's
+# expected findings are in tests/release/conformance, and only those tests build the fakes.
 set_directory_properties(PROPERTIES EXCLUDE_FROM_ALL ON)
 set(SKEP_PLUGIN_OUTPUT_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/built)
 find_package(nlohmann_json REQUIRED)

@@ -1,7 +1,7 @@
 // A correct driver of cluster volumes for one node at a time, with selectable mistakes.
 //
-// Its storage is a folder beside the driver's own, which all instances of a case share. A mapping is
-// a link into it, through one more link that stands for the network and that a fence removes.
+// Its storage is a folder beside the driver's own, which all instances of a case share. A mapping
+// is a link into it, through one more link that stands for the network and that a fence removes.
 // SPDX-License-Identifier: Apache-2.0
 #include <fstream>
 

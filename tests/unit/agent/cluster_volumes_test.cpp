@@ -74,7 +74,7 @@ TEST_CASE_METHOD(GrantedTask, "an unmount is confirmed only once the container h
   task.task.desired = TaskState::shutdown;
   world.runtime.stop_hangs = true;
   send();
-  CHECK(create(world, {"plain"}));  // takes many turns of the loop
+  CHECK(create(world, {"plain"}));  // takes many iterations of the loop
   CHECK(world.volume_reports.empty());
   world.runtime.stop_hangs = false;
   world.runtime.changed.notify();

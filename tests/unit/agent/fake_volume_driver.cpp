@@ -1,4 +1,4 @@
-// Each operation may fail or hang, before or after taking effect.
+// The fake volume driver. Each operation may fail or hang, before or after taking effect.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/agent/fake_volume_driver.hpp"
 #include "core/model/words.hpp"

@@ -56,8 +56,8 @@ class FakeVolumeDriver final : public drivers::VolumeDriver {
   std::optional<model::ClusterDriver> cluster;
   std::vector<model::VolumeAction> steps;  // for the faults below, the operation is "step NAME"
   std::map<std::string, Made> volumes;
-  std::map<std::string, Error>
-      refusals;  // by operation; fails without effect while set; "restore NAME": only that volume
+  // By operation; fails without effect while set; "restore NAME": only that volume.
+  std::map<std::string, Error> refusals;
   std::map<std::string, Error> lost;           // by operation; fails after taking effect
   std::set<std::string> hangs_before;          // hang before taking effect
   std::set<std::string> hangs_after;           // hang after taking effect

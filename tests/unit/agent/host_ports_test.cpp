@@ -49,7 +49,8 @@ TEST_CASE_METHOD(NetworkedNode, "a host-mode port that closes resends no publish
   CHECK(scope.last.upsert.empty());
 }
 
-// A local user could bind a port in each of these moments, and then got its clients.
+// A node for the tests that a port stays reserved without a gap. A local user could once bind the
+// port in such a gap, and then got its clients.
 struct NodeWithPort : NetworkedNode {
   NodeWithPort() { world.listen_wait_max = std::chrono::milliseconds(1); }
   AssignedTask with_port(uint64_t number, TaskState desired = TaskState::running) const {
@@ -103,7 +104,7 @@ TEST_CASE_METHOD(NodeWithPort, "a port that changes to host mode is reserved dur
 }
 
 TEST_CASE_METHOD(NodeWithPort,
-                 "a plain container's port is checked against all of a large change") {
+                 "a standalone container's port is checked against all of a large change") {
   start();
   PlainRequest asked;
   asked.spec.task = *with_port(2).spec;
@@ -115,7 +116,7 @@ TEST_CASE_METHOD(NodeWithPort,
   CHECK_THAT(started.error().message, Catch::Contains("a service publishes it"));
 }
 
-TEST_CASE_METHOD(NodeWithPort, "a plain container's port is reserved until it stays stopped") {
+TEST_CASE_METHOD(NodeWithPort, "a standalone container's port is reserved until it stays stopped") {
   world.start_agent();
   world.agent->assign_nothing();
   PlainRequest asked;

@@ -102,7 +102,7 @@ TEST_CASE("a service's login goes only to the registry that it is for") {
   CHECK(world.runtime.pull_user == (server == "other.test" ? "" : "u"));
 }
 
-// Regression: all of this was dropped without a word.
+// Regression: these settings of an image were silently dropped.
 TEST_CASE(
     "an image's volumes, labels and ports reach its container, and outlast a restart of the "
     "agent") {

@@ -1,4 +1,4 @@
-// Logs with rotation, limits and following.
+// Tests the reading of logs, with rotation, limits and following.
 // SPDX-License-Identifier: Apache-2.0
 #include <linux/capability.h>
 #include <sys/syscall.h>
@@ -47,7 +47,7 @@ struct Folder {
     if (fs::exists(file("json.log.1"))) fs::rename(file("json.log.1"), file("json.log.2"));
     fs::rename(file("json.log"), file("json.log.1"));
   }
-  // As the logger does it.
+  // Compresses a rotated file, as the logger does.
   void compress(const std::string& name) const {
     const std::string plain = file(name);
     std::string text;

@@ -13,7 +13,7 @@ inline model::Ipv4 ip(std::string_view text) {
   return model::Ipv4::parse(text).value();
 }
 
-// This node runs `task` of the service web; `remote` is another one, on another node.
+// This node runs `task` of the service web; `remote` is another task of web, on another node.
 struct NetworkedNode {
   NetworkedNode() {
     skep::testing::need_root();

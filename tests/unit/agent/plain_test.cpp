@@ -1,4 +1,5 @@
-// Tests the life of plain containers: restart rules, removal, names, and restarts of the agent.
+// Tests the life of standalone containers: restart rules, removal, names, and restarts of the
+// agent.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -63,7 +64,8 @@ struct PlainWorld : World {
     World::restart_agent();
     agent->assign_nothing();
   }
-  // Its owners run before the runtime has listed the containers, and so before the volumes' restore.
+  // Starts the agent so that the containers' owners run before the runtime has listed the
+  // containers, and so before the volumes are restored.
   void start_agent_with_late_list() {
     runtime.list_hangs = true;
     start_agent();
@@ -74,7 +76,7 @@ struct PlainWorld : World {
   }
 };
 
-// Its containers have an input, as with `docker run -i`.
+// A node whose containers have an open input, as with `docker run -i`.
 struct PipedWorld : PlainWorld {
   PipedWorld() {
     runtime.attach_points.output = folder + "/output";
@@ -99,7 +101,7 @@ struct PipedWorld : PlainWorld {
   const Descriptor output{socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0)};
 };
 
-TEST_CASE("a plain container has a network only while it runs, and starts again") {
+TEST_CASE("a standalone container has a network only while it runs, and starts again") {
   PlainWorld world;
   const std::string id = world.create(PlainWorld::request()).value().id;
   CHECK(world.row(id)->state == ContainerState::created);
@@ -119,7 +121,8 @@ TEST_CASE("a plain container has a network only while it runs, and starts again"
   CHECK(world.row(id)->exit_code == 143);
 }
 
-TEST_CASE("on-failure restarts a plain container as often as it may, and never after a success") {
+TEST_CASE(
+    "on-failure restarts a standalone container as often as it may, and never after a success") {
   PlainWorld world;
   PlainRequest asked = PlainWorld::request(RestartRule::on_failure);
   asked.spec.restarts_max = 1;
@@ -297,7 +300,7 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
   world.run(background.done());
 }
 
-TEST_CASE("a plain container's anonymous volume is removed only on request") {
+TEST_CASE("a standalone container's anonymous volume is removed only on request") {
   PlainWorld world;
   world.runtime.image_config = R"({"Volumes":{"/data":{}}})";
   const bool with_volumes = GENERATE(false, true);
@@ -305,7 +308,7 @@ TEST_CASE("a plain container's anonymous volume is removed only on request") {
   CHECK(world.agent->resources().volumes.list().empty() == with_volumes);
 }
 
-TEST_CASE("a plain container that was only created has no shared volume mounted") {
+TEST_CASE("a standalone container that was only created has no shared volume mounted") {
   PlainWorld world;
   PlainRequest asked = PlainWorld::request();
   asked.volumes = {"/data"};

@@ -160,7 +160,8 @@ TEST_CASE("a task holds its volumes as long as its container exists") {
   CHECK(remove(world, "data"));
 }
 
-// Regression: a stop-first update hung, because the new task mounted a disk that the old one still had.
+// Regression: a stop-first update hung, because the new task mounted a disk that the old one still
+// had.
 TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
   StartedWorld world;
   AssignedTask task = with_mounts(World::task(1), {volume_of("nfs", "disk", "/data")});

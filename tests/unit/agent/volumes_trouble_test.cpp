@@ -32,7 +32,8 @@ void let_write(const World& world) {
   alter_database(world, "DROP TRIGGER full");
 }
 
-TEST_CASE("a plain container whose record can't be written doesn't change, but can be removed") {
+TEST_CASE(
+    "a standalone container whose record can't be written doesn't change, but can be removed") {
   StartedWorld world;
   world.agent->assign_nothing();
   auto& plain = world.agent->resources().plain;
@@ -74,7 +75,7 @@ void settle_all(World& world) {
 
 // --- a task that never had a container
 
-// As a task's last mount, it rejects the task once the other volumes are held.
+// As a task's last mount, it rejects the task once the other volumes are mounted.
 model::Mount volume_of_no_driver() {
   return volume_of("missing", "other", "/other");
 }
@@ -100,7 +101,7 @@ TEST_CASE("a task refused by its volume driver holds no volume and causes no eve
   CHECK(count(world.local.calls, "unpublish data by " + World::id(task) + " with ") == 1);
   CHECK(action_count(world, "mount") == 0);
   CHECK(action_count(world, "unmount") == 0);
-  // Nor is it a holder after the next start.
+  // Nor does the task use the volume after the agent's next start.
   world.stop_agent();
   world.local.refusals.clear();
   world.start_agent();

@@ -1,4 +1,4 @@
-// The fakes and the loop.
+// The fake runtime, the fake network driver, and the test node that uses them.
 // SPDX-License-Identifier: Apache-2.0
 #include "tests/unit/agent/world.hpp"
 

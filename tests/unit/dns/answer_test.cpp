@@ -193,7 +193,7 @@ TEST_CASE_METHOD(TwoNetworks, "a name that is too long, cut off or compressed is
         LDNS_RCODE_FORMERR);
 }
 
-// Finding 9 of the audit: each took 18 ms.
+// Regression: each query for such a name took 18 ms.
 TEST_CASE_METHOD(TwoNetworks, "a name of 127 labels costs little") {
   const std::string query = query_for(longest_name());
   const std::clock_t start = std::clock();

@@ -21,7 +21,7 @@ inline Record record(const std::string& address, Texts names, std::string stack 
   return {address, *model::Ipv4::parse(address), std::move(names), std::move(stack)};
 }
 
-// 127 labels.
+// The longest possible name, of 127 labels.
 inline std::string longest_name() {
   std::string name = "a";
   while (name.size() < 253) name += ".a";
@@ -34,7 +34,7 @@ inline std::string query_for(const std::string& name, ldns_rr_type type = LDNS_R
   ldns_pkt_query_new_frm_str(&packet, name.c_str(), type, LDNS_RR_CLASS_IN, LDNS_RD);
   ldns_pkt_set_id(packet, 0x1234);
   ldns_pkt_set_edns_udp_size(packet, edns_bytes);
-  // Without name compression, which takes ldns 18 ms for the longest name.
+  // Encodes the query without name compression, which takes ldns 18 ms for the longest name.
   ldns_buffer* buffer = ldns_buffer_new(512);
   ldns_pkt2buffer_wire_compress(buffer, packet, nullptr);
   std::string wire(ldns_buffer_begin(buffer), ldns_buffer_current(buffer));

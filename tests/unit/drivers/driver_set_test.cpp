@@ -48,7 +48,8 @@ double seconds_of(const std::function<void()>& work) {
   return std::chrono::duration<double>(std::chrono::steady_clock::now() - begun).count();
 }
 
-// Does `how` at `where`, while `file` is there.
+// A configuration that makes fake-keeper misbehave as `how` says at the point `at`, while `file`
+// exists.
 std::string keeper_config(const std::string& at, const std::string& how, const std::string& file,
                           const std::string& more = "") {
   return R"({"die":")" + at + R"(","how":")" + how + R"(","while":")" + file + "\"" + more + "}";

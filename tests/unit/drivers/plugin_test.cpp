@@ -51,7 +51,7 @@ const Operation twice{SKEP_TEST_BEHAVIOUR, "twice", offsetof(skep_test_behaviour
 const Operation until_cancelled{
     SKEP_TEST_BEHAVIOUR, "until_cancelled", offsetof(skep_test_behaviour, until_cancelled), {}};
 
-// The fake in C on a loop of its own; each test runs once for each mode.
+// The fake C driver on a loop of its own; each test runs once for each kind of isolation.
 struct OnePlugin {
   const Isolation isolation = GENERATE(Isolation::in_process, Isolation::process);
   Place place;

@@ -28,7 +28,7 @@ inline std::string fake_plugin(const std::string& name) {
   return std::string(SKEP_TEST_PLUGINS) + "/" + name + ".so";
 }
 
-// Runs the loop until `there` holds. Returns false after `limit`.
+// Runs the loop until `there` returns true. Returns false after `limit`.
 inline bool until(boost::asio::io_context& loop, const std::function<bool()>& there,
                   std::chrono::milliseconds limit = std::chrono::seconds(20)) {
   const auto end = std::chrono::steady_clock::now() + limit;

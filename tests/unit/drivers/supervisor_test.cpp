@@ -86,7 +86,7 @@ struct Supervised {
     return until(
         loop, [&] { return plugin->report().state == state; }, limit);
   }
-  // Two objects and one that is gone.
+  // A restore plan with two existing objects, and one object that is gone.
   static RestorePlan plan() {
     RestorePlan made;
     made.objects = {{"a", "1"}, {"gone", "2"}, {"b", "{\"v\":3}", "{\"holders\":[]}"}};
@@ -133,7 +133,7 @@ class Stranger {
   pid_t pid_ = 0;
 };
 
-// True if it has exited but hasn't been reaped.
+// True if the process has exited but hasn't been reaped.
 bool is_zombie(pid_t pid) {
   std::ifstream stat("/proc/" + std::to_string(pid) + "/stat");
   std::string number;
@@ -317,7 +317,7 @@ TEST_CASE_METHOD(Supervised, "a call to an unavailable driver waits within its d
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
-  // Its restarts keep failing, with growing backoff.
+  // The driver's restarts keep failing, with growing backoff.
   REQUIRE(until(loop, [&] { return plugin->report().restarts >= 2; }));
   const Reply late = call(history, "{}", within(50ms));
   REQUIRE_FALSE(late.has_value());
@@ -629,7 +629,7 @@ TEST_CASE_METHOD(Supervised, "a call made before a driver's death is reported wa
   // Wait until the exit has been seen but not yet reported.
   REQUIRE(until(loop, [&] { return plugin->report().pid == 0; }));
   REQUIRE(plugin->report().state == RunState::serving);
-  // On a loop of its own, so that it begins before anything else happens here.
+  // The call runs on a separate loop, so that it begins before the main loop does anything.
   asio::io_context beside;
   std::optional<Reply> reply;
   asio::co_spawn(beside, plugin->call(history, "", "{}", CallOptions()),
@@ -667,7 +667,7 @@ TEST_CASE_METHOD(Supervised, "an in-process reload does not claim to have loaded
   PluginConfig moved = config;
   moved.path = skep::test::fake_plugin("fake-keeper");
   CHECK(run(loop, plugin->reload(moved)).has_value());  // the very same content
-  // Another file in its place.
+  // Put a different file at the plugin's path.
   std::filesystem::copy_file(config.path, copy + ".new");
   std::ofstream(copy + ".new", std::ios::app) << "x";
   std::filesystem::rename(copy + ".new", copy);

@@ -108,7 +108,8 @@ TEST_CASE_METHOD(TracedCluster,
   ends({"n2", ":8080"}, Outcome::fails, "no balancer");
   node.description.ports_in_use = {{8080}};
   put(node);
-  ends({"n1", "n2:8080"}, Outcome::fails, "A process or plain container of n2 holds that port");
+  ends({"n1", "n2:8080"}, Outcome::fails,
+       "A process or standalone container of n2 holds that port");
   node.status.state = model::NodeState::down;
   put(node);
   ends({"n1", "n2:8080"}, Outcome::fails, "Node n2 is down");

@@ -46,7 +46,7 @@ asio::awaitable<void> Balancers::choose(BalancerDriver* driver) {
 }
 
 asio::awaitable<void> Balancers::activate(Member& member) {
-  // Traffic must not depend on the disk.
+  // A failure to write the file is only logged, because traffic must not depend on the disk.
   if (!base::make_folder(directory_, base::FolderMode::closed) ||
       !os::write_file(directory_ / member.name, "")) {
     base::log_warning("agent", "can't create " + (directory_ / member.name).string());
@@ -113,8 +113,8 @@ asio::awaitable<Status> Balancers::endpoint_detach(std::string scope, std::strin
   return call_all<void>([=](Member& one) { return one.driver->endpoint_detach(scope, endpoint); });
 }
 
-// A round that began before the swap must not send services to the new balancer before their
-// fabric.
+// A round that began before the swap must not send services to the new balancer before it has got
+// fabric_set() for their scope.
 asio::awaitable<Result<int64_t>> Balancers::apply(
     std::string scope, drivers::NumberedChange<drivers::BalancedService> change) {
   return call_all<int64_t>([scope, change = std::move(change)](Member& one) -> Reply<int64_t> {

@@ -1,10 +1,10 @@
-// The balancers that have state in this node's kernel, behind the interface of a single one.
+// The balancers that have state in this node's kernel, behind the interface of a single balancer.
 //
 // Usually that is only the chosen balancer. During a swap its predecessor may still carry the
 // traffic, so every change goes to both until release_previous(). Callers get the chosen one's
 // answer. A file for each balancer, written before its first call and removed after its release,
-// lets the next skepd finish a swap. The files are in the run directory, which is lost on reboot, like the kernel's
-// state. Runs on the loop.
+// lets the next skepd finish a swap. The files are in the run directory, which is lost on reboot,
+// like the kernel's state. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -27,7 +27,7 @@ class Balancers final : public drivers::BalancerDriver {
 
   // Makes one of the loaded drivers the chosen one. The caller then repeats all its calls.
   boost::asio::awaitable<void> choose(BalancerDriver* driver);
-  // Null before the first choose().
+  // The driver of the chosen balancer; null before the first choose().
   BalancerDriver* chosen() const { return chosen_ ? chosen_->driver : nullptr; }
   // Whether another balancer may still have state in the kernel.
   bool has_previous() const;
@@ -57,7 +57,7 @@ class Balancers final : public drivers::BalancerDriver {
     std::string name;
     BalancerDriver* driver = nullptr;
     bool in_force = false;
-    std::set<std::string> scopes;  // whose fabric it was given
+    std::set<std::string> scopes;  // the scopes for which it got fabric_set()
   };
 
   bool is_previous(const Member& member) const { return member.in_force && &member != chosen_; }
@@ -70,8 +70,8 @@ class Balancers final : public drivers::BalancerDriver {
   Member* chosen_ = nullptr;
   std::filesystem::path directory_;
   drivers::RestoreSource plan_;
-  async::NameLocks
-      locks_;  // by member: no call may reach a previous balancer during or after its release
+  // By member: no call may reach a previous balancer during or after its release.
+  async::NameLocks locks_;
 };
 
 }  // namespace skep::agent

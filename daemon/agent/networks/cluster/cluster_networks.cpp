@@ -19,7 +19,8 @@ namespace skep::agent {
 namespace {
 
 constexpr std::chrono::seconds kLocalAddressPeriod{2};
-// WireGuard may come to a node, or leave it, without any event.
+// How often to ask the driver whether it can encrypt. WireGuard may be installed or removed without
+// any event.
 constexpr std::chrono::seconds kKeyPeriod{10};
 // The directory is stored as a whole, on the loop. With more nodes and networks than this, that
 // happens once in a period and not at each change.
@@ -65,7 +66,8 @@ asio::awaitable<Status> ClusterNetworks::start() {
   co_return Status();
 }
 
-// Without a reboot skep-ports still has the sockets, and knows better than agent.db.
+// Reserves the ports that agent.db lists, but only after a reboot. Without a reboot skep-ports
+// still has the sockets, and knows better than agent.db.
 asio::awaitable<void> ClusterNetworks::reserve_after_reboot() {
   const std::string mark = context_.options.run_dir + "/ports-restored";
   std::error_code missing;
@@ -91,7 +93,8 @@ void ClusterNetworks::store_directory() {
   if (model::is_remote_unicast(plane_.own_address())) {
     for (const auto* node : directory.all<NodeEntry>()) page += transport::encode_entry(*node);
     for (const auto* one : directory.all<NetworkEntry>()) {
-      // Only the ingress network is set up from this, so the others can do without their labels.
+      // Only the ingress network is set up from the stored directory, so the other networks can do
+      // without their labels.
       constexpr size_t kDetailedBytesMax = 512 << 10;
       NetworkEntry brief = *one;
       if (!brief.ingress && page.size() > kDetailedBytesMax) brief.spec = {.name = one->spec.name};

@@ -23,7 +23,8 @@ class ClusterNetworks {
   struct Callbacks {
     // The overlay endpoints of this node's sandboxes.
     std::function<LocalNetwork::KnownEndpoints()> endpoints;
-    // The drivers may not know the attached sandboxes: one was started, or the feed has just begun.
+    // Called when the drivers may not know the attached sandboxes: a driver has started, or the
+    // managers' feed has just begun.
     std::function<void()> reattach;
   };
 
@@ -32,8 +33,8 @@ class ClusterNetworks {
                   NetworkDrivers drivers, LocalNetwork& bridge, async::CoroutineGroup& background,
                   Callbacks callbacks);
 
-  // Restores the drivers from agent.db and starts reconciling. Call once, after the stored sandboxes
-  // use their networks. Errors: the database's.
+  // Restores the drivers from agent.db and starts reconciling. Call once, after the stored
+  // sandboxes use their networks. Errors: the database's.
   asio::awaitable<Status> start();
   // Lets the drivers remove unknown objects, if the endpoints weren't all known at start().
   asio::awaitable<void> end_restore();
@@ -72,17 +73,18 @@ class ClusterNetworks {
   bool is_backend(const model::Task& task) const;
   // Whether the task is being removed together with its service.
   bool lost_its_service(const model::Task& task) const;
-  // True if ports were published before this start and the managers haven't sent them yet.
-  // Also while a large change of them is being applied.
+  // True if ports were published before this start and the managers haven't sent them yet. Also
+  // while a large change of the published ports is being applied.
   bool awaits_ports() const;
   const ReservedPorts& reserved() const { return reserved_; }
   // The ports that services publish on all nodes.
   std::set<model::Port> ingress_ports() const;
-  // Waits while a large change of those is being applied. Errors: unavailable, after 10 s.
+  // Waits while a large change of the published ports is being applied. Errors: unavailable, after
+  // 10 s.
   asio::awaitable<Status> await_ingress_ports();
-  // A caller that changes these must notify the ingress network.
+  // A caller that changes the host-mode ports must notify the ingress network.
   HostPorts& host_ports() { return host_ports_; }
-  // Null until its topic has arrived.
+  // The ingress network; null until its topic has arrived.
   NetworkReconciler* ingress() { return ingress_ ? &networks_.at(ingress_) : nullptr; }
   void wake_ingress() {
     if (ingress_) ingress()->wake();
@@ -113,7 +115,8 @@ class ClusterNetworks {
   std::map<model::NetworkId, NetworkReconciler> networks_;
   TunnelProbes probes_{context_, networks_};
   model::NetworkId ingress_;  // the current cluster's; unset until its topic arrives
-  // The name is this node's id, and the handle a page of the feed in base64. Both may be empty.
+  // The last known directory, stored as if it were a network. The row's name is this node's id, and
+  // its handle is a page of the feed in base64. Both may be empty.
   StoredNetwork directory_row_{.id = "last-directory"};
   bool directory_changed_ = false;  // since it was stored
   base::MonoTime next_large_store_;

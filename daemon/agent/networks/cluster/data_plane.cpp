@@ -65,7 +65,8 @@ asio::awaitable<Status> DataPlane::guard_tunnels() {
   co_return Status();
 }
 
-// A failure must not stop the clear networks. One that may pass changes nothing: the next call comes soon.
+// A failure must not stop the unencrypted networks. A temporary failure is ignored, because the
+// next call comes soon.
 asio::awaitable<void> DataPlane::ask_for_key() {
   const auto* node = directory_.find<endpoints::NodeEntry>(self_.bits);
   if (!node) co_return;

@@ -39,40 +39,42 @@ class DataPlane {
   asio::awaitable<Status> guard_tunnels();
   // Whether guard_tunnels() has sent the nodes since startup.
   bool guarded() const { return guarded_; }
-  // Ends that, if the node is known to be in no cluster. Call it when no task is left. A failure is
-  // logged.
+  // Removes the rules of guard_tunnels(), if the node is known to be in no cluster. Call it when no
+  // task is left. A failure is logged.
   asio::awaitable<void> end_guard();
 
   // Require: configured().
   drivers::NetworkDriver& overlay() const { return *drivers_.overlay; }
   dns::Resolver& resolver() const { return *drivers_.resolver; }
-  // Null until prepare() has found one.
+  // The balancers of this node; null until prepare() has chosen one.
   Balancers* balancer() { return balancers_.chosen() ? &balancers_ : nullptr; }
 
   // Applies a directory change. `self` is this node.
   void take(const endpoints::Change& change, model::NodeId self);
-  // The overlay driver may have forgotten the nodes.
+  // Makes the next guard_tunnels() send all nodes, which the overlay driver may have forgotten.
   void resend_nodes() {
     nodes_.mark_all();
     mark_key();
   }
   // The next guard_tunnels() asks the driver for this node's key, and whether it can encrypt.
   void mark_key() { key_due_ = true; }
-  // The last answer; blank before the first.
+  // The driver's last answer about this node's key; empty before the first answer.
   const drivers::NodeKey& key() const { return key_; }
-  // Adds the key if the node can encrypt, or else the reason if it serves no port because of that.
+  // Adds the public key to the description. If the node can't encrypt although the ingress network
+  // is encrypted, adds the reason instead.
   void describe_key(model::NodeDescription& node) const;
   // This node's address in encrypted networks. Unset until the managers have accepted its key.
   model::Ipv4 inner_address() const;
-  // For the request of an encrypted network. Errors, without an inner address: precondition, with
-  // the reason; unavailable.
+  // The encryption settings for creating an encrypted network. Errors: precondition, with the
+  // reason, if the node can't encrypt; unavailable until the managers have accepted its key.
   Result<drivers::Encryption> encryption() const;
   const endpoints::Table& directory() const { return directory_; }
   model::NodeId self() const { return self_; }
   // Where the tunnels end on this node's interface. Behind NAT that isn't its address in the
   // directory (decision 0065). Unset if the directory has none.
   model::Ipv4 own_address() const { return local_; }
-  // Where the leader sees this node. It counts from the next follow_address().
+  // Sets the address from which the leader sees this node connect. The next follow_address() uses
+  // it.
   void set_seen_address(model::Ipv4 address) { seen_ = address; }
   // Updates own_address(); call it after take(). Returns whether either address has changed, or
   // whether the node is behind NAT: the drivers then need everything again.

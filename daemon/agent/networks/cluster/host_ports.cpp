@@ -1,6 +1,6 @@
 // Allocates host-mode ports, and describes them to the balancer.
-// The search for a number begins at a place that the sandbox's id decides, so numbers are seldom reused
-// at once and no cursor has to be stored.
+// The search for a number begins at a place that the sandbox's id decides, so numbers are seldom
+// reused at once and no cursor has to be stored.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/host_ports.hpp"
 
@@ -107,11 +107,12 @@ std::set<model::Port> HostPorts::ports() const {
   return all;
 }
 
-// A service is named after its port, so connections survive when the port passes to another sandbox.
+// A service is named after its port, so connections survive when the port passes to another
+// sandbox.
 std::vector<drivers::BalancedService> HostPorts::services(
     model::Ipv4 node, const std::set<model::Port>& in_use) const {
   std::map<model::Port, drivers::BalancedService> by_port;
-  std::map<model::Port, model::Ipv4> addresses;  // an open owner's counts
+  std::map<model::Port, model::Ipv4> addresses;  // an open sandbox's address wins
   for (const auto& [sandbox, owner] : sandboxes_) {
     for (const model::PortConfig& port : owner.ports) {
       if (in_use.contains(port.on_node())) continue;

@@ -1,13 +1,13 @@
-// The host-mode ports of this node's sandboxes: which sandbox has which number, and what the balancer
-// gets.
+// The host-mode ports of this node's sandboxes: which sandbox has which number, and what the
+// balancer gets.
 //
 // A host-mode port is a published port that only this node serves, with a backend on this node. So
-// the balancer needs no call of its own for it (docs/decisions/0041). A sandbox has its ports from just
-// before its process starts until that has exited, healthy or not. It then stays a draining backend
-// until its sockets have sent what it wrote, while a successor may have the port already.
+// the balancer needs no call of its own for it (docs/decisions/0041). A sandbox has its ports from
+// just before its process starts until that has exited, healthy or not. It then stays a draining
+// backend until its sockets have sent what it wrote, while a successor may have the port already.
 //
-// Apart from that, a sandbox keeps its ports' sockets for as long as it is meant to run. That gives it
-// no claim to the ports: it only shuts out the node's processes while no sandbox has them.
+// Apart from that, a sandbox keeps its ports' sockets for as long as it is meant to run. That gives
+// it no claim to the ports: it only shuts out the node's processes while no sandbox has them.
 //
 // Does no I/O. The numbers are stored by the sandbox's owner.
 // SPDX-License-Identifier: Apache-2.0
@@ -35,10 +35,10 @@ class HostPorts {
   // The sandbox will claim ports. That keeps the balancer ready while they pass from one sandbox to
   // the next.
   void expect(SandboxId sandbox) { sandboxes_.try_emplace(sandbox); }
-  // Gives the ports to the sandbox at `address`, and returns them with their numbers; the same ones if
-  // it has them already. Processes of the node hold `listening`, and ingress ports have `published`.
-  // Errors change nothing: unavailable (another sandbox still has a port), conflict (a process has it),
-  // exhausted.
+  // Gives the ports to the sandbox at `address`, and returns them with their numbers; the same ones
+  // if it has them already. `listening` are the ports of the node's processes, and `published` the
+  // ingress ports. Errors change nothing: unavailable (another sandbox still has a port), conflict
+  // (a process has it), exhausted.
   Result<List> claim(SandboxId sandbox, model::Ipv4 address, List wanted,
                      const std::set<model::Port>& listening,
                      const std::set<model::Port>& published);
@@ -60,11 +60,12 @@ class HostPorts {
   List ports_of(SandboxId sandbox) const {
     return knows(sandbox) ? sandboxes_.at(sandbox).ports : List();
   }
-  // None if no open sandbox has it.
+  // The sandbox that has this port and isn't closed; unset if there is none.
   SandboxId owner_of(model::Port port) const;
-  // All that the balancer serves here, also for closed sandboxes.
+  // All host-mode ports that the balancer serves here, also for closed sandboxes.
   std::set<model::Port> ports() const;
-  // The same, with what their sockets need. An open sandbox's settings come first.
+  // Like ports(), with the address and the allowed clients for each port's socket. If an open and a
+  // closed sandbox share a port, the open sandbox's settings win.
   ports::WantedPorts to_reserve() const;
   // The ports that any sandbox keeps.
   ports::WantedPorts kept() const;

@@ -18,7 +18,7 @@ namespace skep::agent {
 
 // This many records take skepd and skep-dns about 10 ms each.
 constexpr size_t kRecordsPerChange = 500;
-// And this many entries take the table as long.
+// Applying this many entries to the table also takes about 10 ms.
 constexpr size_t kEntriesPerPart = 1'000;
 
 NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::NetworkId id)
@@ -53,7 +53,8 @@ NetworkReconciler::NetworkReconciler(const NetworkContext& context, model::Netwo
       woken_(context_.loop),
       served_(context_.loop) {}
 
-// Here the ingress network has this name, whatever the user calls it. No other network may have it.
+// On a node the ingress network is always named kIngressScope, whatever the user calls it. No other
+// network may have that name.
 bool NetworkReconciler::is_ingress() const {
   return stored_.name == drivers::kIngressScope;
 }
@@ -91,7 +92,8 @@ void NetworkReconciler::withdraw(const probes::Losses& losses) {
 
 void NetworkReconciler::change_table(const endpoints::Change& change) {
   start_round();
-  // Only as a whole does a full change tell what to remove.
+  // A full change can't be split if the table has entries, because only all of it tells which
+  // entries to remove.
   const bool whole = change.upsert.size() + change.remove.size() <= kEntriesPerPart ||
                      (change.full && (behind() || !table_.empty()));
   if (whole) return behind() ? backlog_.push_back(change) : apply_last_part(change);
@@ -137,7 +139,7 @@ asio::awaitable<void> NetworkReconciler::catch_up() {
   }
 }
 
-// catch_up() sends what doesn't fit.
+// Sends one batch of changed names to the resolver. catch_up() sends the rest.
 void NetworkReconciler::send_names() {
   dns::ZoneChange names{stored_.id, stored_.name, std::exchange(names_anew_, false)};
   for (size_t count = 0; count < kRecordsPerChange && !names_due_.empty(); ++count) {
@@ -155,7 +157,8 @@ bool NetworkReconciler::follow_directory() {
   return entry && std::exchange(entry_->encrypted, entry->encrypted) != entry->encrypted;
 }
 
-// Requires: the subsets aren't settled yet.
+// Marks what a changed entry affects, for the next send(). Requires: the subsets aren't settled
+// yet.
 void NetworkReconciler::mark(const endpoints::Entry& entry) {
   const model::IdBits key = endpoints::key_of(entry);
   const auto* task = std::get_if<endpoints::TaskEntry>(&entry);
@@ -172,7 +175,8 @@ void NetworkReconciler::mark(const endpoints::Entry& entry) {
   }
 }
 
-// A port that only old tasks serve is lost to a service that publishes it, and returns afterwards.
+// Marks the services whose old tasks still serve a removed port. Such a port passes to any other
+// service that publishes it, and returns when that service gives it up.
 void NetworkReconciler::mark_former_owners() {
   for (const model::ServiceId id : std::exchange(former_owners_, {})) services_.mark(id.bits);
   for (const auto& [id, tasks] : table_.by_service()) {
@@ -182,7 +186,8 @@ void NetworkReconciler::mark_former_owners() {
   }
 }
 
-// While an update changes a port's mode, both kinds want the number. The task on this node gets it.
+// Updates the balancer's services for the host-mode ports. While an update changes a port's mode, a
+// host-mode port and an ingress port may have the same number. The host-mode port wins.
 void NetworkReconciler::mark_host_ports() {
   const std::set<model::Port> before = std::exchange(taken_, context_.host_ports.ports());
   const std::set<model::Port> closed = context_.reserved.closed();
@@ -200,7 +205,8 @@ void NetworkReconciler::mark_host_ports() {
   services_.set_own(std::move(services));
 }
 
-// A balancer takes a container for the fabric's address, but users list the node's own.
+// On an encrypted network the balancer sees this node's containers at the node's inner address.
+// Users list the node's ordinary address, so allowing that allows the inner address too.
 void NetworkReconciler::allow_inner_address(std::vector<std::string>& allow) const {
   if (way_ != Way::encrypted || allow.empty()) return;
   if (model::is_allowed(allow, context_.plane.own_address()))
@@ -308,7 +314,8 @@ asio::awaitable<void> NetworkReconciler::reserve_ports() {
     all = context_.host_ports.to_reserve();
     all.merge(wanted_ports(table_));
   }
-  // Also if this network goes: a standalone container's ports pass to the next ingress network.
+  // Kept ports stay reserved even if this network is removed: a standalone container's ports pass
+  // to the next ingress network.
   all.merge(context_.host_ports.kept());
   const bool yields_changed = co_await context_.reserved.reserve(std::move(all));
   model::Labels ports = context_.reserved.to_store();
@@ -374,7 +381,8 @@ asio::awaitable<Status> NetworkReconciler::send() {
   if (!balanced && balanced.error().kind != ErrorKind::internal) co_return balanced;
   for (const model::TaskId task : gone) {
     if (!gone_.contains(task)) continue;
-    // A cut would also end the connections to its host-mode ports. It follows when those are gone.
+    // A cut would also end the connections to the task's host-mode ports. So such a task is cut
+    // later, when those ports are gone.
     if (!is_ingress() || !context_.host_ports.knows(SandboxId{task.bits}))
       SKEP_CO_TRY(co_await context_.plane.balancer()->cut(scope(), task.str()));
     gone_.erase(task);

@@ -1,10 +1,11 @@
 // One network of the cluster on this node: a coroutine that reconciles the drivers with its topic.
 //
-// An overlay exists here while a sandbox uses it; `ingress` exists while any port is published. Each
-// round creates what is missing and sends what has changed, peers before backends. A round that
-// fails is repeated with a growing delay.
+// An overlay exists here while a sandbox uses it; `ingress` exists while any port is published.
+// Each round creates what is missing and sends what has changed, peers before backends. A round
+// that fails is repeated with a growing delay.
 //
-// A large change reaches the table in parts, at the start of a round. The drivers see it as a whole.
+// A large change reaches the table in parts, at the start of a round. The drivers see it as a
+// whole.
 //
 // After skepd restarts, the topic is unknown until the managers respond. Nothing is sent until
 // then, so the kernel and the resolver keep their current state. Runs on the loop.
@@ -26,7 +27,8 @@
 
 namespace skep::agent {
 
-// Owned by ClusterNetworks, which outlives its networks.
+// What all cluster networks of this node share. Owned by ClusterNetworks, which outlives its
+// networks.
 struct NetworkContext {
   asio::any_io_executor loop;
   const AgentOptions& options;
@@ -64,11 +66,12 @@ class NetworkReconciler {
   void host_ports_changed(SandboxId sandbox);
   // Starts a round, because something that all networks share has changed.
   void wake();
-  // The next round assumes nothing about the drivers.
+  // Starts a round that sends everything to the drivers again.
   void resend();
 
-  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox uses the
-  // network. Errors: unavailable, with the reason; precondition if it is encrypted and this node can't encrypt.
+  // Waits until all changes so far have reached the drivers. Requires: the caller's sandbox uses
+  // the network. Errors: unavailable, with the reason; precondition if it is encrypted and this
+  // node can't encrypt.
   asio::awaitable<Status> ready();
 
   // Whether the managers have described the network since startup.
@@ -90,7 +93,7 @@ class NetworkReconciler {
   bool wanted() const;
   // Whether the drivers may have state for the network.
   bool present() const { return present_; }
-  // The balancer's name for it.
+  // The balancer's name for this network.
   std::string scope() const;
   const StoredNetwork& stored() const { return stored_; }
   const endpoints::Table& table() const { return table_; }
@@ -124,7 +127,7 @@ class NetworkReconciler {
   std::deque<endpoints::Change> backlog_;  // the parts that the table still lacks
   endpoints::Subsets subsets_;
   std::set<model::IdBits> names_due_;         // records that the resolver still lacks
-  std::set<model::ServiceId> former_owners_;  // their old tasks have ports of their own
+  std::set<model::ServiceId> former_owners_;  // services whose old tasks have other ports
   probes::Losses losses_;
   probes::Withdrawals withdrawals_;
   std::set<SandboxId> users_;

@@ -35,7 +35,7 @@ boost::asio::awaitable<bool> ReservedPorts::reserve(ports::WantedPorts wanted) {
   co_return before.yielded != reserved_.yielded;
 }
 
-// A server that was first must be able to start after a reboot too.
+// Leaves out the ports that another process had first, so that it can bind them after a reboot too.
 model::Labels ReservedPorts::to_store() const {
   model::Labels stored;
   if (!wanted_) return stored;

@@ -1,8 +1,9 @@
-// Keeps this node's published ports reserved, and knows what they yield to the node's processes.
+// Keeps this node's published ports reserved, and knows on which addresses they yield to a process
+// of the node.
 //
 // A balancer sees packets before local sockets do, so `--publish 22:80` would cut off SSH. It must
-// leave out the addresses on which a process listened first, also while that one restarts. Runs on
-// the loop.
+// leave out the addresses on which a process listened first, also while that process restarts. Runs
+// on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,23 +27,24 @@ class ReservedPorts {
   // `sockets` must outlive this object. It may be null if reserve() is never called.
   explicit ReservedPorts(ports::Reservations* sockets) : sockets_(sockets) {}
 
-  // Reserves these ports and no others. Returns at once if nothing is to do. True if what they yield
-  // has changed. A failure is logged, and leaves the ports unsettled.
+  // Reserves these ports and no others. Returns at once if nothing is to do. Returns true if
+  // yielded() has changed. A failure is logged, and leaves the ports unsettled.
   boost::asio::awaitable<bool> reserve(ports::WantedPorts wanted);
-  // The ports of the last reserve() that have sockets and yield nothing, each with its address, as text.
+  // The ports to store for the next boot, each with its address: those of the last reserve() that
+  // no other process has on any address.
   model::Labels to_store() const;
   // Reserves what to_store() returned before a reboot. These ports admit no IPv6 client.
   boost::asio::awaitable<void> restore(model::Labels stored);
   // Until this call, each reserve() keeps the restored ports too.
   void end_restore() { restored_.clear(); }
-  // The next reserve() assumes nothing.
+  // Makes the next reserve() do its work even if the ports are unchanged.
   void forget() { wanted_.reset(); }
   // If false, call reserve() again after kLookPeriod.
   bool settled() const { return reserved_.settled; }
 
-  // The ports that yield all addresses, or at least this one.
+  // The ports that another process has on all addresses, or on `address`.
   std::set<model::Port> closed(model::Ipv4 address = {}) const;
-  // Tells each port of the service which addresses it yields.
+  // Adds to each port of the service the addresses on which another process has that port.
   void add_exceptions(drivers::BalancedService& service) const;
   const ports::Taken& yielded() const { return reserved_.yielded; }
   ports::Reservations& sockets() const { return *sockets_; }

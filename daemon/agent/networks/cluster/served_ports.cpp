@@ -1,5 +1,6 @@
 // Writes and reads the copy of the balancer's ingress services.
-// A file is a page of the feed. Files and full copies appear by a rename, so skepd may die at any step.
+// A file is a page of the feed. Files and full copies appear by a rename, so skepd may die at any
+// step.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/served_ports.hpp"
 

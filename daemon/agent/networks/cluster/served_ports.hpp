@@ -1,8 +1,9 @@
 // A copy of the services that the balancer has in its scope `ingress`, for the next skepd.
 //
 // A new skepd can only replace the balancer's whole state. With this copy it can open a standalone
-// container's port before a manager answers, and keep the services' ports. Each service is a file in
-// the run folder, so the copy ends with the kernel's state, at a reboot. The folder is complete or missing.
+// container's port before a manager answers, and keep the services' ports. Each service is a file
+// in the run folder, so the copy ends with the kernel's state, at a reboot. The folder is complete
+// or missing.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -14,8 +15,8 @@
 
 namespace skep::agent {
 
-// Follows a change that the balancer gets; by default, to no service. A failure is logged, and
-// leaves no copy until the next full change.
+// Applies to the copy a change that the balancer gets. The default arguments empty the copy. A
+// failure is logged, and leaves no copy until the next full change.
 void save_served_ports(const std::string& run_dir,
                        const drivers::NumberedChange<drivers::BalancedService>& change = {},
                        const endpoints::Table& table = {});

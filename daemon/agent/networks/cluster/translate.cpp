@@ -1,4 +1,4 @@
-// Ids and addresses become text here.
+// Builds the peers, balanced services and DNS records from the entries of the feed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/cluster/translate.hpp"
 
@@ -79,7 +79,8 @@ class Targets {
     }
   }
 
-  // 0 if the spec has neither this port nor another one with its target.
+  // The target of `port` for these tasks. 0 if the spec has neither this port nor another one with
+  // its target.
   uint16_t of(const model::PortConfig& port) const {
     const auto same = by_published_.find(published_as(port));
     if (same != by_published_.end()) return same->second;
@@ -96,15 +97,16 @@ Port balanced_port(const model::PortConfig& port, uint16_t target) {
   return {std::string(protocol_name(port.protocol)), port.published, target};
 }
 
-// `backends` are those of `tasks`, in the same order. A port that no active task knows goes to all
-// of them: it may have been published for the tasks that run while an update was paused.
+// Gives each backend the target ports of its own spec. `backends` and `tasks` are in the same
+// order. A port that no active task knows goes to all tasks: it may have been published for the
+// tasks that run while an update was paused.
 void add_own_targets(const ServiceEntry& service, const std::vector<model::PortConfig>& ports,
                      const std::vector<const TaskEntry*>& tasks,
                      std::vector<drivers::LbBackend>& backends) {
   if (std::ranges::none_of(tasks, [](const auto* task) { return task->own_ports.has_value(); }))
     return;
-  // A service that doesn't fit one message to the balancer would hold up all others. Beyond these
-  // bounds, a port has its new target at every backend.
+  // A service that doesn't fit one message to the balancer would block all other services. Beyond
+  // these bounds, a port has its new target at every backend.
   constexpr size_t kPairsMax = 250'000;
   constexpr size_t kPartsMax = 16'000;  // ports and targets; a backend is as long as three
   if (ports.size() * tasks.size() > kPairsMax) return;

@@ -1,6 +1,6 @@
 // Translates feed entries for the overlay driver, the balancer and the resolver.
 //
-// Pure functions. nullopt means that the receiver has no entry for it.
+// Pure functions. A result of nullopt means that the receiver needs no entry.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,8 +19,8 @@ namespace skep::agent {
 // `local` is this node's address.
 drivers::NetworkRequest network_request(const endpoints::NetworkEntry& network, model::Ipv4 local);
 
-// How a network's packets travel. In an encrypted one nodes have their inner addresses, and the tasks
-// of a node that has none are left out.
+// How a network's packets travel. In an encrypted network, nodes have their inner addresses, and
+// the tasks of a node that has none are left out.
 enum class Way : uint8_t { clear, encrypted };
 
 // Tasks on the node `self` are not peers.
@@ -36,10 +36,10 @@ std::vector<model::PortConfig> published_ports(const endpoints::ServiceEntry& se
 // The published ports of all services, with their IPv6 clients.
 ports::WantedPorts wanted_ports(const endpoints::Table& table);
 
-// Closes `ports_in_use`, which processes on this machine are using. A task that isn't serving is a
-// draining backend: it keeps its connections and gets no new ones. While no task serves, those that
-// are starting stand in. Each task gets a port's connections at the target in its own spec.
-// The backends are the tasks of `subset`, or all if that is null.
+// A service as the balancer gets it. Closes `ports_in_use`, which processes on this machine are
+// using. A task that isn't serving is a draining backend: it keeps its connections and gets no new
+// ones. While no task serves, those that are starting stand in. Each task gets a port's connections
+// at the target in its own spec. The backends are the tasks of `subset`, or all if that is null.
 std::optional<drivers::BalancedService> balanced_service(const endpoints::ServiceEntry& service,
                                                          const endpoints::Table& table,
                                                          const std::set<model::Port>& ports_in_use,

@@ -19,17 +19,17 @@ namespace {
 
 // After this many failed calls in a row, the node tells the others not to expect answers.
 constexpr uint32_t kFailedProbeCallsMax = 3;
-// Of one tunnel, in one report.
+// The most faults of one tunnel that a report lists.
 constexpr size_t kFaultsListedMax = 20;
 
-// Without the option, a network needs all that the probes try.
+// A network without the MTU option needs the largest packets that the probes try.
 uint32_t mtu_needed_by(const model::NetworkSpec& network) {
   const auto option = network.options.find(std::string(model::kMtuOption));
   if (option == network.options.end()) return UINT32_MAX;
   return model::parse_number<uint32_t>(option->second).value_or(UINT32_MAX);
 }
 
-// Both tunnels may fail for one reason, which is said once.
+// Appends the clause unless the message has it already: both tunnels may fail for the same reason.
 void add_clause(std::string& text, const std::string& clause) {
   if (text.find(clause) == text.npos) model::append_item(text, "; ", clause);
 }
@@ -88,7 +88,7 @@ void TunnelProbes::follow_directory(Lane& lane, const endpoints::Change* change)
     if (lane.encrypted)
       lane.wanted->encryption = drivers::Encryption{lane.wanted->address, model::kEncryptionPort};
   }
-  // Its own address also leaves out this machine's earlier memberships.
+  // Comparing addresses also leaves out the node entries from this machine's earlier joins.
   const auto is_peer = [&](const endpoints::NodeEntry* node) {
     return lane.wanted && node && (lane.encrypted ? node->probed_encrypted : node->probed_clear) &&
            address_of(*node) != address_of(*self);
@@ -124,7 +124,8 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
     const base::MonoTime began = base::mono_time();
     const Status called = co_await run_round(lane);
     conclude(lane, called);
-    // The others must hear that this node can't answer before they take it for unreachable.
+    // Retry soon after a failure. The other nodes must learn that this node can't answer probes
+    // before they report it as unreachable.
     const bool failing = !called && lane.failed_calls < kFailedProbeCallsMax;
     const bool urgent = lane.survey.urgent() || !informed_ || failing;
     const base::MonoTime next =
@@ -135,7 +136,7 @@ asio::awaitable<void> TunnelProbes::run(Lane& lane) {
   }
 }
 
-// For a probe namespace of an earlier skepd.
+// Updates the list of lost tasks with which a probe namespace of an earlier skepd answers.
 asio::awaitable<Status> TunnelProbes::keep_note(Lane& lane) {
   const drivers::ReachRequest request{kProbeNamespaces[lane.encrypted], lane.survey.note()};
   const auto kept = co_await context_.plane.overlay().reach(request);
@@ -200,7 +201,7 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   }
   std::string text = no_tunnel ? lane.failure.message : "";
   for (const auto& faults : by_kind) add_clause(text, sentence(lane, faults));
-  // A mistyped address looks like one behind NAT, and then like a closed port.
+  // A mistyped advertise address looks like NAT with a closed port, so give the user a hint.
   if (lane.survey.cut_off() && !lane.encrypted &&
       lane.wanted->address != lane.wanted->tunnel->local)
     add_clause(text, "its address " + lane.wanted->address + " is on none of its interfaces");
@@ -218,15 +219,15 @@ void TunnelProbes::conclude(Lane& lane, const Status& called) {
   advanced_.notify();
 }
 
-// A small MTU is no fault if all networks have been told of it.
+// A small MTU is no fault if the MTU option of every network allows for it.
 std::vector<probes::Fault> TunnelProbes::faults_of(const Lane& lane) const {
   std::vector<probes::Fault> faults = lane.survey.faults();
   std::erase_if(faults, [&lane](const probes::Fault& one) { return one.mtu >= lane.mtu_needed; });
   return faults;
 }
 
-// `faults` are of one kind. Each change of the text is a write on every manager, so it doesn't count
-// the nodes.
+// The message for `faults`, which are all of one kind. It doesn't say how many nodes are affected,
+// because each change of the message is a write on every manager.
 std::string TunnelProbes::sentence(const Lane& lane,
                                    const std::vector<probes::Fault>& faults) const {
   if (faults.empty()) return "";

@@ -30,7 +30,7 @@ inline constexpr std::array<const char*, 2> kProbeNamespaces = {"probes", "encry
 
 class TunnelProbes {
  public:
-  // Both must outlive this object.
+  // Both arguments must outlive this object.
   TunnelProbes(const NetworkContext& context,
                std::map<model::NetworkId, NetworkReconciler>& networks);
 
@@ -38,16 +38,18 @@ class TunnelProbes {
   void start(async::CoroutineGroup& background);
   // `lost` returns this node's tasks that have ended or are unhealthy.
   void watch_tasks(std::function<std::set<model::TaskId>()> lost) { lost_ = std::move(lost); }
-  // Call it with each change of the directory, and without one when this node's address has changed.
+  // Call it with each change of the directory, and without one when this node's address has
+  // changed.
   void take_directory(const endpoints::Change* change = nullptr);
   // Whether this node has a session with a leader.
   void set_managed(bool managed);
 
-  // Probes these nodes now, or up to 128 of all if `nodes` is empty. Returns the faults, and why
-  // nothing is known if that is so. Takes a moment if all answer, and 6 s if not.
+  // Probes these nodes now, or up to 128 of all if `nodes` is empty. Returns the faults, or the
+  // reason why the probes gave no result. Takes a moment if all answer, and 6 s if not.
   asio::awaitable<std::vector<netcheck::Finding>> examine(netcheck::NodeChoice nodes,
                                                           base::MonoTime deadline);
-  // Waits until the probe namespaces that are no longer wanted are gone, unless the driver is failing.
+  // Waits until the probe namespaces that are no longer wanted are gone, unless the driver is
+  // failing.
   asio::awaitable<void> unwanted_removed(base::MonoTime deadline);
   // The probe namespaces that the driver has set up.
   std::vector<std::string> probe_namespaces() const;
@@ -61,7 +63,8 @@ class TunnelProbes {
   struct Lane {
     bool encrypted = false;
     probes::Survey survey{};
-    // These three follow the directory. Without `wanted` there is no probe namespace.
+    // The next three fields are derived from the directory. Without `wanted` there is no probe
+    // namespace.
     std::optional<drivers::ReachRequest> wanted{};  // without note and nodes
     std::set<model::NodeId> peers{};
     uint32_t mtu_needed = 0;  // by the networks that use it, in bytes; 0: none does
@@ -87,7 +90,7 @@ class TunnelProbes {
   std::function<std::set<model::TaskId>()> lost_;
   std::array<Lane, 2> lanes_;      // in the order of kProbeNamespaces
   bool informed_ = false;          // take_directory() was called
-  bool awaits_directory_ = false;  // a session has begun, and will bring it
+  bool awaits_directory_ = false;  // a session has begun, but its directory hasn't arrived
   uint64_t wakes_ = 0;
   async::Signal woken_;
   async::Signal advanced_;  // a round has ended, or the directory has come

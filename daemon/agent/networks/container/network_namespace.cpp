@@ -1,5 +1,4 @@
-// Creates, enters and removes network namespaces.
-// Makes containers' network namespaces, and looks into them, on threads beside the event loop.
+// Creates, enters and removes containers' network namespaces, on threads beside the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/network_namespace.hpp"
 

@@ -47,7 +47,8 @@ class NetworkNamespaces {
                                                                   std::set<model::Port> ports);
   // See has_unsent_data() in kernel_tables.hpp. Errors: as above.
   boost::asio::awaitable<Result<bool>> is_sending(std::string name);
-  // Writes values to paths below /proc/sys/net. Errors: invalid if the kernel refuses one; as above.
+  // Writes values to paths below /proc/sys/net. Errors: invalid if the kernel refuses one; as
+  // above.
   boost::asio::awaitable<Status> set_sysctls(std::string name,
                                              std::map<std::string, std::string> values);
   // The names of all namespaces, including files that are no longer mounted (after a reboot).

@@ -12,13 +12,16 @@
 namespace skep::agent {
 namespace {
 
-// The leader holds a freed address back for 100 ms, and a restarted container may ask for its own.
-// Another node's release may also still be on its way. The address then comes with this node's row.
+// How long to wait for an address that was refused. The leader reuses a freed address only after
+// 100 ms, and another node's release may still be on its way. Once granted, the address arrives
+// with this node's row.
 constexpr std::chrono::seconds kFreedAddressWaitMax{1};
-// A session also ends when nothing is wrong, as when the node's role changes.
+// How long to wait for a new session. A session also ends when nothing is wrong, as when the node's
+// role changes.
 constexpr std::chrono::seconds kNextSessionWaitMax{5};
 
-// Null unless the list has it as it is wanted.
+// The entry for the same container and network. Null if it is missing, or has other names or
+// another address than `wanted`.
 const model::OverlayGuest* find_endpoint(const std::vector<model::OverlayGuest>& list,
                                          const model::OverlayGuest& wanted) {
   for (const model::OverlayGuest& endpoint : list) {
@@ -72,7 +75,7 @@ asio::awaitable<void> OverlayAddresses::ask() {
 }
 
 asio::awaitable<Result<model::Cidr>> OverlayAddresses::claim(model::OverlayGuest endpoint) {
-  // The leader would refuse the whole list for either.
+  // Check the names and the count here, because the leader would refuse the node's whole list.
   SKEP_CO_TRY(model::validate_guest_names(endpoint.names));
   const Key key(endpoint.container, endpoint.network);
   if (!wanted_.contains(key) && wanted_.size() >= model::kGuestsMax) {

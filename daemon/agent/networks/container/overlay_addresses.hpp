@@ -1,9 +1,9 @@
 // The addresses of this node's standalone containers on overlays, which the leader allocates.
 //
-// Level-triggered: the node sends its whole list whenever that differs from the one in its row. So a
-// lost answer, a crash or a new leader leaks no address. The leader empties the row when the node is
-// down. A node that returns asks for the addresses that its containers still have, and usually gets
-// them, because freed addresses are reused last. Runs on the loop.
+// Level-triggered: the node sends its whole list whenever that differs from the one in its row. So
+// a lost answer, a crash or a new leader leaks no address. The leader empties the row when the node
+// is down. A node that returns asks for the addresses that its containers still have, and usually
+// gets them, because freed addresses are reused last. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,15 +23,15 @@ namespace skep::agent {
 
 class OverlayAddresses {
  public:
-  // `options` must outlive this object. `lost` is called when the leader has refused an address that
-  // a container may have.
+  // `options` must outlive this object. `lost` is called when the leader has refused an address
+  // that a container may have.
   OverlayAddresses(asio::any_io_executor loop, const AgentOptions& options,
                    std::function<void()> lost);
 
   // Keeps the leader's list equal to ours. Ends only by cancellation.
   asio::awaitable<void> run();
 
-  // Lists the endpoint, or changes its names, without waiting.
+  // Adds the endpoint to the list for the leader, or changes its names. Doesn't wait.
   void keep(model::OverlayGuest endpoint);
   // As keep(), and returns its address. The caller must drop() it, also after an error, but not
   // during this call. Errors:
@@ -40,7 +40,7 @@ class OverlayAddresses {
   asio::awaitable<Result<model::Cidr>> claim(model::OverlayGuest endpoint);
   // Gives the address back. Doesn't wait; an unknown endpoint is fine.
   void drop(const std::string& container, model::NetworkId network);
-  // Takes the list in this node's row.
+  // Takes the list of endpoints that the leader has stored in this node's row.
   void seen(std::vector<model::OverlayGuest> stored);
 
  private:

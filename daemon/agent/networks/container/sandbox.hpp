@@ -2,13 +2,13 @@
 //
 // The first endpoint is on the node's bridge. It is usually eth0, and carries the default route and
 // the ports. One for each overlay or user-defined bridge follows. On the host network there is one
-// endpoint too, but no driver knows it, and the namespace is the node's. A sandbox on internal networks
-// only has its eth0 too, so that a port can be published at any time. That endpoint is confined: it
-// passes replies and nothing else.
+// endpoint too, but no driver knows it, and the namespace is the node's. A sandbox on internal
+// networks only has its eth0 too, so that a port can be published at any time. That endpoint is
+// confined: it passes replies and nothing else.
 //
-// The managers give a task its addresses and names. For a standalone container the node does, and its
-// networks may change while it runs. Unless it is on the network "bridge", its first endpoint is hidden
-// from users and sealed. Without any network it keeps that address, but has no interface.
+// The managers give a task its addresses and names. For a standalone container the node does, and
+// its networks may change while it runs. Unless it is on the network "bridge", its first endpoint
+// is hidden from users and sealed. Without any network it keeps that address, but has no interface.
 // docs/decisions/0056 has the reasons.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -37,9 +37,9 @@ struct Sandbox {
   std::optional<Names> standalone{};               // set for a standalone container
 
   bool on_host() const { return model::joins(*spec, model::kHostNetwork); }
-  // A blank one if the spec doesn't name that network.
+  // The spec's settings for this network; empty if the spec doesn't name it.
   model::NetworkAttachment attachment_to(const std::string& network) const;
-  // Its DNS names on that network. Requires: it is a standalone container's.
+  // The sandbox's DNS names on this network. Requires: it belongs to a standalone container.
   std::vector<std::string> names_on(const std::string& network) const;
 };
 

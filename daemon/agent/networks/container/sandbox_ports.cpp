@@ -11,14 +11,16 @@
 namespace skep::agent {
 namespace {
 
-// In the node's description. A task that needs one of the others fails here, and is restarted.
+// The most ports of standalone containers that the node's description lists. A task that needs an
+// unlisted port fails here, and is restarted.
 constexpr size_t kStandalonePortsListedMax = 256;
 
 // A node outside a cluster serves ports as a cluster of one, under these ids.
 constexpr model::NodeId kLoneNode{{1, 1}};
 constexpr model::NetworkId kLoneIngress{{1, 2}};
 
-// No socket holds it until the node first encrypts, which may be after a later join.
+// Containers may not publish this port. No socket reserves it until the node first encrypts, which
+// may be after a later join.
 constexpr model::Port kEncryptedTunnelPort{model::kEncryptionPort, model::PortProtocol::udp};
 
 NetworkChanges lone_ingress() {
@@ -56,7 +58,8 @@ asio::awaitable<Result<HostPorts::List>> SandboxPorts::open(SandboxId id, PortRa
   SKEP_CO_TRY(co_await cluster_.await_ingress_ports());
   SKEP_CO_TRY(co_await check_ports(id, taken));
   std::set<model::Port> listening = taken_beyond_loopback(taken);
-  // Nothing waits between this choice and the claim, so two containers never choose the same number.
+  // Nothing waits between this choice and the claim, so two containers never choose the same
+  // number.
   if (!ranges.empty()) SKEP_CO_TRY(choose_in_ranges(ranges, listening, wanted));
   NetworkReconciler* const ingress = cluster_.ingress();
   if (!ingress)

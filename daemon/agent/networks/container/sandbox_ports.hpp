@@ -25,7 +25,7 @@ class SandboxPorts {
   // be reserved.
   void keep(const Sandbox& sandbox);
   void free(SandboxId id);
-  // As in HostPorts.
+  // These four call the HostPorts methods of the same names, and notify the ingress network.
   void expect(SandboxId id);
   void restore(const StoredSandbox& stored);
   void close(SandboxId id);
@@ -33,7 +33,8 @@ class SandboxPorts {
 
   // Sets `ports_in_use` and `plain_ports`.
   void describe(model::NodeDescription& node) const;
-  // Outside a cluster: stands in for the managers' feed. Call it when lone_network() may have changed.
+  // Outside a cluster: stands in for the managers' feed. Call it when lone_network() may have
+  // changed.
   void serve_alone();
   // The ingress network that this node needs outside a cluster; unset if it needs none.
   model::NetworkId lone_network() const;

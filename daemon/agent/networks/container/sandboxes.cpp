@@ -105,7 +105,7 @@ asio::awaitable<void> Sandboxes::adopt_existing(std::vector<StoredSandbox> lost)
                                   " could not be adopted: " + adopted.error().message);
     }
   }
-  // Standalone containers don't wait for this.
+  // Also keep the endpoints of standalone containers, which may have started meanwhile.
   const LocalNetwork::KnownEndpoints known = endpoints_at(Driver::bridge);
   for (const StoredEndpoint& endpoint : known.endpoints) {
     if (std::ranges::count(kept, endpoint.endpoint) == 0) kept.push_back(endpoint.endpoint);
@@ -159,7 +159,8 @@ void Sandboxes::describe(SandboxState& sandbox) {
       sandbox.interfaces.push_back({"eth" + std::to_string(sandbox.interfaces.size())});
     return;
   }
-  // Without a network it may still have 127.0.0.11, whose queries would be a way out.
+  // A container without a network may still reach 127.0.0.11. Forwarding its queries would let data
+  // out.
   if (model::joins(spec, model::kNoNetwork)) client.confined = true;
   sandbox.interfaces.assign(1, model::plain_interface(spec, model::kBridgeNetwork));
   for (const std::string& network : client.zones) {
@@ -203,7 +204,8 @@ asio::awaitable<Result<Endpoints>> Sandboxes::attach(SandboxId id) {
   co_return sandbox.endpoints;
 }
 
-// The next skepd can't decide this again, because the node's name servers may have changed.
+// The file that marks a sandbox as a client of the resolver. The next skepd can't work that out
+// again, because the node's name servers may have changed.
 std::filesystem::path Sandboxes::resolver_mark(SandboxId id) const {
   return options_.run_dir + "/uses-resolver/" + id.str();
 }
@@ -276,7 +278,7 @@ asio::awaitable<Status> Sandboxes::release(SandboxId id) {
   co_return Status();
 }
 
-// The address goes back last, so that no two interfaces ever have it.
+// The address is released last, so that no two interfaces ever have it.
 asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
   SandboxState& sandbox = sandboxes_.at(id);
   const StoredEndpoint endpoint = sandbox.endpoints[number];
@@ -303,7 +305,8 @@ asio::awaitable<Status> Sandboxes::drop_endpoint(SandboxId id, size_t number) {
 }
 
 asio::awaitable<Result<bool>> Sandboxes::is_sending(SandboxId id) {
-  if (knows(id) && sandboxes_.at(id).on_host()) co_return false;  // the node's stack goes on
+  // The node's namespace goes on sending anyway.
+  if (knows(id) && sandboxes_.at(id).on_host()) co_return false;
   const Result<bool> sending = co_await namespaces_.is_sending(id.str());
   if (!sending && sending.error().kind == ErrorKind::not_found) co_return false;
   co_return sending;
@@ -343,9 +346,9 @@ asio::awaitable<void> Sandboxes::keep_attached() {
   }
 }
 
-// The order of a swap: the new balancer gets every network, then every sandbox, and only then is the
-// previous one released. So each new connection finds at least one complete balancer.
-// Every step is idempotent. A failed or interrupted swap is simply restarted.
+// The order of a swap: the new balancer gets every network, then every sandbox, and only then is
+// the previous one released. So each new connection finds at least one complete balancer. Every
+// step is idempotent. A failed or interrupted swap is simply restarted.
 asio::awaitable<Status> Sandboxes::swap_balancer() {
   if (!cluster_.plane().usable()) co_return Status();
   const async::NameLocks::Held lock = co_await locks_.hold("balancer");
@@ -387,8 +390,8 @@ asio::awaitable<Status> Sandboxes::rejoin(std::set<std::string> overlays) {
   });
 }
 
-// Holds each sandbox's lock, so a sandbox that is being released isn't reattached. Continues after a
-// failure and returns the last error.
+// Holds each sandbox's lock, so a sandbox that is being released isn't reattached. Continues after
+// a failure and returns the last error.
 asio::awaitable<Status> Sandboxes::each_attached(Step step) {
   std::vector<SandboxId> ids;
   for (const auto& [id, sandbox] : sandboxes_) ids.push_back(id);
@@ -507,7 +510,8 @@ asio::awaitable<Status> Sandboxes::claim_address(SandboxState& sandbox, size_t n
   co_return Status();
 }
 
-// While this node counted as down, its addresses may have gone to others, and networks away.
+// While this node counted as down, its containers' addresses may have been given to others, and
+// networks may have been removed.
 asio::awaitable<Status> Sandboxes::attach_standalone_again(SandboxState& sandbox) {
   const SandboxId id = sandbox.id;
   const Endpoints before = sandbox.endpoints;
@@ -560,7 +564,7 @@ asio::awaitable<Status> Sandboxes::reshape(SandboxId id,
   describe(sandbox);
   const drivers::JoinRequest join = bridge_join(sandbox);
   if (join != before) {
-    // It keeps its address, to which its ports and its connections lead.
+    // The container keeps its address, because its ports and connections lead there.
     StoredEndpoint& own = sandbox.endpoints.front();
     SKEP_CO_TRY(co_await bridge_.detach(own, sandbox.client.netns));
     own.mac = model::chosen_mac(*sandbox.spec, model::kBridgeNetwork);

@@ -1,10 +1,10 @@
 // Creates, changes and removes this node's sandboxes (sandbox.hpp).
 //
-// The ids of the endpoints are derived from the sandbox's, so the list can be stored before anything
-// exists, and release() works after a crash at any step. Every step is idempotent.
+// The ids of the endpoints are derived from the sandbox's, so the list can be stored before
+// anything exists, and release() works after a crash at any step. Every step is idempotent.
 //
-// Attached sandboxes are reattached after skepd or a driver restarts. This leaves correct kernel state
-// unchanged, and registers them with the drivers and the resolver. Runs on the loop.
+// Attached sandboxes are reattached after skepd or a driver restarts. This leaves correct kernel
+// state unchanged, and registers them with the drivers and the resolver. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -44,14 +44,15 @@ class Sandboxes {
   asio::awaitable<void> sweep();
   // See Agent::swap_balancer().
   asio::awaitable<Status> swap_balancer();
-  // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver error.
+  // Repairs drift by recreating the bridge and rejoining all sandboxes. Errors: the last driver
+  // error.
   asio::awaitable<Status> repair_bridge();
   // Repairs drift by reattaching the sandboxes of these overlays and user-defined bridges (ids).
   // Errors: the last driver error.
   asio::awaitable<Status> rejoin(std::set<std::string> overlays);
 
-  // Reserves the sandbox's endpoints, unless it already has some, and returns them. The caller stores
-  // them before open() and must eventually call release().
+  // Reserves the sandbox's endpoints, unless it already has some, and returns them. The caller
+  // stores them before open() and must eventually call release().
   Endpoints reserve(const Sandbox& sandbox);
   // Makes attach() serve 127.0.0.11 even if the sandbox has no overlay. Requires: reserve(), and
   // has_resolver() for such a sandbox. Errors: internal.
@@ -64,12 +65,13 @@ class Sandboxes {
   // Removes the endpoints and the namespace. Errors: the drivers'; then call it again.
   asio::awaitable<Status> release(SandboxId id);
 
-  // Gives an attached standalone container the networks of `spec`. Returns its endpoints. Errors: as
-  // attach(); it then has the networks that it had.
+  // Gives an attached standalone container the networks of `spec`. Returns its endpoints. Errors:
+  // as attach(); it then has the networks that it had.
   asio::awaitable<Result<Endpoints>> change_networks(SandboxId id, model::TaskSpec spec);
   // Changes a standalone container's name in DNS, if it has a reservation. Errors: invalid.
   Status rename(SandboxId id, const std::string& name);
-  // Gets the id of a standalone container whose endpoints have changed without a request. May be empty.
+  // Called with the id of a standalone container whose endpoints have changed without a request.
+  // May be empty.
   std::function<void(const std::string&)> on_endpoints_changed;
 
   // The reserved sandboxes.
@@ -78,7 +80,7 @@ class Sandboxes {
   std::string namespace_path(SandboxId id) const { return namespaces_.path(id.str()); }
   // Whether this node can answer at 127.0.0.11.
   bool has_resolver() const { return cluster_.plane().configured(); }
-  // Those of `ports` that have a listener in the sandbox. Errors: those of NetworkNamespaces.
+  // The `ports` that have a listener in the sandbox. Errors: those of NetworkNamespaces.
   asio::awaitable<Result<std::set<model::Port>>> listening(SandboxId id,
                                                            std::set<model::Port> ports) {
     return namespaces_.listening(id.str(), std::move(ports));
@@ -112,7 +114,7 @@ class Sandboxes {
 
   // The rest is for standalone containers.
 
-  // Tells the resolver and the leader the names and addresses that it has.
+  // Tells the resolver and the leader the names and addresses of the sandbox.
   void announce(const SandboxState& sandbox);
   void name_on_bridge(const SandboxState& sandbox, const StoredEndpoint& endpoint);
   asio::awaitable<Status> join_user_bridge(SandboxState& sandbox, size_t number);

@@ -1,5 +1,4 @@
-// Creates and removes user-defined bridges.
-// The choice of a subnet comes first, then the networks' life.
+// Creates and removes user-defined bridges, and chooses their subnets and addresses.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/agent/networks/container/user_bridges.hpp"
 

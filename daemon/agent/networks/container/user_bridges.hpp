@@ -1,10 +1,10 @@
 // The bridge networks that users have created on this node.
 //
 // Each is a row of agent.db, from which the driver gets it back after a restart or a reboot
-// (local_network.hpp). A row is written after the driver's answer: a bridge without a row is removed
-// at the next start. The node forwards nothing from or to these bridges, whether or not the user
-// called them internal. Containers reach the outside through the node's own bridge, as tasks do
-// (docs/decisions/0056). Runs on the loop.
+// (local_network.hpp). A row is written after the driver's answer: a bridge without a row is
+// removed at the next start. The node forwards nothing from or to these bridges, whether or not the
+// user called them internal. Containers reach the outside through the node's own bridge, as tasks
+// do (docs/decisions/0056). Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -26,13 +26,15 @@ struct SubnetsInUse {
   std::vector<model::Cidr> routes;    // the machine's
 };
 
-// The first free /20 of the pools, or all of a smaller pool; or `asked`, which may
-// lie within a wider route. Pure. Errors: exhausted; denied for an overlap, as in Docker.
+// Chooses a new bridge's subnet. That is `asked` if set, which may lie within a wider route.
+// Otherwise it is the first free /20 of the pools, or all of a smaller pool. Pure. Errors:
+// exhausted; denied for an overlap, as in Docker.
 Result<model::Cidr> choose_bridge_subnet(model::Cidr asked, const SubnetsInUse& used,
                                          const std::vector<model::Cidr>& pools);
 
-// The address of a new endpoint, as a CIDR: `fixed` if it is set, or else the lowest of the network's range that is
-// neither auxiliary nor `taken`. Empty if the driver may choose any. Pure. Errors: conflict; exhausted.
+// The address of a new endpoint, as a CIDR: `fixed` if it is set, or else the lowest of the
+// network's range that is neither auxiliary nor `taken`. Empty if the driver may choose any. Pure.
+// Errors: conflict; exhausted.
 Result<std::string> choose_bridge_address(const StoredNetwork& network, model::Ipv4 fixed,
                                           const std::vector<model::Ipv4>& taken);
 
@@ -48,8 +50,8 @@ class UserBridges {
   Status load();
   const std::map<std::string, StoredNetwork>& all() const { return networks_; }  // by id
 
-  // Returns the id. Errors: invalid; unimplemented (a setting); conflict (the name); exhausted; those
-  // of choose_bridge_subnet(), the driver and the database.
+  // Creates a bridge and returns its id. Errors: invalid; unimplemented (a setting); conflict (the
+  // name); exhausted; those of choose_bridge_subnet(), the driver and the database.
   asio::awaitable<Result<std::string>> create(model::NetworkSpec spec, SubnetsInUse used);
   // Errors: not_found; the driver's, which refuses while there are endpoints; the database's.
   asio::awaitable<Status> remove(std::string id);
