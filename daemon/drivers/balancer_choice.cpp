@@ -42,16 +42,16 @@ LbChoice choose_balancer(const std::vector<std::string>& list,
   bool after_chosen = false;
   for (const std::string& name : list) {
     const auto state = std::ranges::find(drivers, name, &DriverState::name);
-    const std::optional<std::string> obstacle =
+    const std::optional<std::string> reason =
         state == drivers.end() ? "no plugin of this name is configured" : obstacle_of(*state);
-    if (choice.name.empty() && !obstacle) choice.name = name;
+    if (choice.name.empty() && !reason) choice.name = name;
     if (choice.name == name) {
       after_chosen = true;
       continue;
     }
     const std::string rank = after_chosen ? choice.name + " comes first in 'balancers'"
                                           : "it takes over at 'skep plugin reload'";
-    choice.passed_over.emplace_back(name, obstacle.value_or(rank));
+    choice.passed_over.emplace_back(name, reason.value_or(rank));
   }
   for (const DriverState& state : drivers) {
     if (is_balancer(state) && std::ranges::count(list, state.name) == 0) {

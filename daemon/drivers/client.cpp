@@ -110,8 +110,8 @@ NumberedChange<LazyDocument> as_documents(NumberedChange<Entry> change,
 }
 
 // `entries` are JSON values with commas between them.
-std::string page_text(const json& members, const std::string& entries) {
-  std::string text = to_text(members);
+std::string page_text(const json& fields, const std::string& entries) {
+  std::string text = to_text(fields);
   if (!entries.empty()) text.insert(text.size() - 1, R"(,"upsert":[)" + entries + "]");
   return text;
 }
@@ -121,26 +121,26 @@ std::string page_text(const json& members, const std::string& entries) {
 asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string scope,
                                                    NumberedChange<LazyDocument> change) {
   const auto loop = co_await asio::this_coro::executor;
-  json members = {{"base_generation", change.base_generation},
-                  {"generation", change.generation},
-                  {"more", true}};
-  if (!key.empty()) members[key] = scope;
+  json fields = {{"base_generation", change.base_generation},
+                 {"generation", change.generation},
+                 {"more", true}};
+  if (!key.empty()) fields[key] = scope;
   std::vector<std::string> pages;
   std::string entries;
   size_t bytes_in_batch = 0;
   for (LazyDocument& document : change.upsert) {
     const std::string text = to_text(std::exchange(document, nullptr)());
     if (!entries.empty() && entries.size() + text.size() > kPageBytesMax)
-      pages.push_back(page_text(members, std::exchange(entries, "")));
+      pages.push_back(page_text(fields, std::exchange(entries, "")));
     entries += (entries.empty() ? "" : ",") + text;
     bytes_in_batch += text.size();
     if (bytes_in_batch < kBytesPerBatch) continue;
     bytes_in_batch = 0;
     co_await asio::post(loop, asio::use_awaitable);
   }
-  members.erase("more");
-  if (!change.remove.empty()) members["remove"] = change.remove;
-  pages.push_back(page_text(members, entries));
+  fields.erase("more");
+  if (!change.remove.empty()) fields["remove"] = change.remove;
+  pages.push_back(page_text(fields, entries));
   co_return pages;
 }
 

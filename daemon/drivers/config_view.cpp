@@ -67,14 +67,14 @@ class Redactor {
     const auto properties = schema.find("properties");
     const auto patterns = schema.find("patternProperties");
     const auto others = schema.find("additionalProperties");
-    for (auto& [name, member] : value.items()) {
+    for (auto& [name, field] : value.items()) {
       if (properties != schema.end() && properties->contains(name)) {
-        hide(member, properties->at(name), depth + 1);
+        hide(field, properties->at(name), depth + 1);
       } else if (others != schema.end()) {
-        hide(member, *others, depth + 1);
+        hide(field, *others, depth + 1);
       }
       if (patterns == schema.end() || !patterns->is_object()) continue;
-      for (const json& pattern : *patterns) hide(member, pattern, depth + 1);
+      for (const json& pattern : *patterns) hide(field, pattern, depth + 1);
     }
   }
 

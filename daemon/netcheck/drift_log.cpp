@@ -9,25 +9,25 @@ namespace skep::netcheck {
 
 std::vector<Finding> DriftLog::record(std::set<Finding> found, std::chrono::nanoseconds now) {
   last_ = std::move(found);
-  std::vector<Finding> news;
+  std::vector<Finding> changes;
   std::set<std::string> unchecked;
   for (const Finding& one : last_) {
     if (one.state == Finding::State::unchecked) {
       unchecked.insert(one.network);
     } else if (open_.insert(one).second) {
-      news.push_back(one);
+      changes.push_back(one);
       hurry();
     }
   }
   std::erase_if(open_, [&](const Finding& one) {
     if (last_.contains(one) || unchecked.contains(one.network)) return false;
-    news.push_back({one.network, one.text, Finding::State::repaired});
-    repaired_.emplace_front(news.back(), now);
+    changes.push_back({one.network, one.text, Finding::State::repaired});
+    repaired_.emplace_front(changes.back(), now);
     ++repairs_;
     return true;
   });
   repaired_.resize(std::min(repaired_.size(), kShownMax));
-  return news;
+  return changes;
 }
 
 std::set<std::string> DriftLog::take_due(std::chrono::nanoseconds now) {

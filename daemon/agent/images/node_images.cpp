@@ -150,19 +150,19 @@ asio::awaitable<Result<Image>> NodeImages::pull(std::string reference,
                                                 std::function<void(const PullProgress&)> progress) {
   SKEP_CO_TRY_ASSIGN(const model::ImageReference name, model::parse_image_reference(reference));
   const std::string full = name.full();
-  HeldByManagers held = HeldByManagers::no;
+  HeldByManagers stored = HeldByManagers::no;
   if (from_managers_) {
-    SKEP_CO_TRY_ASSIGN(held, co_await from_managers_(name, progress));
+    SKEP_CO_TRY_ASSIGN(stored, co_await from_managers_(name, progress));
   }
-  if (held == HeldByManagers::yes) {
+  if (stored == HeldByManagers::yes) {
     publish("pull", model::familiar_image_name(full));
     co_return co_await find(full);
   }
   Result<drivers::ImageInfo> info =
       co_await runtime_.image_pull(full, credentials_for(name.registry, auth), std::move(progress));
-  if (!info && held == HeldByManagers::unknown) {  // so a task tries again
+  if (!info && stored == HeldByManagers::unknown) {  // so a task tries again
     co_return fail(ErrorKind::unavailable,
-                   info.error().message + "; no manager can be asked whether it holds the image");
+                   info.error().message + "; no manager can be asked whether it stores the image");
   }
   if (!info) co_return fail(std::move(info).error());
   used_at_[info->id] = base::mono_time();

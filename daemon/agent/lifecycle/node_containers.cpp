@@ -154,7 +154,7 @@ class NodeContainers final : public Containers {
     if (config.argv.empty()) return fail(ErrorKind::invalid, "No exec command specified");
     size_t bytes = config.user.size() + config.working_dir.size();
     for (const auto* list : {&config.argv, &config.env}) {
-      for (const std::string& word : *list) bytes += sizeof word + word.size();
+      for (const std::string& argument : *list) bytes += sizeof argument + argument.size();
     }
     if (bytes > kExecBytesMax)
       return fail(ErrorKind::too_large,

@@ -19,13 +19,13 @@ void HeldTopics::note(const rpc::AssignmentsItem& item) {
   if (item.full()) arriving_.clear();
   for (const std::string& topic : item.closed_topics()) arriving_.erase(topic);
   for (const rpc::TopicDigest& one : item.digests()) arriving_[one.topic()] = one.digest();
-  if (!item.more()) held_ = arriving_;
+  if (!item.more()) digests_ = arriving_;
 }
 
 void HeldTopics::offer(rpc::AssignmentsRequest& request) const {
   constexpr int kTopicsMax = 128;  // a request may have 4 KiB; the others come in full
   request.clear_held();
-  for (const auto& [topic, digest] : held_) {
+  for (const auto& [topic, digest] : digests_) {
     if (request.held_size() == kTopicsMax) return;
     rpc::TopicDigest* out = request.add_held();
     out->set_topic(topic);
@@ -34,8 +34,8 @@ void HeldTopics::offer(rpc::AssignmentsRequest& request) const {
 }
 
 uint64_t HeldTopics::digest(endpoints::Topic topic) const {
-  const auto found = held_.find(codec::encode_id(topic));
-  return found == held_.end() ? 0 : found->second;
+  const auto found = digests_.find(codec::encode_id(topic));
+  return found == digests_.end() ? 0 : found->second;
 }
 
 Status AssignmentState::apply(const rpc::AssignmentsItem& item) {

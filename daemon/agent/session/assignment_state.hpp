@@ -34,7 +34,7 @@ class HeldTopics {
   uint64_t digest(endpoints::Topic topic) const;
 
  private:
-  std::map<std::string, uint64_t> held_;  // by encoded id
+  std::map<std::string, uint64_t> digests_;  // by encoded id
   std::map<std::string, uint64_t> arriving_;
 };
 

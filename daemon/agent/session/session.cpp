@@ -124,7 +124,7 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
     std::uniform_int_distribution<int64_t> draw(std::min(least, most).count(), most.count());
     return base::mono_time() + milliseconds(draw(random));
   }
-  void dial_first(const std::string& address) { turns[address] = -++last_turn; }
+  void dial_first(const std::string& address) { dial_order[address] = -++last_rank; }
   void dial_leader(const std::string& address) {
     dial_first(address);
     presumed_leader = address;
@@ -181,11 +181,11 @@ class AgentSession::State : public std::enable_shared_from_this<State> {
   std::shared_ptr<TunnelDialer> tunnels;
   std::shared_ptr<transport::TlsCache> tls = std::make_shared<transport::TlsCache>();
   StatusQueue queue;
-  HeldTopics held_topics;
-  LinkPtr current;                          // the link of the established session
-  std::map<std::string, LinkPtr> attempts;  // by address; null until it is connected
-  std::map<std::string, int64_t> turns;     // the lowest is dialled next; an absent address has 0
-  int64_t last_turn = 0;
+  HeldTopics known_topics;
+  LinkPtr current;                            // the link of the established session
+  std::map<std::string, LinkPtr> attempts;    // by address; null until it is connected
+  std::map<std::string, int64_t> dial_order;  // the lowest is dialled next; an absent address has 0
+  int64_t last_rank = 0;
   milliseconds spread = options.spread;  // as a manager last said
   std::string presumed_leader;           // its address
   int spreads_per_pause = 1;             // grows while managers refuse this node as busy
@@ -230,7 +230,7 @@ void AgentSession::State::begin_attempt() {
   if (idle.empty()) return;
   std::ranges::shuffle(idle, random);
   const std::string address =
-      std::ranges::min(idle, {}, [this](const std::string& one) { return turns[one]; });
+      std::ranges::min(idle, {}, [this](const std::string& one) { return dial_order[one]; });
   attempts[address] = nullptr;
   spawn(attempt(address));
 }
@@ -299,7 +299,7 @@ void AgentSession::State::announce_failure(const std::string& address, const Lin
 // more.
 void AgentSession::State::end_attempt(const std::string& address, const LinkPtr& link) {
   attempts.erase(address);
-  turns[address] = ++last_turn;
+  dial_order[address] = ++last_rank;
   const bool stood = link && link == current;
   if (stood) {
     current.reset();
@@ -501,8 +501,8 @@ Status AgentSession::State::take_managers(const rpc::SessionItem& item) {
   }
   if (managers == options.managers) return {};
   options.managers = std::move(managers);
-  std::erase_if(turns, [this](const auto& turn) {
-    return std::ranges::count(options.managers, turn.first, &ManagerAddress::address) == 0;
+  std::erase_if(dial_order, [this](const auto& entry) {
+    return std::ranges::count(options.managers, entry.first, &ManagerAddress::address) == 0;
   });
   if (events.on_managers && !stopped) events.on_managers(options.managers);
   return {};
@@ -527,21 +527,21 @@ asio::awaitable<void> AgentSession::State::assignments(LinkPtr link) {
   rpc::AssignmentsRequest request;
   request.set_session(link->session);
   while (link->open()) {
-    held_topics.offer(request);
-    const auto state = std::make_shared<AssignmentState>(held_topics);
+    known_topics.offer(request);
+    const auto state = std::make_shared<AssignmentState>(known_topics);
     const auto again = std::make_shared<bool>(false);
     RpcClient::OnItem on_item = [this, state, again](const std::string& payload) -> Status {
       rpc::AssignmentsItem item;
       Status applied = fail(ErrorKind::invalid, "a bad assignments message");
       const bool parsed = item.ParseFromString(payload);
-      if (parsed) held_topics.note(item);
+      if (parsed) known_topics.note(item);
       if (parsed && events.on_item) {
         if (!stopped) events.on_item(item);
         return {};
       }
       if (parsed) applied = state->apply(item);
       *again = !applied;
-      if (!applied) held_topics = {};
+      if (!applied) known_topics = {};
       if (!applied || !state->complete()) return applied;
       const auto changes = state->take_network_changes(options.credentials.identity.node);
       if (changes && events.on_networks && !stopped) events.on_networks(*changes);
@@ -711,7 +711,7 @@ void AgentSession::describe(model::NodeDescription description) {
 }
 
 void AgentSession::reconnect(const std::string& why) {
-  state_->held_topics = {};  // the caller may suspect the node's copies
+  state_->known_topics = {};  // the caller may suspect the node's copies
   state_->reconnect(why);
 }
 
@@ -739,7 +739,8 @@ asio::awaitable<Result<std::vector<model::OverlayGuest>>> AgentSession::set_gues
   SKEP_CO_TRY_ASSIGN(const std::string answer,
                      co_await call(Method::guests, std::move(payload), kStatusDeadline));
   rpc::GuestsReply reply;
-  if (!reply.ParseFromString(answer)) co_return fail(ErrorKind::invalid, "a bad list of guests");
+  if (!reply.ParseFromString(answer))
+    co_return fail(ErrorKind::invalid, "a bad list of overlay endpoints");
   guests.clear();
   for (const proto::OverlayGuest& stored : reply.guests()) {
     SKEP_CO_TRY_ASSIGN(guests.emplace_back(), codec::decode(stored));

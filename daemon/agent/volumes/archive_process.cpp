@@ -44,14 +44,14 @@ asio::awaitable<void> reap_archive(Descriptor process, pid_t pid) {
 
 }  // namespace
 
-Status ArchiveProcess::start(std::vector<std::string> words) {
+Status ArchiveProcess::start(std::vector<std::string> arguments) {
   SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
   for (const int end : {ends.ours.get(), ends.theirs.get()})  // a failure costs only speed
     setsockopt(end, SOL_SOCKET, SO_SNDBUFFORCE, &kArchiveSocketBytes, sizeof kArchiveSocketBytes);
   socket_.assign(asio::local::stream_protocol(), ends.ours.release());
-  SKEP_TRY_ASSIGN(os::Child child, os::spawn({.arguments = words, .input = ends.theirs.get()}));
+  SKEP_TRY_ASSIGN(os::Child child, os::spawn({.arguments = arguments, .input = ends.theirs.get()}));
   process_ = Descriptor(pidfd_open(child.pid(), 0));
-  if (!process_) return fail_errno("can't start " + words[0]);
+  if (!process_) return fail_errno("can't start " + arguments[0]);
   reaper_.start(reap_archive(child.release(), child.pid()));
   return {};
 }

@@ -24,7 +24,7 @@ class ArchiveProcess {
   explicit ArchiveProcess(const asio::any_io_executor& loop) : socket_(loop), reaper_(loop) {}
 
   // Starts the process. The first argument is the program's path. Call once.
-  Status start(std::vector<std::string> words);
+  Status start(std::vector<std::string> arguments);
   // For measure and pack: passes everything to the callbacks of `copy`.
   asio::awaitable<Status> send_to(const VolumeCopy& copy);
   // For unpack and verify: passes the archive in, and returns once it is staged.

@@ -550,8 +550,7 @@ asio::awaitable<bool> NodeVolumes::sweep(std::function<std::set<std::string>()> 
     // Check again: a task may have returned during the other releases. It can't become a holder
     // while we have the volume's lock.
     for (const std::string& container : gone_from(*stored, existing())) {
-      base::log_info("agent",
-                     "container " + container + " is gone; releasing its hold on volume " + name);
+      base::log_info("agent", "container " + container + " is gone; releasing volume " + name);
       warn_on_error(co_await leave(name, container, Leaving::removed));
     }
   }

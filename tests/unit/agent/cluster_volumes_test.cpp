@@ -113,7 +113,7 @@ TEST_CASE_METHOD(GrantedTask, "a fence is lifted once, however often that is rep
   CHECK(world.nfs.steps == std::vector{VolumeAction::unfence});
 }
 
-TEST_CASE_METHOD(GrantedTask, "a volume that hangs holds up no other") {
+TEST_CASE_METHOD(GrantedTask, "a volume that hangs delays no other") {
   rows.push_back({.id = {{1, 1}}, .spec = {"stuck", "nfs"}, .controller = self});
   world.nfs.hangs_before = {"step stuck"};
   own().state = AttachmentState::staging;

@@ -264,13 +264,13 @@ TEST_CASE("a request for an overlay address waits for the next session") {
     wanted.at(0).address = granted;
     co_return wanted;
   };
-  OverlayAddresses guests(world.loop.get_executor(), options, [] {});
+  OverlayAddresses addresses(world.loop.get_executor(), options, [] {});
   async::CoroutineGroup background(world.loop.get_executor());
-  background.start(guests.run());
-  model::OverlayGuest guest;
-  guest.container = "one";
-  guest.names = {"one"};
-  CHECK(world.run(guests.claim(guest)).value_or(model::Cidr()).str() == granted.str());
+  background.start(addresses.run());
+  model::OverlayGuest endpoint;
+  endpoint.container = "one";
+  endpoint.names = {"one"};
+  CHECK(world.run(addresses.claim(endpoint)).value_or(model::Cidr()).str() == granted.str());
   background.cancel();
   world.run(background.done());
 }
@@ -281,19 +281,19 @@ TEST_CASE("an overlay address that was held back comes with the node's row, and 
   int calls = 0;
   int losses = 0;
   AgentOptions options;
-  OverlayAddresses guests(world.loop.get_executor(), options, [&] { ++losses; });
+  OverlayAddresses addresses(world.loop.get_executor(), options, [&] { ++losses; });
   options.set_guests =
       [&](AgentOptions::Guests wanted) -> asio::awaitable<Result<AgentOptions::Guests>> {
     ++calls;
     AgentOptions::Guests row = wanted;
     row.at(0).address = granted;
-    asio::post(world.loop, [&guests, row] { guests.seen(row); });
+    asio::post(world.loop, [&addresses, row] { addresses.seen(row); });
     co_return wanted;
   };
   async::CoroutineGroup background(world.loop.get_executor());
-  background.start(guests.run());
-  const model::OverlayGuest guest{"one", {}, {"one"}};
-  CHECK(world.run(guests.claim(guest)).value_or(model::Cidr()).str() == granted.str());
+  background.start(addresses.run());
+  const model::OverlayGuest endpoint{"one", {}, {"one"}};
+  CHECK(world.run(addresses.claim(endpoint)).value_or(model::Cidr()).str() == granted.str());
   CHECK(calls == 1);
   CHECK(losses == 0);
   background.cancel();

@@ -77,7 +77,7 @@ TEST_CASE("a command that can't be started fails the task with the reason") {
   CHECK(world.last(task).error == "starting container failed: exec: \"nope\": not found");
 }
 
-TEST_CASE("a task held at READY starts when its desired state advances, which never goes back") {
+TEST_CASE("a task blocked at READY starts when its desired state advances, which never goes back") {
   StartedWorld world;
   AssignedTask task = World::task(1);
   world.advance(task, TaskState::ready);

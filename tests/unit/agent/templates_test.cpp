@@ -7,7 +7,7 @@
 namespace skep::agent::test {
 namespace {
 
-TEST_CASE("each task holds the volume that its template names, also after a restart") {
+TEST_CASE("each task uses the volume that its template names, also after a restart") {
   StartedWorld world;
   const std::vector<model::Mount> mounts = {
       volume_at("{{.Node.Hostname}}-{{.Task.Slot}}", "/data")};

@@ -12,7 +12,7 @@ using model::TaskState;
 
 const Error kAway{ErrorKind::unavailable, "the server does not answer"};
 
-TEST_CASE("a holder released during a restore stays released") {
+TEST_CASE("a volume user released during a restore stays released") {
   StartedWorld world;
   REQUIRE(create(world, {"cold", "nfs"}));
   const AssignedTask task = world.with_state(

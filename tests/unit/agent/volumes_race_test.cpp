@@ -54,7 +54,7 @@ TEST_CASE("a task that comes back while others are swept keeps its volume") {
   world.local.hangs_before.clear();
   world.local.go_on();
   REQUIRE(world.until([&] { return volumes(world).find(swept)->holders.empty(); }));
-  world.runtime.containers["stray"];
+  world.runtime.containers["orphan"];
   REQUIRE(world.until([&] { return world.runtime.containers.size() == 1; }));  // swept once more
   CHECK(world.local.volumes.at(kept).holders == std::set<std::string>{World::id(back)});
   CHECK(remove(world, kept).error().kind == ErrorKind::conflict);
@@ -87,7 +87,7 @@ TEST_CASE("a busy volume does not block the sweep of others, and is swept later"
 }
 
 TEST_CASE(
-    "a task unassigned during a runtime crash holds its volume until its container is removed") {
+    "a task unassigned during a runtime crash uses its volume until its container is removed") {
   StartedWorld world;
   world.runtime.lost.insert("create");
   const AssignedTask task =
@@ -111,7 +111,7 @@ TEST_CASE(
   CHECK(world.local.volumes.at("data").holders.empty());
 }
 
-TEST_CASE("a task unassigned during a volume driver crash leaves no holder") {
+TEST_CASE("a task unassigned during a volume driver crash leaves no volume user") {
   StartedWorld world;
   world.local.lost["publish"] = Error{ErrorKind::plugin_lost, "its process died"};
   const AssignedTask task =

@@ -15,7 +15,7 @@ void begin_create(World& world, const std::string& name) {
   boost::asio::co_spawn(world.loop, volumes(world).create({name}), boost::asio::detached);
 }
 
-TEST_CASE("at startup each driver's volumes and holders are restored before any use") {
+TEST_CASE("at startup each driver's volumes and users are restored before any use") {
   StartedWorld world;
   const AssignedTask first = data_task();
   const AssignedTask second = data_task(2);
@@ -40,7 +40,7 @@ TEST_CASE("at startup each driver's volumes and holders are restored before any 
   REQUIRE(world.until([&] { return world.local.volumes.at("data").holders.size() == 1; }));
 }
 
-TEST_CASE("a restarted driver's volumes are restored with their current holders") {
+TEST_CASE("a restarted driver's volumes are restored with their current users") {
   StartedWorld world;
   const AssignedTask first = data_task();
   const AssignedTask second = data_task(2);
@@ -144,7 +144,7 @@ TEST_CASE("a task interrupted between volume and container setup resumes or rele
   }
 }
 
-TEST_CASE("a lost database loses no data: volumes are adopted with their holders") {
+TEST_CASE("a lost database loses no data: volumes are adopted with their users") {
   StartedWorld world;
   const AssignedTask task = data_task();
   for (const char* name : {"ab", "cd", "ef"}) REQUIRE(create(world, {name}));
@@ -159,7 +159,7 @@ TEST_CASE("a lost database loses no data: volumes are adopted with their holders
   CHECK(remove(world, "ab"));
 }
 
-TEST_CASE("a holder whose container is unknown is released") {
+TEST_CASE("a volume user whose container is unknown is released") {
   World world;
   world.sweep_period = std::chrono::milliseconds(30);
   world.start_agent();
@@ -215,7 +215,7 @@ TEST_CASE("a slow volume driver blocks neither sweeps nor other volumes") {
   CHECK_FALSE(create(world, {"more", "nfs"}));
   world.nfs.lost.clear();
   CHECK(world.until([&] { return volumes(world).find("more").has_value(); }));
-  world.runtime.containers["stray"];
+  world.runtime.containers["orphan"];
   CHECK(world.until([&] { return world.runtime.containers.empty(); }));
   CHECK(count(world.local.calls, "create data") == 1);
 }

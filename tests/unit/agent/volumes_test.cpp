@@ -133,7 +133,7 @@ TEST_CASE("concurrent creates of the same volume yield one volume") {
   CHECK(count(world.local.calls, "create data") == 1);
 }
 
-TEST_CASE("a task holds its volumes as long as its container exists") {
+TEST_CASE("a task uses its volumes as long as its container exists") {
   StartedWorld world;
   const AssignedTask task = world.with_state(TaskState::running, data_task());
   const std::string id = World::id(task);
@@ -187,7 +187,7 @@ TEST_CASE("a disk of a driver is mounted only while its task is told to run") {
   CHECK(count(world.nfs.calls, "unpublish disk by " + id + " with ") == 1);
 }
 
-TEST_CASE("two tasks on a node share a volume, and each call lists the other holders") {
+TEST_CASE("two tasks on a node share a volume, and each call lists the other users") {
   StartedWorld world;
   const AssignedTask first = data_task();
   const AssignedTask second = with_mounts(World::task(2), {volume_at("data", "/data", true)});

@@ -80,7 +80,7 @@ model::Mount volume_of_no_driver() {
   return volume_of("missing", "other", "/other");
 }
 
-TEST_CASE("a rejected task holds no volume, and its anonymous volumes are removed") {
+TEST_CASE("a rejected task uses no volume, and its anonymous volumes are removed") {
   StartedWorld world;
   const AssignedTask task = world.with_state(
       TaskState::rejected,
@@ -93,7 +93,7 @@ TEST_CASE("a rejected task holds no volume, and its anonymous volumes are remove
   CHECK(remove(world, "data"));
 }
 
-TEST_CASE("a task refused by its volume driver holds no volume and causes no event") {
+TEST_CASE("a task refused by its volume driver uses no volume and causes no event") {
   StartedWorld world;
   world.local.refusals["publish"] = Error{ErrorKind::exhausted, "no loop device is free"};
   const AssignedTask task = world.with_state(TaskState::rejected, data_task());
@@ -122,7 +122,7 @@ TEST_CASE("a rejected task releases its volumes as soon as the driver and runtim
   CHECK(world.until([&] { return holds_nothing(world, "data"); }));
 }
 
-TEST_CASE("a task stopped before it has a container holds no volume") {
+TEST_CASE("a task stopped before it has a container uses no volume") {
   StartedWorld world;
   world.runtime.busy["create"] = 1'000'000;
   AssignedTask task = data_task();
@@ -173,7 +173,7 @@ TEST_CASE("a task rejected after an agent restart leaves no container") {
   CHECK(world.until([&] { return !world.agent->resources().containers.find(World::id(task)); }));
 }
 
-TEST_CASE("a task stopped after an agent restart, before it has a container, holds no volume") {
+TEST_CASE("a task stopped after an agent restart, before it has a container, uses no volume") {
   StartedWorld world;
   world.runtime.lost.insert("create");  // created, but the reply is lost
   AssignedTask task = data_task();
@@ -354,7 +354,7 @@ TEST_CASE("a volume whose row could not be deleted is removed on the next attemp
   CHECK(action_count(world, "destroy") == 1);
 }
 
-TEST_CASE("a holder that could not be persisted is not added") {
+TEST_CASE("a volume user that could not be persisted is not added") {
   StartedWorld world;
   REQUIRE(create(world, {"data"}));
   forbid_writing(world);
@@ -367,7 +367,7 @@ TEST_CASE("a holder that could not be persisted is not added") {
   CHECK(count(world.local.calls, "unpublish data by " + World::id(task) + " with ") == 0);
 }
 
-TEST_CASE("a released holder is never dropped only in memory") {
+TEST_CASE("a released volume user is never dropped only in memory") {
   StartedWorld world;
   const AssignedTask task = world.with_state(TaskState::running, data_task());
   forbid_writing(world);
@@ -406,7 +406,8 @@ TEST_CASE("a damaged volume row is reported by name") {
 // --- the runtime
 
 TEST_CASE(
-    "with a lost database and an unavailable runtime, nothing is restored without its holders") {
+    "with a lost database and an unavailable runtime, nothing is restored without its volume "
+    "users") {
   StartedWorld world;
   const AssignedTask task = world.with_state(TaskState::running, data_task());
   world.stop_agent();

@@ -362,8 +362,8 @@ void World::start_agent() {
   nfs.start_again();
   std::vector<NamedVolumeDriver> volumes = {{"local", "volume-local", &local}};
   if (nfs_configured) volumes.push_back({"vendor-nfs", "nfs", &nfs});
-  const Agent::Report collect = [this](std::vector<TaskReport> news) {
-    for (TaskReport& report : news) reports.push_back(report);
+  const Agent::Report collect = [this](std::vector<TaskReport> batch) {
+    for (TaskReport& report : batch) reports.push_back(report);
   };
   auto opened = Agent::open(loop.get_executor(), runtime, network_drivers, std::move(volumes),
                             options, collect);
