@@ -145,7 +145,7 @@ asio::awaitable<std::vector<std::string>> pages_of(std::string key, std::string 
 }
 
 // Sends a change in as many messages as it needs, and returns the generation in force. Calls for
-// one scope run in order. Errors: also those of numbered_change.hpp.
+// one scope run in order. Errors: also those of NumberedChange.
 asio::awaitable<Result<int64_t>> apply_in_pages(Plugin* plugin, const host::Operation& operation,
                                                 std::string scope,
                                                 NumberedChange<LazyDocument> change) {

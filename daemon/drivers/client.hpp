@@ -24,7 +24,6 @@
 #include <vector>
 
 #include "core/model/result.hpp"
-#include "daemon/drivers/numbered_change.hpp"
 #include "daemon/drivers/restore_plan.hpp"
 
 namespace skep::drivers {
@@ -65,5 +64,19 @@ Status read_document(const Plugin& plugin, std::string_view text,
 
 // JSON text for the wire. Invalid UTF-8 is replaced.
 std::string to_text(const json& document);
+
+// A change of a numbered set of entries, as the *_apply operations of networks and balancers take
+// it.
+//
+// A change may be of any size. The typed clients send a large full set in pages. They reject a
+// delta that doesn't fit in one message with ErrorKind::precondition, just as a driver rejects a
+// delta whose base it lacks. In both cases the caller sends the full set.
+template <class Entry>
+struct NumberedChange {
+  int64_t base_generation = 0;  // 0: `upsert` is the full set
+  int64_t generation = 0;
+  std::vector<Entry> upsert;
+  std::vector<std::string> remove;  // keys
+};
 
 }  // namespace skep::drivers

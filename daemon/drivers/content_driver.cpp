@@ -19,7 +19,6 @@
 #include "core/model/ids.hpp"
 #include "daemon/base/async/sleep.hpp"
 #include "daemon/base/random_ids.hpp"
-#include "daemon/drivers/files_driver.hpp"
 
 namespace skep::drivers {
 namespace {

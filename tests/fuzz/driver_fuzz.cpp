@@ -10,7 +10,6 @@
 #include "daemon/drivers/balancer_driver.hpp"
 #include "daemon/drivers/config_view.hpp"
 #include "daemon/drivers/content_driver.hpp"
-#include "daemon/drivers/files_driver.hpp"
 #include "daemon/drivers/network_driver.hpp"
 #include "daemon/drivers/plugin.hpp"
 #include "daemon/drivers/runtime_driver.hpp"

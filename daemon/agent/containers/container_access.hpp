@@ -8,7 +8,7 @@
 #pragma once
 
 #include "daemon/agent/containers/containers.hpp"
-#include "daemon/drivers/files_driver.hpp"
+#include "daemon/drivers/content_driver.hpp"
 
 namespace skep::agent {
 

@@ -17,7 +17,7 @@
 
 #include "core/endpoints/table.hpp"
 #include "daemon/agent/agent_db.hpp"
-#include "daemon/drivers/numbered_change.hpp"
+#include "daemon/drivers/client.hpp"
 
 namespace skep::agent {
 
