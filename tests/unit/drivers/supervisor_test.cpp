@@ -62,6 +62,7 @@ CallOptions within(std::chrono::milliseconds limit) {
 
 struct Supervised {
   Place place;
+  const std::string marker = place.folder + "/marker";  // the fake misbehaves while it exists
   asio::io_context loop;
   int changes = 0;
   std::unique_ptr<Plugin> plugin;
@@ -82,9 +83,17 @@ struct Supervised {
              CallOptions options = CallOptions()) {
     return run(loop, plugin->call(operation, "", request, std::move(options)));
   }
+  // Starts `work` without waiting for it. Its result goes to `result`.
+  template <class T>
+  void begin(asio::awaitable<T> work, std::optional<T>& result) {
+    asio::co_spawn(loop, std::move(work),
+                   [&result](std::exception_ptr, T value) { result = std::move(value); });
+  }
+  bool eventually(const std::function<bool()>& fact, std::chrono::milliseconds limit = 20s) {
+    return until(loop, fact, limit);
+  }
   bool until_state(RunState state, std::chrono::milliseconds limit = 20s) {
-    return until(
-        loop, [&] { return plugin->report().state == state; }, limit);
+    return eventually([&] { return plugin->report().state == state; }, limit);
   }
   // A restore plan with two existing objects, and one object that is gone.
   static RestorePlan plan() {
@@ -194,8 +203,7 @@ TEST_CASE_METHOD(Supervised,
   CHECK(reply.error().message.find(row.says) != std::string::npos);
   if (row.dies) {
     // A driver that hangs is killed half a second after its deadline, not sooner.
-    REQUIRE(until(
-        loop, [&] { return plugin->report().restarts == 1; }, 3s));
+    REQUIRE(eventually([&] { return plugin->report().restarts == 1; }, 3s));
   }
   CHECK(call(echo_call, "\"alive\"") == Reply("\"alive\""));
   CHECK((plugin->report().pid != first) == row.dies);
@@ -206,7 +214,7 @@ TEST_CASE_METHOD(Supervised, "a driver that is killed serves again within 50 ms"
   open("fake-crashes");
   const auto killed = steady_clock::now();
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
-  REQUIRE(until(loop, [&] { return plugin->report().restarts == 1; }));
+  REQUIRE(eventually([&] { return plugin->report().restarts == 1; }));
   CHECK(call(echo_call, "1") == Reply("1"));
   const auto took =
       std::chrono::duration_cast<std::chrono::milliseconds>(steady_clock::now() - killed);
@@ -262,7 +270,7 @@ TEST_CASE_METHOD(Supervised,
   }
   CHECK(told() == "\"configure\"");  // they are in flight
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
-  REQUIRE(until(loop, [&] { return replies.size() == 3; }));
+  REQUIRE(eventually([&] { return replies.size() == 3; }));
   for (const Reply& reply : replies) {
     REQUIRE_FALSE(reply.has_value());
     CHECK(reply.error().kind == ErrorKind::plugin_lost);
@@ -275,8 +283,7 @@ TEST_CASE_METHOD(Supervised,
   open("fake-keeper");
   const pid_t first = plugin->report().pid;
   CHECK(call(wait, "{}", within(30ms)).error().kind == ErrorKind::deadline);
-  CHECK_FALSE(until(
-      loop, [&] { return plugin->report().restarts > 0; }, 800ms));
+  CHECK_FALSE(eventually([&] { return plugin->report().restarts > 0; }, 800ms));
   CHECK(plugin->report().pid == first);
 }
 
@@ -302,23 +309,20 @@ TEST_CASE_METHOD(Supervised, "a driver keeps its full deadline when the caller l
   asio::co_spawn(loop, plugin->call(hang, "", "{}", within(1000ms)),
                  asio::bind_cancellation_slot(signal.slot(),
                                               [&](std::exception_ptr, Reply) { ended = true; }));
-  CHECK_FALSE(until(
-      loop, [&] { return ended; }, 50ms));
+  CHECK_FALSE(eventually([&] { return ended; }, 50ms));
   const auto gone = steady_clock::now();
   signal.emit(asio::cancellation_type::terminal);
-  REQUIRE(until(loop, [&] { return ended; }));
-  REQUIRE(until(
-      loop, [&] { return plugin->report().restarts == 1; }, 5s));
+  REQUIRE(eventually([&] { return ended; }));
+  REQUIRE(eventually([&] { return plugin->report().restarts == 1; }, 5s));
   CHECK(steady_clock::now() - gone > 1300ms);  // the deadline plus half a second
 }
 
 TEST_CASE_METHOD(Supervised, "a call to an unavailable driver waits within its deadline") {
-  const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
   // The driver's restarts keep failing, with growing backoff.
-  REQUIRE(until(loop, [&] { return plugin->report().restarts >= 2; }));
+  REQUIRE(eventually([&] { return plugin->report().restarts >= 2; }));
   const Reply late = call(history, "{}", within(50ms));
   REQUIRE_FALSE(late.has_value());
   CHECK(late.error().kind == ErrorKind::deadline);
@@ -354,7 +358,6 @@ TEST_CASE_METHOD(Supervised, "five losses make a driver unhealthy; a reload heal
 }
 
 TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the breaker opens") {
-  const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
@@ -366,7 +369,6 @@ TEST_CASE_METHOD(Supervised, "calls that wait for a driver are refused when the 
 
 TEST_CASE_METHOD(Supervised, "a driver that dies at its start is unhealthy, not refused") {
   const std::string where = GENERATE("configure", "restore", "done");
-  const std::string marker = place.folder + "/marker";
   std::ofstream(marker) << "x";
   open("fake-keeper", R"({"die": ")" + where + R"(", "while": ")" + marker + "\"}");
   const Status first = run(loop, plugin->restore_from([] { return plan(); }));
@@ -384,8 +386,7 @@ TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and st
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).has_value());
   const pid_t old = plugin->report().pid;
   std::optional<Reply> waited;
-  asio::co_spawn(loop, plugin->call(wait, "", "{}", within(-1ms)),
-                 [&](std::exception_ptr, Reply reply) { waited = std::move(reply); });
+  begin(plugin->call(wait, "", "{}", within(-1ms)), waited);
   PluginConfig fresh = plugin->config();
   fresh.config = R"({"size": 2})";
   const Status done = run(loop, plugin->reload(fresh));
@@ -394,7 +395,7 @@ TEST_CASE_METHOD(Supervised, "a reload moves the objects to a new process and st
   CHECK(kill(old, 0) != 0);
   CHECK(plugin->config().config == fresh.config);
   CHECK(told() == restored);
-  REQUIRE(until(loop, [&] { return waited.has_value(); }));
+  REQUIRE(eventually([&] { return waited.has_value(); }));
   CHECK(waited->error().kind == ErrorKind::plugin_lost);  // waiters retry on the new one
   CHECK(plugin->report().recent_losses == 0);
 }
@@ -470,7 +471,7 @@ TEST_CASE_METHOD(Supervised,
   open(plugin_config("fake", "fake-keeper", isolation));
   const auto turns = [&](int64_t value) {
     // Out of process, metrics are batched briefly.
-    return until(loop, [&] {
+    return eventually([&] {
       const auto values = plugin->driver_metrics().values();
       return values.contains("turns") && values.at("turns").value == value;
     });
@@ -524,8 +525,7 @@ TEST_CASE_METHOD(Supervised, "a stopped plugin leaves no process behind") {
   }
   SECTION("at once") {
     plugin.reset();
-    CHECK(until(
-        loop, [&] { return kill(pid, 0) != 0; }, 5s));  // reaped elsewhere
+    CHECK(eventually([&] { return kill(pid, 0) != 0; }, 5s));  // reaped elsewhere
   }
 }
 
@@ -541,7 +541,6 @@ TEST_CASE_METHOD(Supervised, "a missing helper program is reported") {
 
 // The loop is kept busy, so that the reply and the exit arrive in one iteration.
 TEST_CASE_METHOD(Supervised, "a driver that dies right after its first reply is restarted") {
-  const std::string marker = place.folder + "/marker";
   const std::string config =
       R"({"die": "configure", "how": "afterwards", "while": ")" + marker + "\"}";
   bool watching = true;
@@ -584,27 +583,24 @@ TEST_CASE_METHOD(Supervised, "a driver that dies right after its first reply is 
 }
 
 TEST_CASE_METHOD(Supervised, "a start attempt that fails after a successful reload is ignored") {
-  const std::string marker = place.folder + "/marker";
   open("fake-keeper", R"({"die": "configure", "how": "hang", "while": ")" + marker + "\"}");
   std::ofstream(marker) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
   pid_t hanging = 0;
-  REQUIRE(until(loop, [&] { return bool(std::ifstream(marker + ".now") >> hanging); }));
+  REQUIRE(eventually([&] { return bool(std::ifstream(marker + ".now") >> hanging); }));
   PluginConfig fresh = plugin->config();
   fresh.config = "{}";
   REQUIRE(run(loop, plugin->reload(fresh)).has_value());
   const pid_t serves = plugin->report().pid;
   CHECK(serves != hanging);
   REQUIRE(kill(hanging, SIGKILL) == 0);
-  REQUIRE(until(loop, [&] { return kill(hanging, 0) != 0; }));
-  CHECK_FALSE(until(
-      loop, [&] { return plugin->report().state != RunState::serving; }, 200ms));
+  REQUIRE(eventually([&] { return kill(hanging, 0) != 0; }));
+  CHECK_FALSE(eventually([&] { return plugin->report().state != RunState::serving; }, 200ms));
   CHECK(plugin->report().pid == serves);
   CHECK(plugin->report().recent_losses == 0);
 }
 
 TEST_CASE_METHOD(Supervised, "a restore that times out does not restart the driver") {
-  const std::string marker = place.folder + "/marker";
   std::ofstream(marker) << "x";
   open("fake-keeper", R"({"die": "restore", "how": "deadline", "while": ")" + marker + "\"}");
   std::vector<ErrorKind> told_kinds;
@@ -627,7 +623,7 @@ TEST_CASE_METHOD(Supervised, "a call made before a driver's death is reported wa
   open("fake-keeper");
   REQUIRE(kill(plugin->report().pid, SIGKILL) == 0);
   // Wait until the exit has been seen but not yet reported.
-  REQUIRE(until(loop, [&] { return plugin->report().pid == 0; }));
+  REQUIRE(eventually([&] { return plugin->report().pid == 0; }));
   REQUIRE(plugin->report().state == RunState::serving);
   // The call runs on a separate loop, so that it begins before the main loop does anything.
   asio::io_context beside;
@@ -635,7 +631,7 @@ TEST_CASE_METHOD(Supervised, "a call made before a driver's death is reported wa
   asio::co_spawn(beside, plugin->call(history, "", "{}", CallOptions()),
                  [&](std::exception_ptr, Reply told) { reply = std::move(told); });
   beside.poll();
-  REQUIRE(until(loop, [&] {
+  REQUIRE(eventually([&] {
     beside.restart();
     beside.poll();
     return reply.has_value();
@@ -647,13 +643,12 @@ TEST_CASE_METHOD(Supervised, "stopping a driver cancels its pending calls, in bo
   const Isolation isolation = GENERATE(Isolation::process, Isolation::in_process);
   open(plugin_config("fake", "fake-keeper", isolation));
   std::optional<Reply> waited;
-  asio::co_spawn(loop, plugin->call(wait, "", "{}", within(-1ms)),
-                 [&](std::exception_ptr, Reply reply) { waited = std::move(reply); });
+  begin(plugin->call(wait, "", "{}", within(-1ms)), waited);
   CHECK(told() == "\"configure\"");  // it is in flight
   const auto asked = steady_clock::now();
   plugin.reset();
   CHECK(steady_clock::now() - asked < 2s);
-  REQUIRE(until(loop, [&] { return waited.has_value(); }));
+  REQUIRE(eventually([&] { return waited.has_value(); }));
   CHECK(waited->error().kind == ErrorKind::cancelled);
 }
 
@@ -685,8 +680,7 @@ TEST_CASE_METHOD(Supervised, "an unkillable driver is abandoned, and another is 
   Stranger stranger(first);
   SECTION("when it is killed for a call that hangs") {
     CHECK(call(hang, "{}", within(50ms)).error().kind == ErrorKind::deadline);
-    REQUIRE(until(
-        loop, [&] { return plugin->report().restarts == 1; }, 6s));
+    REQUIRE(eventually([&] { return plugin->report().restarts == 1; }, 6s));
   }
   SECTION("when a reload stops it") {
     CHECK(run(loop, plugin->reload(plugin->config())).has_value());
@@ -695,17 +689,15 @@ TEST_CASE_METHOD(Supervised, "an unkillable driver is abandoned, and another is 
   CHECK(plugin->report().pid != first);
   CHECK(kill(first, 0) == 0);  // still there
   stranger.let_go();
-  CHECK(until(
-      loop, [&] { return kill(first, 0) != 0; }, 5s));  // reaped elsewhere
+  CHECK(eventually([&] { return kill(first, 0) != 0; }, 5s));  // reaped elsewhere
 }
 
 TEST_CASE_METHOD(Supervised, "a call during a restore waits for the last object") {
   open("fake-keeper");
   std::optional<Status> back;
-  asio::co_spawn(loop, plugin->restore_from([] { return plan(); }),
-                 [&](std::exception_ptr, Status status) { back = std::move(status); });
+  begin(plugin->restore_from([] { return plan(); }), back);
   CHECK(told() == restored);
-  REQUIRE(until(loop, [&] { return back.has_value(); }));
+  REQUIRE(eventually([&] { return back.has_value(); }));
   CHECK(back->has_value());
 }
 
@@ -715,37 +707,35 @@ TEST_CASE_METHOD(Supervised, "calls wait until both a restore and a reload have 
   open("fake-keeper", lingers("restore", slow));
   const pid_t old = plugin->report().pid;
   std::optional<Status> back;
-  asio::co_spawn(loop, plugin->restore_from([] { return plan(); }),
-                 [&](std::exception_ptr, Status status) { back = std::move(status); });
-  REQUIRE(until(loop, [&] { return std::filesystem::exists(slow + ".now"); }));
+  begin(plugin->restore_from([] { return plan(); }), back);
+  REQUIRE(eventually([&] { return std::filesystem::exists(slow + ".now"); }));
   const Status meanwhile = run(loop, plugin->restore_from([] { return plan(); }));
   REQUIRE_FALSE(meanwhile.has_value());
   CHECK(meanwhile.error().message == "driver fake is restoring its objects");
   PluginConfig fresh = plugin->config();
   fresh.config = lingers("restore", slower);
   std::optional<Status> reloaded;
-  asio::co_spawn(loop, plugin->reload(fresh),
-                 [&](std::exception_ptr, Status status) { reloaded = std::move(status); });
+  begin(plugin->reload(fresh), reloaded);
   // The reload waits ten seconds for the old process to become idle.
   pid_t new_one = 0;
-  REQUIRE(until(loop, [&] { return bool(std::ifstream(slower + ".now") >> new_one); }));
+  REQUIRE(eventually([&] { return bool(std::ifstream(slower + ".now") >> new_one); }));
   CHECK(run(loop, plugin->restore_from([] { return plan(); })).error().message ==
         "driver fake is being reloaded");
   const auto waits = [&] { return call(history, "{}", within(300ms)).error().kind; };
   SECTION("the restore ends first") {
     std::filesystem::remove(slow);
-    REQUIRE(until(loop, [&] { return back.has_value(); }));
+    REQUIRE(eventually([&] { return back.has_value(); }));
     REQUIRE_FALSE(reloaded.has_value());
     CHECK(waits() == ErrorKind::deadline);
     std::filesystem::remove(slower);
-    REQUIRE(until(loop, [&] { return reloaded.has_value(); }));
+    REQUIRE(eventually([&] { return reloaded.has_value(); }));
     CHECK(reloaded->has_value());
     CHECK(plugin->report().pid == new_one);
     CHECK(told().find("; done a,b,new") != std::string::npos);
   }
   SECTION("the reload ends first, and fails") {
     REQUIRE(kill(new_one, SIGKILL) == 0);
-    REQUIRE(until(loop, [&] { return reloaded.has_value(); }));
+    REQUIRE(eventually([&] { return reloaded.has_value(); }));
     REQUIRE_FALSE(reloaded->has_value());
     REQUIRE_FALSE(back.has_value());
     CHECK(waits() == ErrorKind::deadline);
@@ -766,18 +756,17 @@ TEST_CASE_METHOD(Supervised,
   std::ofstream(slow) << "x";
   CHECK(call(die).error().kind == ErrorKind::plugin_lost);
   pid_t attempt = 0;
-  REQUIRE(until(loop, [&] { return bool(std::ifstream(slow + ".now") >> attempt); }));
+  REQUIRE(eventually([&] { return bool(std::ifstream(slow + ".now") >> attempt); }));
   Stranger stranger(attempt);  // delays its exit
   PluginConfig fresh = plugin->config();
   fresh.config = lingers("configure", slower, R"(, "size": 99)");
   std::optional<Status> reloaded;
-  asio::co_spawn(loop, plugin->reload(fresh),
-                 [&](std::exception_ptr, Status status) { reloaded = std::move(status); });
-  REQUIRE(until(loop, [&] { return std::filesystem::exists(slower + ".now"); }));
+  begin(plugin->reload(fresh), reloaded);
+  REQUIRE(eventually([&] { return std::filesystem::exists(slower + ".now"); }));
   std::filesystem::remove(slow);
-  REQUIRE(until(loop, [&] { return is_zombie(attempt); }));
+  REQUIRE(eventually([&] { return is_zombie(attempt); }));
   std::filesystem::remove(slower);
-  REQUIRE(until(loop, [&] { return reloaded.has_value(); }));
+  REQUIRE(eventually([&] { return reloaded.has_value(); }));
   CHECK(reloaded->error().message == "config.size: 99 is too much");
   stranger.let_go();
   CHECK(call(history, "{}", within(10s)) == Reply("\"configure\""));
