@@ -7,10 +7,10 @@
 //
 // skepd sends these messages (base/link.hpp). A socket's id is its inode number.
 //
-//   hold ID [TARGET CIDR...]   Keep the attached socket. Clients of an IPv6 socket that are in these
-//                              ranges are relayed to the same port at the IPv4 address TARGET.
+//   hold ID [TARGET CIDR...]   Keep the attached socket. Clients of an IPv6 socket that are in
+//                              these ranges are relayed to the same port at TARGET (IPv4).
 //   drop ID                    Close it.
-//   sync                       The answer is "done PROGRAM", with the file_identity() of the program.
+//   sync                       The answer is "done PROGRAM", with the program's file_identity().
 //   list                       The same, after one message "socket" for each socket.
 //
 // A skep-ports may be older than its skepd, which asks it for its sockets and then replaces it. So
