@@ -50,7 +50,8 @@ struct Arguments {
   std::string log_level;
 };
 
-// Held until the process exits, because a daemon assumes exclusive use of its data directory.
+// Takes a lock that lasts until the process exits, because a daemon assumes exclusive use of its
+// data directory.
 Status lock_data(const std::string& data_dir) {
   const std::string path = data_dir + "/skepd.lock";
   const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -71,15 +72,16 @@ Result<base::Config> configuration(const Arguments& arguments) {
   }
   if (config.api_socket.empty()) config.api_socket = config.run_dir + "/skep.sock";
   config.api_socket = std::filesystem::absolute(config.api_socket).string();  // tasks bind it
-  // The modes of files, which containers must be able to read, don't depend on who starts us.
+  // Containers must be able to read skepd's files, so don't inherit the caller's umask.
   umask(022);
-  // The group of the API socket has to reach it.
+  // If the API socket is inside the data directory, the socket's group must be able to reach it.
   const bool holds_socket =
       config.api_socket.starts_with((std::filesystem::path(config.data_dir) / "").string());
   SKEP_TRY(base::make_folder(config.data_dir,
                              holds_socket ? base::FolderMode::passable : base::FolderMode::closed));
   SKEP_TRY(base::make_folder(config.run_dir, base::FolderMode::passable));
-  // Any account in a container may use the socket for reading, but none on the machine.
+  // The read-only socket is open to any account in a container. Its closed folder keeps the
+  // machine's own users out.
   SKEP_TRY(base::make_folder(std::filesystem::path(config.read_api_socket()).parent_path(),
                              base::FolderMode::closed));
   SKEP_TRY(lock_data(config.data_dir));
@@ -146,7 +148,7 @@ int run(const Arguments& arguments) {
   Result<base::Config> config = configuration(arguments);
   if (!config) return report(config.error());
   base::set_log_level(config->log_level);
-  os::raise_limit(RLIMIT_NOFILE);  // a leader has one for each node
+  os::raise_limit(RLIMIT_NOFILE);  // a leader has one connection for each node
   std::signal(SIGPIPE, SIG_IGN);
   const std::string keeper = membership::sibling_program("skep-socket");
   api::ApiSocket socket({config->api_socket, config->api_group, keeper});

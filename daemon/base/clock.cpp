@@ -1,4 +1,4 @@
-// Both clocks, in nanoseconds.
+// Reads the wall clock and the monotonic clock, in nanoseconds.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/clock.hpp"
 

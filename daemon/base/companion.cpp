@@ -1,4 +1,4 @@
-// Both sides of a companion's start: skepd's, then the companion's.
+// Starts a companion process: first skepd's side, then the companion's side.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/companion.hpp"
 

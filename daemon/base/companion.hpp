@@ -1,4 +1,5 @@
-// Starts skepd's companions: skep-socket, skep-ports and skep-dns, which work on while skepd is away.
+// Starts skepd's companions: the processes skep-socket, skep-ports and skep-dns, which keep running
+// while skepd is stopped.
 //
 // skepd makes a listening Unix socket, so it can connect before the companion is ready. The companion
 // gets that socket, and its path as the only argument. The next skepd finds it again by connecting
@@ -12,7 +13,7 @@
 
 namespace skep::base {
 
-// A companion's descriptors.
+// The descriptor numbers under which a companion inherits its sockets.
 inline constexpr int kCompanionListener = 3;
 inline constexpr int kCompanionLink = 4;
 

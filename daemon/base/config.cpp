@@ -34,7 +34,7 @@ tl::unexpected<Error> complain(std::string_view origin, const toml::node& node,
   return fail(ErrorKind::invalid, at(origin, node) + ": " + message);
 }
 
-// Bytes; 0 for "none".
+// Parses a size such as "512m" into bytes. Returns 0 for "none".
 std::optional<int64_t> parse_size(std::string_view word) {
   if (word == "none") return 0;
   std::string_view unit = word;
@@ -88,7 +88,7 @@ class Section {
     return {};
   }
 
-  // "512m", "4g", "none"; `least` is in bytes, whole MiB.
+  // Reads a size such as "512m", "4g" or "none". `least` is in bytes, and a multiple of 1 MiB.
   Status size(std::string_view key, int64_t least, int64_t& out) {
     std::string word;
     SKEP_TRY(text(key, word));
@@ -203,7 +203,7 @@ Status read_plugins(const toml::table& table, std::string_view origin, Config& c
   return {};
 }
 
-// Checked here as well as by the driver, which may be started long after skepd.
+// These settings are checked here as well as by the driver, which may be started long after skepd.
 Status read_volume_drivers(const toml::table& table, std::string_view origin, Config& config) {
   for (const auto& [key, node] : table) {
     const std::string path = "volume_drivers." + std::string(key.str());
@@ -268,8 +268,9 @@ Status read_labels(const toml::table& table, std::string_view origin, Config& co
   return {};
 }
 
-// They are loaded whether listed or not: a reload may swap to one, and one that was dropped from
-// the list must still remove its state from the kernel. An unused balancer creates nothing.
+// The shipped balancers are loaded whether listed or not: a reload may swap to one, and a balancer
+// that was dropped from the list must still remove its state from the kernel. An unused balancer
+// creates nothing.
 void add_shipped_balancers(Config& config) {
   config.balancers = {"lb-ebpf", "lb-ipvs"};
   for (const std::string& name : config.balancers) {
@@ -277,7 +278,7 @@ void add_shipped_balancers(Config& config) {
   }
 }
 
-// Each word is a plugin's name, with or without "lb-".
+// Sets the list of balancers. Each entry is a plugin's name, with or without "lb-".
 Status name_balancers(const std::vector<std::string>& words, Config& config) {
   if (words.empty()) return fail(ErrorKind::invalid, "must name at least one balancer");
   config.balancers.clear();

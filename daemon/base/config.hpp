@@ -32,11 +32,12 @@ struct PluginSection {
   int64_t open_files = 1024;
 };
 
-// Where `skep ui` serves the web page. The last three are for TLS: all of them are set, or none.
+// Where `skep ui` serves the web page. The last three fields are for TLS: all of them are set, or
+// none.
 struct UiSection {
   std::string listen = "127.0.0.1:7537";
   std::string certificate;  // the path of a PEM file
-  std::string key;          // the same
+  std::string key;          // the path of a PEM file
   std::vector<std::string> names;
 };
 
@@ -48,7 +49,7 @@ struct Config {
   std::string api_socket;  // empty: RUN_DIR/skep.sock
   std::string api_group = "skep";
   std::string api_listen;              // "0.0.0.0:2376"; empty: no TCP listener
-  std::vector<std::string> api_names;  // under which users reach it
+  std::vector<std::string> api_names;  // the host names under which users reach the API
   std::string metrics_listen;          // "0.0.0.0:9323"; empty: no port for metrics
   std::string log_level = "info";      // debug, info, warning, error
   std::map<std::string, std::string> engine_labels;
@@ -60,13 +61,13 @@ struct Config {
   // Directories searched for Docker volume plugins.
   std::vector<std::string> volume_driver_dirs = {"/run/docker/plugins", "/etc/docker/plugins",
                                                  "/usr/lib/docker/plugins"};
-  std::map<std::string, std::string> volume_drivers;  // their sections as JSON, by name
-  // Names of plugins, in the order in which they are tried.
+  std::map<std::string, std::string> volume_drivers;  // each plugin's settings as JSON
+  // The names of the balancer plugins, in the order in which they are tried.
   std::vector<std::string> balancers;
   images::DiskLimits disk_limits;
   UiSection ui;
 
-  // The API with the role `read`, for tasks. It is alone in its folder.
+  // The socket that serves the API to tasks, with the role `read`. It has a folder to itself.
   std::string read_api_socket() const { return run_dir + "/api/read.sock"; }
 };
 

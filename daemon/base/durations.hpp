@@ -1,5 +1,5 @@
-// A histogram of durations, for /metrics. All have the same few buckets, so it is a plain value that
-// costs nothing to keep and to copy. Not thread-safe.
+// A histogram of durations, for /metrics. All histograms have the same few buckets, so each is a
+// plain value that costs nothing to keep and to copy. Not thread-safe.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

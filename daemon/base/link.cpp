@@ -18,7 +18,7 @@ bool link_is_ready(int link, short event, int timeout_ms) {
   return TEMP_FAILURE_RETRY(::poll(&wait, 1, timeout_ms)) > 0;
 }
 
-// Points into itself and into `text`.
+// The argument of sendmsg() and recvmsg(). It points into itself and into `text`.
 struct Envelope {
   Envelope(char* text, size_t size) : data{text, size} {
     header.msg_iov = &data;

@@ -1,7 +1,8 @@
 // Messages between two of skep's processes, on a Unix socket. Unless its type is SOCK_SEQPACKET, only
 // one message may be under way.
 //
-// A message is 1 byte to 16 KiB of text, with at most one descriptor. What it means is up to the two.
+// A message is 1 byte to 16 KiB of text, with at most one descriptor. The two processes define its
+// meaning.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -19,10 +20,10 @@ struct LinkMessage {
 
 inline constexpr int kLinkTimeoutMs = 5000;
 
-// Both block until the timeout at most. After a failure the link is of no more use. [any thread]
-// `socket` stays the caller's; a negative number attaches none.
+// Both functions block until the timeout at most. A link is unusable after a failure. The caller
+// still owns `socket`; a negative number attaches no descriptor. [any thread]
 bool send_on_link(int link, std::string text, int socket = -1);
-// A negative timeout means none.
+// A negative timeout waits forever.
 std::optional<LinkMessage> receive_on_link(int link, int timeout_ms = kLinkTimeoutMs);
 
 }  // namespace skep::base

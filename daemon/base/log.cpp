@@ -1,4 +1,4 @@
-// The only file that uses spdlog; tools/tidy.py enforces that.
+// Writes the daemon's log. This is the only file that uses spdlog; tools/tidy.py enforces that.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/log.hpp"
 

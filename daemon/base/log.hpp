@@ -15,7 +15,7 @@ namespace skep::base {
 
 enum class LogLevel : uint8_t { debug, info, warning, error };
 
-// "debug", "info", "warning" or "error".
+// Hides messages below `level`, which is "debug", "info", "warning" or "error".
 void set_log_level(std::string_view level);
 
 void log(LogLevel level, std::string_view module, std::string_view message);

@@ -1,4 +1,5 @@
-// Each id is 16 bytes from getrandom(2). A read that small can't fail once the machine has booted.
+// Generates random ids. Each id is 16 bytes from getrandom(2). A read that small can't fail once
+// the machine has booted.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/random_ids.hpp"
 

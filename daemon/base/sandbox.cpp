@@ -1,4 +1,5 @@
-// The filter is a list of rules, each of which allows one call. Any other call is refused.
+// Drops root and installs a seccomp filter. The filter is a list of rules, each of which allows one
+// call. Any other call is refused.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/sandbox.hpp"
 
@@ -81,7 +82,7 @@ std::vector<sock_filter> call_filter() {
                                    number};
   for (const uint32_t call : kAllowedCalls) code.insert(code.end(), {skip_unless(call, 1), allow});
   for (const NarrowCall& call : kNarrowCalls) {
-    // The lower half, which is all that the kernel reads of these arguments.
+    // Loads the lower 32 bits, which are all that the kernel reads of these arguments.
     const sock_filter argument =
         load_word(offsetof(seccomp_data, args) + call.argument * sizeof(uint64_t));
     code.insert(code.end(),

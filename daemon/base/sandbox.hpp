@@ -10,7 +10,8 @@
 
 namespace skep::base {
 
-// Debian gives these numbers to no user or group. As `nobody`, any process of `nobody` could end them.
+// The user and group ids of the sandboxed processes; Debian assigns them to no account. If these
+// processes ran as `nobody`, any other process of that user could kill them.
 enum class SandboxUser : uint16_t { resolver = 65'053, relay = 65'062 };
 
 // Can't be undone. Requires: the process is root, has one thread, and has made its event loop.

@@ -20,7 +20,7 @@ namespace {
 
 // Maximum number of certificates issued to joining nodes but not yet fetched.
 constexpr size_t kIssuedMax = 1024;
-constexpr std::chrono::seconds kRelayDeadline{4};  // the node waits for five
+constexpr std::chrono::seconds kRelayDeadline{4};  // the node itself waits for 5 s
 
 model::NodeAvailability availability_of(proto::NodeAvailability wanted) {
   switch (wanted) {
@@ -95,7 +95,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
     SKEP_CO_TRY(planner::can_manage(queue_.store(), reads, "this node"));
   } else if (const model::Ipv4 claimed{request.data_path()};
              claimed && claimed.str() != caller.remote_address) {
-    // The planner would refuse it too, but only once the node has a row.
+    // The planner would refuse the address too, but only once the node has a row.
     SKEP_CO_TRY(planner::data_path_is_free(queue_.store(), claimed));
   }
   const model::NodeId node{ids_.next()};
@@ -199,7 +199,7 @@ asio::awaitable<Result<std::string>> CertificateAuthority::renew_here(transport:
   const std::shared_ptr<Session> live = dispatcher_.find_session(caller.identity->node);
   const bool in_session = !caller.expired && live && live->id == session;
   if (!in_session && caller.identity->expires_at < queue_.date()) caller.expired = true;
-  // Comes first, so that an old key can't use up the node's permits.
+  // This check comes before the rate limit, so that an old key can't use up the node's permits.
   SKEP_CO_TRY_ASSIGN(const model::Node node, row_to_renew(queue_.store(), caller, in_session));
   SKEP_CO_TRY(limits_.admit(node.id, NodeLimits::Call::renewal));
   SKEP_CO_TRY_ASSIGN(std::string certificate, sign(csr, node.id, node.role));

@@ -58,7 +58,7 @@ class CertificateAuthority {
   Result<std::string> sign(std::string_view csr, model::NodeId node, model::NodeRole role);
   asio::awaitable<Result<std::string>> renew_here(transport::Caller caller, std::string csr,
                                                   std::string session);
-  // The caller's row as a renewal leaves it, or the reason for a refusal.
+  // Returns the caller's row as it should be after a renewal, or the reason for a refusal.
   Result<model::Node> row_to_renew(const store::View& view, const transport::Caller& caller,
                                    bool in_session) const;
   void audit_late_renewal(const model::Node& node);

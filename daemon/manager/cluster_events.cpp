@@ -44,7 +44,7 @@ std::string_view availability_text(model::NodeAvailability availability) {
   return "active";
 }
 
-// Only a move is an event.
+// A volume claim causes an event only when it moves to another node.
 std::optional<Control::ClusterEvent> claim_event(const store::Replaced<model::VolumeClaim>& change,
                                                  model::WallTime time) {
   if (!change.before || !change.after) return std::nullopt;

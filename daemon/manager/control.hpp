@@ -46,7 +46,7 @@ struct ManagerFigures {
   uint64_t commit_index = 0;
   uint64_t snapshot_index = 0;
   uint64_t voters = 0;
-  // The rest changes only while it leads.
+  // The remaining fields change only while this manager leads.
   uint64_t writes_waiting = 0;
   uint64_t sessions = 0;
   uint64_t leases_renewed = 0;
@@ -56,7 +56,7 @@ struct ManagerFigures {
 };
 
 struct NodeFigures {
-  bool connected = false;  // it has a session with the leader
+  bool connected = false;  // the node has a session with the leader
   netcheck::DriftCounts drift;
   std::optional<identity::CertificateLife> certificate;  // absent outside a cluster, or if locked
   std::optional<ManagerFigures> manager;
@@ -93,7 +93,7 @@ struct Membership {
     std::string address;  // host:port
   };
   std::vector<Manager> managers;  // known managers
-  std::string network_trouble{};  // what its probes have found, or a lost manager; empty: nothing
+  std::string network_trouble{};  // errors from probes or the session; empty: none
 };
 
 struct InitRequest {
@@ -145,7 +145,8 @@ struct TrustInfo {
   std::string issuer_public_key_der;  // raw bytes
 };
 
-// How many managers have all blobs of each image. One that doesn't answer counts as having none.
+// How many managers have all blobs of each image. A manager that doesn't answer counts as having
+// none.
 struct ImageCopies {
   size_t managers = 0;  // in all
   std::map<std::string, size_t> by_digest;
@@ -191,9 +192,10 @@ class Control {
   // Errors: those of the write's request in core/planner.
   virtual asio::awaitable<Result<std::string>> write(Write write) = 0;
 
-  // Has the managers hold this node's image `source` (a reference or an id) under the full `name`.
-  // Returns once a majority has stored it and it is listed. Cancel the coroutine to give up. Errors:
-  // the runtime's; exhausted (a disk, or the list); unavailable, with each manager's reason.
+  // Has the managers store this node's image `source` (a reference or an id) under the full `name`.
+  // Returns once a majority has stored it and it is listed. Cancel the coroutine to give up.
+  // Errors: the runtime's; exhausted (a disk, or the list); unavailable, with each manager's
+  // reason.
   virtual asio::awaitable<Result<model::HeldImage>> push_image(std::string name,
                                                                std::string source) = 0;
   // Asks the other managers, for a few seconds at most.
@@ -204,13 +206,14 @@ class Control {
   // doesn't dial within 5 s, without a leader, or with too many tunnels; not_found.
   virtual asio::awaitable<Result<transport::OwnedTunnel>> open_tunnel(
       model::NodeId node, model::Principal principal) = 0;
-  // Sets who serves the tunnels to this node. While nobody does, they are closed.
+  // Sets the handler for tunnels to this node. Without a handler, new tunnels are closed.
   virtual void serve_tunnels(transport::TunnelHandler handler) = 0;
 
   // Audits this node's networks, starts repairs, and probes `peers`, or a sample of all nodes if
   // `peers` is empty. Returns within ten seconds.
   virtual asio::awaitable<netcheck::NodeReport> audit_networks(netcheck::NodeChoice peers) = 0;
-  // Asks this node's balancer, which reads all of its flows. Leaves out a network if that fails.
+  // Gets the traffic metrics from this node's balancer, which reads all of its flows. Leaves out a
+  // network if that fails.
   virtual asio::awaitable<netcheck::Traffic> traffic() = 0;
   // Opens a new session with the leader, which then sends this node its whole state again.
   virtual void renew_session() = 0;

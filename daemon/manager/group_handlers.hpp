@@ -29,7 +29,7 @@ class GroupHandlers {
         dispatcher_(dispatcher),
         alive_(std::move(alive)) {}
 
-  // Raft and Snapshot: passes a batch of messages to raft.
+  // The RPC methods Raft and Snapshot: passes a batch of messages to raft.
   Result<std::string> take_messages(const transport::Caller& caller, const std::string& payload);
   // A write that a follower sends to the leader. It isn't forwarded again.
   asio::awaitable<Result<std::string>> forward(transport::Caller caller, std::string payload);

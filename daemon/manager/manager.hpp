@@ -55,7 +55,7 @@ struct ManagerOptions {
   // Called on the loop when the cluster's unlock key may have changed. Must not destroy the
   // Manager.
   std::function<void()> lock_changed;
-  // The same for the list of held images.
+  // Like lock_changed, but for the list of stored images.
   std::function<void()> images_changed;
   // Registers the owner's own methods. Their handlers may run after the Manager is destroyed.
   std::function<void(transport::RpcServer&)> more_routes;
@@ -133,7 +133,8 @@ class Manager {
   void hand_over() { queue_->member().transfer(raft::RaftId{}); }
   // Takes the node's new certificate or roots. See RpcServer::set_credentials.
   Status set_credentials(transport::NodeCredentials credentials);
-  // What this manager shows to others: its authority certificate, or the node's until it has the root key.
+  // The credentials that this manager presents to peers: its authority certificate, or the node's
+  // until it has the root key.
   const transport::NodeCredentials& credentials() const { return shown_; }
   // Sets the key required at the next start. Durable on return. Does nothing if it is unchanged.
   asio::awaitable<Status> set_unlock_key(std::optional<storage::UnlockKey> key);
@@ -157,7 +158,7 @@ class Manager {
 
   ManagerOptions options_;
   transport::NodeCredentials shown_ = options_.credentials;
-  std::string signing_root_;  // the store's, when shown_ was chosen
+  std::string signing_root_;  // the store's root when shown_ was chosen
   EventSink events_;
   base::RandomIds ids_;
   NodeLimits limits_;

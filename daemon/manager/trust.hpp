@@ -17,8 +17,8 @@
 
 namespace skep::manager {
 
-// Makes a key and an authority certificate (pki.hpp) for this node, which trust the same roots as it.
-// Errors: invalid if the row's root is not among those.
+// Makes a key and an authority certificate (pki.hpp) for this node. The result trusts the same
+// roots as `node`. Errors: invalid if the cluster's root is not among them.
 Result<transport::NodeCredentials> authority_credentials(const model::Cluster& cluster,
                                                          const transport::NodeCredentials& node);
 

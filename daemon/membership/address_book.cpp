@@ -1,4 +1,4 @@
-// Default addresses, and the file operations.
+// Chooses a manager's default addresses, and reads and saves the address book.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/address_book.hpp"
 

@@ -28,14 +28,14 @@ class AddressBook {
   explicit AddressBook(const std::filesystem::path& data_dir)
       : path_(data_dir / "membership.json") {}
 
-  // These use the working copy only.
+  // These methods use the working copy only.
   const MembershipFile& get() const { return current_; }
   void set(MembershipFile addresses) { current_ = std::move(addresses); }
   void set_managers(std::vector<agent::ManagerAddress> managers) {
     current_.managers = std::move(managers);
   }
 
-  // These leave the working copy unchanged. remove() logs a failure.
+  // These file operations leave the working copy unchanged. remove() logs a failure.
   const std::string& path() const { return path_; }
   Result<std::optional<MembershipFile>> read() const;
   Status save() const { return write(current_); }
@@ -44,9 +44,9 @@ class AddressBook {
   // Saves `addresses`, and makes them the working copy only if that succeeded.
   Status commit(MembershipFile addresses);
 
-  // Notes the interfaces of the node's addresses, or moves those addresses to their interfaces'
-  // new ones (advertise.hpp). Both save a change, and only log a failure: the next start repeats
-  // them. follow() blocks only if an address has changed, and returns whether one has.
+  // note() records which interface has each of the node's addresses. follow() replaces an address
+  // if its interface has a new one (advertise.hpp), and returns whether it did; it blocks only
+  // then. Both save their changes. They only log a failure, because the next start repeats them.
   void note();
   bool follow();
 

@@ -1,4 +1,4 @@
-// Lists addresses with getifaddrs and builds the error message for a machine that has several.
+// Chooses the node's addresses from those of the machine's interfaces, and detects changes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/advertise.hpp"
 
@@ -51,7 +51,7 @@ Result<std::vector<InterfaceAddress>> global_addresses() {
   return found;
 }
 
-// Without its port, if `place` is an IPv4 address.
+// Removes the port from an IPv4 address, if it has one.
 std::string ipv4_host(const std::string& place) {
   return place.substr(0, place.find(':'));
 }
@@ -126,7 +126,7 @@ std::string successor_of(const std::string& address, const std::string& interfac
   sockaddr_in found{};
   std::memcpy(&found, &request.ifr_addr, sizeof found);
   const model::Ipv4 first{ntohl(found.sin_addr.s_addr)};
-  // A DHCP client takes one of 169.254.0.0/16 while it has no lease.
+  // A DHCP client takes an address from 169.254.0.0/16 while it has no lease.
   return first == old || first.bits >> 16 == 0xa9fe ? std::string() : first.str();
 }
 

@@ -1,7 +1,7 @@
 // Chooses the addresses that a node gives to other nodes, and follows them when they change.
 //
-// An address need not be on an interface: behind one-to-one NAT it isn't. Such an address never
-// changes, and neither does an interface's second one, which may move between machines.
+// An address need not be on an interface: behind one-to-one NAT it isn't. skepd never replaces such
+// an address, nor an interface's secondary address, which may move between machines.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,20 +18,22 @@ namespace skep::membership {
 // client recognizes: "could not choose an IP address to advertise ...". Returns the bare address.
 Result<std::string> choose_advertise_address(const std::string& asked);
 
-// The address to claim for the tunnels. `asked` is an IPv4 address, an interface name, or empty.
-// Empty selects the host of `advertised`, if another machine can send to that. Errors: invalid.
+// Chooses the address at which this node receives overlay traffic. `asked` is an IPv4 address, an
+// interface name, or empty. Empty selects the host of `advertised`, if another machine can send to
+// that. Errors: invalid.
 Result<std::string> choose_data_path_address(const std::string& asked,
                                              const std::string& advertised);
 
-// Adds to `file.interfaces` what the machine has now. Blocks for milliseconds. Errors: internal.
+// Records in `file.interfaces` which interface has each of the node's addresses. Blocks for
+// milliseconds. Errors: internal.
 Status note_interfaces(MembershipFile& file);
 
-// The first address of `interface`, if the machine no longer has `address`; else, and while the
-// interface has none, empty. Doesn't block.
+// If the machine no longer has `address`, returns the first address of `interface`. Returns an
+// empty string otherwise, or if the interface has no address. Doesn't block.
 std::string successor_of(const std::string& address, const std::string& interface);
 
 // Replaces each noted address of the node for which `successor` returns another. Returns whether
-// there was one.
+// any address was replaced.
 bool follow_interfaces(
     MembershipFile& file,
     const std::function<std::string(const std::string&, const std::string&)>& successor);

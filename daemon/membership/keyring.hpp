@@ -53,8 +53,9 @@ class Keyring {
   // Whether raft.key exists, and whether it needs an unlock key.
   bool has_log_key() const { return std::filesystem::exists(log_key_path_); }
   bool log_is_locked() const;
-  // Blank sealed credentials stand for lost ones, which it reissues. Otherwise it changes nothing.
-  // Errors: invalid, unless `key` opens both the raft log and the TLS key.
+  // Decrypts the stored credentials. Empty sealed credentials mean that they were lost; only then
+  // are new ones issued and saved. Errors: invalid, unless `key` opens both the raft log and the
+  // TLS key.
   Result<transport::NodeCredentials> unseal(const StoredCredentials& stored,
                                             const storage::UnlockKey& key) const;
 

@@ -1,4 +1,5 @@
-// Requests can interleave at every suspension; State records which are under way.
+// Implements init, join, leave and the resumption after a restart. Requests can interleave at every
+// suspension; State records which are under way.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/lifecycle.hpp"
 
@@ -27,7 +28,8 @@ constexpr std::chrono::seconds kLeaveGroupWait{15};
 constexpr std::chrono::milliseconds kGroupPoll{100};
 constexpr std::chrono::seconds kFindWait{5};
 
-// nullopt: the node is in no cluster. A usable raft log is never given up for lost credentials.
+// Loads the node's credentials; nullopt if the node is in no cluster. A manager that has lost them
+// gets new ones from its raft log, so that the log isn't wasted.
 Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyring,
                                                             const AddressBook& book,
                                                             const ManagerHost& manager,
@@ -57,7 +59,8 @@ Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyri
   return fail(ErrorKind::internal, message);
 }
 
-// The managers send the rest of the file once they are reached.
+// The error for an unusable membership.json. It suggests a minimal file, since the managers send
+// the rest.
 tl::unexpected<Error> lost_addresses(const std::string& why) {
   return fail(ErrorKind::internal,
               why +
@@ -110,7 +113,7 @@ asio::awaitable<Status> Lifecycle::load() {
     if (manager_.has_log() || keyring_.has_log_key()) manager_.remove_log();
   }
   if (plain && !keyring_.log_is_locked()) co_return co_await resume(std::move(*plain));
-  // Only for status reporting. Code that needs the addresses reloads them.
+  // The addresses are loaded only for status reporting. Code that needs the addresses reloads them.
   SKEP_CO_TRY_ASSIGN(MembershipFile addresses, stored_addresses(addresses_));
   addresses_.set(std::move(addresses));
   state_.become_locked(std::move(*stored));
@@ -243,7 +246,7 @@ asio::awaitable<Status> Lifecycle::join(manager::JoinRequest request) {
   co_return granted;
 }
 
-// The certificates prove that it is the same cluster, so no token is needed.
+// The certificates prove that these managers belong to the node's cluster, so no token is needed.
 asio::awaitable<bool> Lifecycle::find_managers(std::vector<std::string> remotes) {
   const auto is_worker = [this] {
     return state_.member() && !state_.leaving() && !state_.entering() &&

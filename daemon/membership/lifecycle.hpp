@@ -3,8 +3,8 @@
 // The durable state is pki/ (which establishes membership), membership.json (addresses and known
 // managers) and raft.db (managers only). Each is written before its step is acknowledged, and
 // removed when the node leaves. If the daemon dies during an init or join, it restarts as if the
-// request had never been made, or had succeeded. The file no-cluster tells what such a request or a leave has left
-// from the files of a member that has lost pki/.
+// request had never been made, or had succeeded. The file no-cluster distinguishes the leftovers of
+// such a request, or of a leave, from the files of a member that has lost pki/.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// The backoff and the messages. No I/O and no clock.
+// Computes when to retry a failed raft log, and the messages for the operator. No I/O and no clock.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/log_health.hpp"
 

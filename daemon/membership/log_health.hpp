@@ -1,9 +1,9 @@
 // Handles a manager's log becoming unwritable or unreadable (see the table in docs/storage.md).
 //
-// A failed write latches the store, and only data acknowledged before it is reliable. So the
-// Manager is closed as if it had crashed, and the log is reloaded from disk after a delay. If it is
-// intact, the manager resumes and catches up from the group. The delay doubles from 1 s to 30 s
-// while the disk keeps failing, even if only writes fail.
+// A failed write makes the store refuse all further writes, and only data acknowledged before it is
+// reliable. So the Manager is closed as if it had crashed, and the log is reloaded from disk after
+// a delay. If it is intact, the manager resumes and catches up from the group. The delay doubles
+// from 1 s to 30 s while the disk keeps failing, even if only writes fail.
 //
 // A corrupt log is never reloaded in this run: acknowledged entries may be missing, and only the
 // other managers can tell. The node acts as a worker until it is demoted (which deletes the log)
@@ -35,9 +35,9 @@ class LogHealth {
   void clear() { failure_.reset(); }
 
   bool failed() const { return failure_.has_value(); }
-  // The log must not be read again. Requires: failed().
+  // Whether the log must not be read again. Requires: failed().
   bool damaged() const;
-  // No version of skep can read the log.
+  // Whether the log is so damaged that no version of skep can read it.
   bool corrupt() const { return failed() && failure_->why.kind == ErrorKind::internal; }
   // Requires: failed().
   bool retry_due(std::chrono::nanoseconds now) const { return now >= failure_->retry_at; }

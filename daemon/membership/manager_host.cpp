@@ -1,4 +1,4 @@
-// Starting the Manager, and handling the failures that it reports.
+// Starts the Manager, and handles the failures that it reports.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/manager_host.hpp"
 
@@ -30,7 +30,8 @@ Status check_latest_writes(const std::string& log_path) {
   };
   const std::string wal = log_path + "-wal";
   const uintmax_t bytes = size_of(wal);
-  // One byte stands for a log without frames: SQLite ignores it, and it isn't what damage leaves.
+  // The largest valid size up to `bytes`. A log without frames is marked by a size of one byte:
+  // SQLite ignores such a file, and damage doesn't produce it.
   const uintmax_t whole =
       bytes < kWalHeaderBytes ? 1 : bytes - (bytes - kWalHeaderBytes) % kWalFrameBytes;
   if (size_of(log_path) == 0 || bytes >= kPaddedBytesMin || bytes == whole) return {};
@@ -41,7 +42,7 @@ Status check_latest_writes(const std::string& log_path) {
                   "`, and restart skepd)");
 }
 
-// For a log in this skep's format, whose entries or snapshot need a higher feature level.
+// The error for a log in this skep's format, whose entries or snapshot need a higher feature level.
 Error too_old_for(const Error& why) {
   return {why.kind, "this skep is too old to be a manager of its cluster (" + why.message +
                         "): install the version that the other managers run and restart skepd"};
@@ -157,7 +158,7 @@ asio::awaitable<void> ManagerHost::hand_over(std::chrono::milliseconds limit) {
   }
 }
 
-// Freeing a million rows would stall the node's other work.
+// The rows are freed on another thread: freeing a million would stall the node's other work.
 void ManagerHost::close() {
   if (!manager_) return;
   std::shared_ptr<const store::View> rows = manager_->queue().store().snapshot();

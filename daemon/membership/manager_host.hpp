@@ -34,7 +34,7 @@ class ManagerHost {
               ReconcileLoops& loops);
 
   // Call before start(). `routes` adds methods to each Manager's server. `changed` is called when
-  // the list of held images may have changed, or has come or gone with the log.
+  // the list of stored images may have changed, or has come or gone with the log.
   void set_image_hooks(std::function<void(transport::RpcServer&)> routes,
                        std::function<void()> changed) {
     image_routes_ = std::move(routes);
@@ -64,7 +64,7 @@ class ManagerHost {
   // Destroys the Manager, if there is one. The log stays.
   void close();
 
-  // A new cluster of generation `present` was forced without this manager: closes it.
+  // Closes the Manager, because a new cluster of generation `present` was forced without it.
   void supersede(raft::Generation present);
   bool superseded() const { return superseded_; }
   void clear_superseded() { superseded_ = false; }
@@ -95,7 +95,7 @@ class ManagerHost {
   std::function<void(transport::RpcServer&)> image_routes_;
   std::function<void()> images_changed_ = [] {};
   LogHealth log_health_;
-  model::NodeId node_;  // that the Manager was started as
+  model::NodeId node_;  // the node id with which the Manager was started
   uint64_t starts_ = 0;
   bool superseded_ = false;
   bool events_muted_ = false;

@@ -1,4 +1,4 @@
-// Reads the file as JSON and writes it atomically.
+// Reads membership.json as JSON and writes it atomically.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/membership_file.hpp"
 
@@ -13,7 +13,7 @@ namespace {
 
 using json = nlohmann::json;
 
-// Throws json::exception if a member has the wrong type.
+// Throws json::exception if a field has the wrong type.
 MembershipFile membership_of(const json& document) {
   MembershipFile membership;
   membership.listen_address = document.value("listen", "");
@@ -45,7 +45,7 @@ Status save_membership(const std::filesystem::path& file, const MembershipFile& 
     document["managers"].push_back(
         {{"node", manager.node ? manager.node.str() : ""}, {"address", manager.address}});
   }
-  // It must survive a power loss: skepd won't start with a certificate but without this file.
+  // The file must survive a power loss: skepd won't start with a certificate but without this file.
   return or_error(ErrorKind::internal, os::replace_file(file, document.dump(2) + "\n"));
 }
 

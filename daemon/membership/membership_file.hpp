@@ -17,7 +17,7 @@
 namespace skep::membership {
 
 struct MembershipFile {
-  std::string listen_address;     // host:port; managers
+  std::string listen_address;     // host:port; used by managers only
   std::string advertise_address;  // host:port of a manager, host of a worker
   std::vector<agent::ManagerAddress> managers;
   raft::Generation generation;    // of the manager group; initially the first

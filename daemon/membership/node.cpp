@@ -1,4 +1,4 @@
-// The wiring, and the order of startup and shutdown.
+// Connects the parts of a node, and starts and stops them in order.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node.hpp"
 

@@ -1,4 +1,5 @@
-// Reads, then requests about membership, then writes.
+// Passes the API's requests to the parts of the node: first reads, then requests about membership,
+// then writes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_control.hpp"
 

@@ -1,4 +1,4 @@
-// Opening and ending the session, then the handlers of its events.
+// Opens and ends the node's session with the managers, and handles the session's events.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_session.hpp"
 
@@ -72,7 +72,7 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
   co_return Status{};
 }
 
-// A new claim comes with a new session, so the row is never older than the claim.
+// Asking for another address opens a new session, so the row always reflects the latest request.
 Status NodeSession::data_path_granted() const {
   const std::string& claim = addresses_.get().data_path_address;
   if (claim.empty() || !state_.member() || !state_.member()->row) return {};

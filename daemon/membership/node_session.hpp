@@ -40,10 +40,10 @@ class NodeSession {
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
-  // Errors: conflict, if the node's row has its tunnels end elsewhere than it has asked.
+  // Errors: conflict, if the node's row has another data path address than the node has asked for.
   Status data_path_granted() const;
 
-  // These do nothing without an open session.
+  // These methods do nothing without an open session.
   void report(std::vector<agent::TaskReport> reports);
   void update_description();
   void reconnect(const std::string& why);

@@ -1,4 +1,5 @@
-// Paths are resolved from /proc/self/exe.
+// Finds the shipped plugins and programs, and configures drivers. Paths are resolved from
+// /proc/self/exe.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/plugin_configs.hpp"
 

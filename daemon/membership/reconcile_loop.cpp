@@ -1,4 +1,5 @@
-// After a success the loop waits for a wake-up; after a failure also for the retry delay.
+// The loop that repeats a reconciliation step. After a success the loop waits for a wake-up; after
+// a failure also for the retry delay.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/reconcile_loop.hpp"
 

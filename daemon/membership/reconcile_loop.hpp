@@ -27,7 +27,7 @@ class ReconcileLoop {
 
   // Runs until stop(). Calls `report` for each failure that differs from the previous result.
   asio::awaitable<void> run(Step step, Report report);
-  // The step runs in a later turn of the event loop, never inside this call.
+  // The step runs in a later iteration of the event loop, never inside this call.
   void wake() {
     outdated_ = true;
     woken_.notify();

@@ -1,4 +1,5 @@
-// The order of the steps. The changes to the log itself are in daemon/manager/consensus/recovery.hpp.
+// Forces a new cluster, and saves and restores snapshots. The changes to the log itself are in
+// daemon/manager/consensus/recovery.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/recovery.hpp"
 
@@ -74,7 +75,7 @@ asio::awaitable<Result<model::NodeId>> Recovery::force_new_cluster(manager::Init
                        transport::parse_host_port(addresses.listen_address));
     addresses.advertise_address = transport::HostPort{host, listen.port}.str();
   }
-  // A data path address that was the advertised one stays so.
+  // If the data path address was the advertised address, it changes along with that address.
   if (!request.data_path_address.empty() ||
       addresses_.get().advertise_address.starts_with(addresses.data_path_address + ":")) {
     SKEP_CO_TRY_ASSIGN(

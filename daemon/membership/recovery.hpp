@@ -29,7 +29,7 @@ class Recovery {
   Recovery(std::string data_dir, State& state, AddressBook& addresses, Keyring& keyring,
            ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle);
 
-  // Makes this manager the only voter. Uses only this node's addresses of the request.
+  // Makes this manager the only voter. Of the request, only the node's own addresses are used.
   asio::awaitable<Result<model::NodeId>> force_new_cluster(manager::InitRequest request);
   // See manager::Control.
   asio::awaitable<Result<storage::NamelessFile>> save_snapshot(

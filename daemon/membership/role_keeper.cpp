@@ -1,4 +1,5 @@
-// Only the JoinRaft call suspends. Its answer is dropped if the node has changed in the meantime.
+// Joins and leaves the group of managers as the node's role changes. Only the JoinRaft call
+// suspends. Its answer is dropped if the node has changed in the meantime.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/role_keeper.hpp"
 
@@ -94,7 +95,8 @@ Status RoleKeeper::choose_group_address() {
   return {};
 }
 
-// The other managers have learnt a new address from this one's messages. Workers need the row.
+// Writes this manager's new address into its row, where workers look for it. The other managers
+// have already learnt it from raft's messages.
 asio::awaitable<Status> RoleKeeper::announce_address() {
   const std::optional<model::Node>& row = state_.member()->row;
   const std::string& address = addresses_.get().advertise_address;
@@ -119,7 +121,7 @@ asio::awaitable<Status> RoleKeeper::join_group() {
     co_return Status{};
   }
   if (manager_.running() && manager_->votes()) {
-    co_return Status{};  // forced meanwhile: the answer is stale
+    co_return Status{};  // a new cluster was forced meanwhile: the answer is stale
   }
   if (manager_.starts() != starts || had_manager != manager_.running()) {
     co_return fail(ErrorKind::unavailable, "this manager was stopped or restarted while joining");

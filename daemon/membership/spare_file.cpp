@@ -1,4 +1,5 @@
-// The files are text, so a zero byte marks where a torn write has stopped.
+// Writes spare copies, and restores files from them. The files are text, so a zero byte marks where
+// a torn write has stopped.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/spare_file.hpp"
 
@@ -11,7 +12,7 @@ namespace {
 
 constexpr const char* kSpareSuffix = ".spare";
 
-// Empty if the file can't be read.
+// The file's text up to its first zero byte. Empty if the file can't be read.
 std::string written_part_of(const std::string& path) {
   const std::string text = os::read_or_empty(path);
   return text.substr(0, text.find('\0'));
@@ -29,7 +30,7 @@ void restore_from_spare(const std::string& path) {
   // A complete file ends with a line feed.
   if (present == spare || !spare.starts_with(present) || !spare.ends_with('\n')) return;
   base::log_warning("node", path + " is missing or incomplete, and is restored from its spare");
-  // Unlike a copy, this works on a full disk.
+  // Unlike a copy, a rename works on a full disk.
   warn_of_spare(storage::machine_files()->rename(path + kSpareSuffix, path));
 }
 

@@ -1,8 +1,9 @@
 // A second copy, PATH.spare, of each small file that says who a node is and where its cluster is.
 //
-// The file itself counts, so an operator may edit it. The spare is used only if the file is missing or
-// is a part of the spare, which is what a power cut on a careless disk leaves (decision 0092). A spare
-// isn't flushed; each start writes it again if it differs. All calls block, and log their failures.
+// The file itself is authoritative, so an operator may edit it. The spare is used only if the file
+// is missing or is a part of the spare, which is what a power cut on a disk that ignores flushes
+// leaves (decision 0092). A spare isn't flushed; each start writes it again if it differs. All
+// calls block, and log their failures.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -1,4 +1,4 @@
-// Transitions, and the accessors that are valid in some states only.
+// The transitions of a node's membership, and the accessors that are valid in some states only.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/state.hpp"
 

@@ -1,4 +1,5 @@
-// The file gets its name on the loop, where it is known whether its lock is still the cluster's.
+// Writes raft.copy periodically. A thread writes a temporary file. The event loop renames it,
+// because only the loop knows whether the cluster's unlock key has changed meanwhile.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/state_copy.hpp"
 
@@ -65,7 +66,8 @@ void StateCopy::stop() {
   woken_.notify();
 }
 
-// False without a state, and while the lock is being changed.
+// Whether the keyring has exactly the cluster's unlock key. False if there is no store, or during a
+// key change.
 bool StateCopy::has_clusters_key() const {
   return manager_.store() != nullptr && keyring_.keys().size() == 1 &&
          keyring_.passphrase().value_or("") == manager_.store()->cluster()->unlock_key;

@@ -1,4 +1,4 @@
-// Unlocking, then the reconciliation of the key. Keyring does the sealing.
+// Unlocks a manager, and applies changes of the unlock key to its files. Keyring does the sealing.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/swarm_lock.hpp"
 
@@ -87,7 +87,7 @@ bool SwarmLock::in_sync() const {
 asio::awaitable<Status> SwarmLock::change_key(LockKey wanted) {
   const bool changes = !keyring_.has_only(wanted);
   if (changes) {
-    // The copy of the state has the old lock. StateCopy writes it again.
+    // The copy of the state is encrypted with the old key. StateCopy writes it again.
     for (const char* suffix : {"", ".tmp"})
       SKEP_CO_TRY(storage::machine_files()->remove(manager_.copy_path() + suffix));
     keyring_.add_key(wanted);

@@ -1,4 +1,5 @@
-// Volume plugins are discovered before the agent starts, so that it can restore their volumes.
+// Starts and monitors the drivers and the agent, and describes the node. Volume plugins are
+// discovered before the agent starts, so that it can restore their volumes.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/task_host.hpp"
 
@@ -115,8 +116,8 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
                                        " any more: removing it needs a restart of skepd");
 }
 
-// The first local driver serves the bridge, and the first global one the overlays. Drivers that don't
-// answer yet get the parts that are left, in that order.
+// The first local driver serves the bridge, and the first global one the overlays. Drivers that
+// don't answer yet get the roles that are left, in that order.
 asio::awaitable<Result<agent::NetworkDrivers>> TaskHost::network_drivers() {
   drivers::NetworkDriver* local = nullptr;
   std::vector<std::string> silent;
@@ -260,7 +261,7 @@ model::NodeDescription TaskHost::description() const {
         if (state.probe == drivers::ProbeState::ready) plugins.push_back({"Volume", state.name});
         continue;
       }
-      // Users may refer to it by either name.
+      // Users may refer to the driver by either name.
       plugins.push_back({"Volume", model::volume_driver_name(state.id)});
       if (state.name != state.id) plugins.push_back({"Volume", state.name});
     }

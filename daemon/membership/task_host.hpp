@@ -27,7 +27,7 @@ namespace asio = boost::asio;
 class TaskHost {
  public:
   struct Events {
-    // description() may return something new.
+    // Called when the result of description() may have changed.
     std::function<void()> description_changed;
     decltype(agent::AgentOptions::set_guests) set_guests{};
     decltype(agent::AgentOptions::report_volume) report_volume{};
@@ -51,8 +51,8 @@ class TaskHost {
   const std::string& hostname() const { return hostname_; }
   // This node's description, for the scheduler.
   model::NodeDescription description() const;
-  // Errors: precondition, with the reason. It replaces the node's key, so call it only outside a
-  // cluster.
+  // Checks that this node can encrypt its networks. Errors: precondition, with the reason. It
+  // replaces the node's key, so call it only outside a cluster.
   asio::awaitable<Status> can_encrypt();
 
  private:
@@ -74,8 +74,8 @@ class TaskHost {
   VolumePluginDiscovery discovery_;
   std::unique_ptr<drivers::DriverSet> drivers_;
   std::unique_ptr<dns::Resolver> resolver_;            // null without an overlay driver
-  std::unique_ptr<ports::Reservations> reservations_;  // likewise
-  std::string overlay_driver_;                         // its plugin's id
+  std::unique_ptr<ports::Reservations> reservations_;  // null without an overlay driver
+  std::string overlay_driver_;                         // the id of the overlay plugin
   std::unique_ptr<agent::Agent> agent_;
 };
 

@@ -1,4 +1,4 @@
-// Posts the job to the pool and posts the result back.
+// Runs blocking work off the loop: posts the job to the pool, and posts the result back.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/blocking_work.hpp"
 

@@ -1,4 +1,5 @@
-// Each coroutine has a cancellation signal, which its completion handler removes from the list.
+// Starts, cancels and awaits a group's coroutines. Each coroutine has a cancellation signal, which
+// its completion handler removes from the list.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 

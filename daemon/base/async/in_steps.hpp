@@ -1,4 +1,4 @@
-// Acts on many items without holding up the loop: a few in each of its iterations.
+// Acts on many items without stalling the event loop, by handling a few in each iteration.
 //
 // The loop runs all handlers that are ready before it looks at sockets and timers again. So even
 // waking 10 000 coroutines at once would stall it, although each of them is quick.
@@ -16,7 +16,7 @@ namespace skep::async {
 inline constexpr size_t kItemsPerStep = 64;
 
 // Calls `act` for the items from `next` on, in order. The first step runs before this returns. The
-// others can't be cancelled, so `act` must own what it uses.
+// later steps can't be cancelled, so `act` must own what it uses.
 template <class Item, class Act>
 void in_steps(const boost::asio::any_io_executor& loop, std::vector<Item> items, Act act,
               size_t next = 0) {

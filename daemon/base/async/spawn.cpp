@@ -1,4 +1,5 @@
-// The completion handler holds the owner, so it outlives the coroutine's frame.
+// Starts background coroutines and logs their exceptions. The completion handler keeps the owner
+// alive until the coroutine's frame is gone.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/spawn.hpp"
 

@@ -11,7 +11,8 @@
 
 namespace skep::async {
 
-// The result of `work`. After `limit` it cancels the work, waits for its end and returns nullopt.
+// Returns the result of `work`. After `limit`, cancels the work, waits for it to end and returns
+// nullopt.
 template <class T>
 boost::asio::awaitable<std::optional<T>> within(std::chrono::nanoseconds limit,
                                                 boost::asio::awaitable<T> work) {

@@ -21,9 +21,9 @@ using model::Reachability;
 using raft::RaftId;
 
 constexpr std::chrono::milliseconds kPollPeriod{500};
-// Time allowed for a node to become a voter, from when a leader first sees that it should join.
+//  Time allowed for a node to become a voter, from when a leader first sees that it should join.
 constexpr std::chrono::seconds kJoinLimit{120};
-// Added for each task that it has to fetch. A link of 1 MB/s is enough.
+// Added to kJoinLimit for each task that the node has to fetch. A link of 1 MB/s is enough.
 constexpr std::chrono::microseconds kJoinLimitPerTask{500};
 constexpr std::chrono::milliseconds kAfterFailure{200};
 // Keeps leadership from cycling endlessly when all disks are full.
@@ -84,12 +84,12 @@ class Members::Loop : public std::enable_shared_from_this<Loop> {
 
   asio::io_context& loop_;
   Queue& queue_;  // valid until stop()
-  Reach reach_;   // as above
+  Reach reach_;   // valid until stop()
   std::chrono::milliseconds joiner_wait_;
-  std::optional<std::chrono::nanoseconds> ready_since_;  // of learners that wait for others
+  std::optional<std::chrono::nanoseconds> ready_since_;  // since when learners wait for others
   async::Signal wake_;
   std::map<RaftId, std::chrono::nanoseconds> since_;  // members that are joining
-  std::chrono::nanoseconds handed_over_{};            // because of low disk space
+  std::chrono::nanoseconds handed_over_{};            // when low disk space last caused a handover
   bool stopped_ = false;
 };
 

@@ -123,7 +123,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   size_t queued_ = 0;
   std::shared_ptr<transport::RpcClient> client_;
   std::chrono::nanoseconds asked_at_{};               // time of the last ack request
-  size_t unacked_bytes_ = 0;                          // since then
+  size_t unacked_bytes_ = 0;                          // sent since that request
   bool asking_ = false;                               // an ack is outstanding
   std::optional<Error> lost_;                         // why the connection is unusable
   std::optional<std::chrono::nanoseconds> answered_;  // last batch's ack time; empty if none
@@ -173,7 +173,7 @@ asio::awaitable<Status> Peers::Lane::dial() {
   options.connect_timeout = kConnectTimeout;
   options.known_manager = place_.node;
   std::string address = place_.address;
-  client_.reset();  // late responses on it are ignored
+  client_.reset();  // late responses on the old connection are ignored
   asking_ = false;
   SKEP_CO_TRY_ASSIGN(client_, co_await transport::RpcClient::connect(
                                   shared_->loop, std::move(address), std::move(options)));

@@ -47,11 +47,13 @@ class Peers {
   Peers(const Peers&) = delete;
   Peers& operator=(const Peers&) = delete;
 
-  // Sets the complete member list from the rows. A row that has changed ends a learnt address.
+  // Sets the complete member list from the rows. If a member's row has changed, it replaces the
+  // address from learn().
   void set_addresses(std::map<raft::RaftId, PeerAddress> places);
-  // Records the reply address from a member's message, in case the rows don't have it yet: a
-  // member that has moved may be needed to commit that. It is evidently alive, so if it was
-  // unreachable it is redialled immediately. Requires: a member with a row has sent it itself.
+  // Records the reply address from a member's message, in case the rows don't have it yet: a member
+  // that has moved may be needed to commit that. The member is evidently alive, so if it was
+  // unreachable it is redialled immediately. Requires: if the member has a row, the message really
+  // came from that node.
   void learn(raft::RaftId member, const std::string& address);
 
   // Sends on a best-effort basis. Drops the message if the member has no address.

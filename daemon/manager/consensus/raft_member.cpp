@@ -17,9 +17,11 @@ namespace {
 // A flush that takes longer than this is reported.
 constexpr std::chrono::seconds kSilenceLimit{2};
 constexpr const char* kSilent = "the disk of this manager does not answer";
-// A turn of delivery ends with the entry that reaches this size. That is 3 000 erased rows at most.
+// A batch of delivered entries ends with the entry that reaches this size. That is 3 000 erased
+// rows at most.
 constexpr size_t kTurnBytes = 64 << 10;
-// Receiving one message takes many rounds of the loop. Without a pause, each would wait for a turn.
+// The pause between two batches. Receiving one message takes many iterations of the loop, and
+// without a pause each iteration would wait for a batch.
 constexpr std::chrono::milliseconds kTurnPause{1};
 
 raft::Tick now_tick() {
@@ -193,8 +195,9 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
       });
 }
 
-// A late loop has not read its messages, so the others' silence proves nothing. Raft is told that a
-// short stall took one heartbeat. A longer one counts in full: the others have moved on by then.
+// Converts real time to raft's time. A stalled event loop has not read its messages, so the other
+// members' silence proves nothing. Raft is therefore told that a short stall took one heartbeat. A
+// longer stall counts in full, because the others have held an election by then.
 raft::Tick RaftMember::tick_at(raft::Tick clock) const {
   const uint64_t passed = clock.value - clock_.value;
   if (passed > raft::kElectionTicksMax) return {tick_.value + passed};

@@ -4,8 +4,8 @@
 // Steps never nest: input that arrives during a step (an immediate response, a listener's proposal)
 // waits until it ends. A step's outputs are handled in the order that raft requires: issue disk
 // writes, send messages, load any received snapshot, then deliver entries. While a snapshot is
-// loading from disk, later entries wait. A long run of entries is delivered in turns, and the loop
-// does other work between them.
+// loading from disk, later entries wait. A long run of entries is delivered in batches, and the
+// loop does other work between them.
 //
 // It knows nothing about the cluster: entries are bytes, and the listener routes messages.
 // Everything runs on the daemon's loop, including listeners, which must not destroy the member.
@@ -64,8 +64,8 @@ class RaftMember {
   RaftMember(const RaftMember&) = delete;
   RaftMember& operator=(const RaftMember&) = delete;
 
-  // Starts the member and delivers the stored entries in one turn, so that the caller never acts on
-  // an older state than it has seen before. Call once.
+  // Starts the member and delivers the stored entries in one batch, so that the caller never acts
+  // on an older state than it has seen before. Call once.
   void start();
   // Stops all events and disk writes. Waiting reads and changes fail with `cancelled`.
   void stop();
@@ -154,7 +154,7 @@ class RaftMember {
   std::map<raft::ProposalId, Answer> changes_;
   asio::steady_timer tick_timer_;
   asio::steady_timer silence_timer_;  // runs while a persist is in flight
-  asio::steady_timer pause_timer_;    // runs between two turns of entries
+  asio::steady_timer pause_timer_;    // runs between two batches of entries
   raft::Tick clock_;                  // the real time of the last step
   raft::Tick tick_;                   // the time that raft was given then
   bool disk_silent_ = false;

@@ -1,4 +1,4 @@
-// Load, decide, persist.
+// Rewrites or creates a raft log so that this manager is the group's only member.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/recovery.hpp"
 

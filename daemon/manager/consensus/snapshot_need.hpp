@@ -23,12 +23,12 @@ struct LogGrowth {
 enum class SnapshotNeed : uint8_t {
   none,
   due,      // may wait for a follower that is catching up, which would have to start over
-  overdue,  // waits for nobody, because an unbounded log is worse
+  overdue,  // doesn't wait for followers, because an unbounded log is worse
 };
 
 // `interval` is the cluster's setting, in entries.
 constexpr SnapshotNeed snapshot_need(LogGrowth log, uint64_t interval, uint64_t tasks) {
-  constexpr uint64_t kBytesPerTask = 200;  // a little less than it takes in a snapshot
+  constexpr uint64_t kBytesPerTask = 200;  // a little less than a task's size in a snapshot
   constexpr uint64_t kTasksPerInterval = 100'000;
   constexpr uint64_t kGraceIntervals = 3;
   const uint64_t bytes_max = std::max(kSnapshotIntervalBytes, tasks * kBytesPerTask);

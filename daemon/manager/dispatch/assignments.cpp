@@ -1,4 +1,4 @@
-// Converts store rows to wire items.
+// Builds the items of a node's assignment stream from the store's rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/assignments.hpp"
 
@@ -102,7 +102,7 @@ bool AssignmentFeed::follow_task(const store::Replaced<model::Task>& change) {
   return true;
 }
 
-// The node's row lists the overlays of its plain containers.
+// The node's row lists the overlays of its standalone containers.
 bool AssignmentFeed::follow_node(const model::Node& node) {
   std::set<endpoints::Topic> networks;
   for (const model::OverlayGuest& guest : node.guests) {
@@ -217,7 +217,8 @@ bool AssignmentFeed::add_pages(rpc::AssignmentsItem& item, size_t bytes) {
     out->set_digest(endpoints.digest(topic));
     return true;
   };
-  // A node closes topics before it reads pages. So an item must not close one that it has a page of.
+  // A node closes topics before it reads pages. So an item must not close a topic for which it
+  // carries a page.
   if (unfinished_) {
     catch_up(*unfinished_, topics_.at(*unfinished_));
     return false;

@@ -29,8 +29,8 @@ namespace skep::manager {
 struct FeedSources {
   struct Spec {
     std::string item;  // a serialised AssignmentsItem that has only this spec
-    std::map<std::string, store::Row<model::FileSpec>> files;  // that it refers to, by id
-    size_t feeds = 0;                                          // that use it
+    std::map<std::string, store::Row<model::FileSpec>> files;  // the spec's files, by id
+    size_t feeds = 0;                                          // how many feeds use the spec
   };
 
   explicit FeedSources(const store::View& rows) : view(rows), endpoints(rows) {}
@@ -71,7 +71,7 @@ class AssignmentFeed {
   bool more() const { return more_; }
 
  private:
-  // Changed tasks, each with its row as the node knows it; null if it doesn't.
+  // Changed tasks, each with its row as the node knows it; null if the node doesn't know the task.
   using Unsent = std::map<model::TaskId, store::Row<model::Task>>;
   struct File {
     store::Row<model::FileSpec> spec;
@@ -81,7 +81,7 @@ class AssignmentFeed {
   struct Subscription {
     int tasks = 0;
     bool open = false;
-    bool told = false;  // the node has had a page of it in this stream
+    bool told = false;  // the node has had a page of the topic in this stream
     EndpointFeed::Cursor cursor;
   };
 
@@ -111,7 +111,8 @@ class AssignmentFeed {
   std::set<std::string> dirty_files_;
   std::set<model::VolumeId> dirty_volumes_;
   std::map<endpoints::Topic, Subscription> topics_;
-  std::optional<endpoints::Topic> unfinished_;  // its full state has begun, and must go on first
+  // A topic whose full state is partly sent; it goes first.
+  std::optional<endpoints::Topic> unfinished_;
   // What the choice of topics depends on, besides the tasks.
   endpoints::Topic ingress_;
   std::set<endpoints::Topic> guest_networks_;

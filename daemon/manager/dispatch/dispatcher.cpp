@@ -37,8 +37,9 @@ namespace skep::manager {
 //
 // Runs the Pacer on the daemon's loop, and carries its items to the nodes' streams.
 //
-// The dispatcher is the only owner. Turns and streams hold weak pointers, since they may outlive it.
-// Each turn is posted, so that all other ready handlers run between two turns.
+// The dispatcher is the only owner. Posted handlers and streams hold weak pointers, since they may
+// outlive it. Each batch of the Pacer is posted, so that all other ready handlers run between two
+// batches.
 
 class AssignmentStreams : public std::enable_shared_from_this<AssignmentStreams> {
  public:
@@ -59,7 +60,7 @@ class AssignmentStreams : public std::enable_shared_from_this<AssignmentStreams>
 
   Pacer pacer_;
   boost::asio::steady_timer pause_;
-  bool posted_ = false;  // a turn
+  bool posted_ = false;  // a call of turn() is posted
 };
 
 namespace asio = boost::asio;
@@ -335,7 +336,7 @@ asio::awaitable<Status> Dispatcher::pace(model::NodeId node, size_t bytes) {
 asio::awaitable<Result<std::string>> Dispatcher::guests(transport::Caller caller,
                                                         std::string payload) {
   const model::NodeId node = caller.identity->node;
-  // The whole row is written again.
+  // The call is charged for a description too, because the node's whole row is written again.
   SKEP_CO_TRY(co_await pace(node, payload.size() + kDescriptionBytesMax));
   rpc::GuestsRequest request;
   SKEP_CO_TRY(transport::parse_bounded(payload, request));
@@ -366,7 +367,7 @@ asio::awaitable<Result<std::string>> Dispatcher::status(transport::Caller caller
   SKEP_CO_TRY(transport::parse_bounded(payload, request));
   std::optional<model::NodeDescription> description;
   if (request.has_description()) {
-    SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));  // it writes as much
+    SKEP_CO_TRY(limits_.admit(node, NodeLimits::Call::session));  // as costly as a new session
     SKEP_CO_TRY_ASSIGN(description, read_description(request.description()));
   }
   SKEP_CO_TRY(session_of(caller, request.session()));

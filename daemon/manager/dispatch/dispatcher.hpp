@@ -47,7 +47,7 @@ class Dispatcher {
   asio::awaitable<Result<std::string>> heartbeat(transport::Caller caller, std::string payload);
   // Commits task status, and a changed description.
   asio::awaitable<Result<std::string>> status(transport::Caller caller, std::string payload);
-  // Commits the node's list of plain containers on overlays, and answers with their addresses.
+  // Commits the node's list of standalone containers on overlays, and answers with their addresses.
   asio::awaitable<Result<std::string>> guests(transport::Caller caller, std::string payload);
   // Extends the lease of a node whose daemon restarts.
   asio::awaitable<Result<std::string>> away(transport::Caller caller, std::string payload);
@@ -78,7 +78,7 @@ class Dispatcher {
   // Makes `session` the node's only one, and commits what its request says about the node.
   asio::awaitable<Status> admit(std::shared_ptr<Session> session, transport::Caller caller,
                                 std::string payload);
-  // Calls that method of every session, over several iterations of the loop if they are many.
+  // Calls the method `tell` of every session, over several iterations of the loop if they are many.
   void tell_all(void (Session::*tell)());
   Result<std::shared_ptr<Session>> session_of(const transport::Caller& caller,
                                               const std::string& session);
@@ -97,7 +97,7 @@ class Dispatcher {
   FailureDetector detector_;
   std::map<model::NodeId, std::shared_ptr<Session>> sessions_;
   std::shared_ptr<AssignmentStreams> streams_;
-  // Kept from a node's question until a service changes.
+  // Caches the services' images for wanted_images(), until a service changes.
   std::optional<std::set<std::string>> image_keys_;
   // For log lines that a node can cause at will.
   transport::LimitedLog warnings_;

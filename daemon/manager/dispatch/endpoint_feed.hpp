@@ -1,8 +1,8 @@
 // The entries of all topics, each encoded once for all nodes, with a log of their recent changes.
 //
-// A reader is only a position in that log. It gets each changed entry once, however often that has
-// changed. If the log no longer reaches back to it, it gets the full state. Pages are put together
-// when they are sent, so a slow node costs no memory.
+// A reader is represented only by its position in that log. It gets each changed entry once,
+// however often the entry has changed. If the log no longer reaches back to that position, the
+// reader gets the full state. Pages are built when they are sent, so a slow node costs no memory.
 //
 // A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log has
 // the digest from before each change. A node that names one of them goes on from there, also at
@@ -31,8 +31,8 @@ class EndpointFeed {
 
   // How far a node has read a topic.
   struct Cursor {
-    uint64_t position = 0;              // of the first change that it lacks; 0: it has nothing
-    uint64_t generation = 0;            // numbers its changes, so that it can detect a gap
+    uint64_t position = 0;              // of the first change that the node lacks; 0: it lacks all
+    uint64_t generation = 0;            // numbers the pages, so that the node can detect a gap
     std::optional<model::IdBits> rest;  // the next key of a full state that has begun
   };
 
@@ -43,9 +43,10 @@ class EndpointFeed {
   std::vector<endpoints::Topic> follow(const std::vector<store::RowChange>& changes);
   const endpoints::Index& index() const { return index_; }
 
-  // Never 0.
+  // The digest of the topic's present entries. Never 0.
   uint64_t digest(endpoints::Topic topic) const { return log_of(topic).digest(); }
-  // The cursor of a node whose copy has this digest. It has nothing if the digest is unknown.
+  // The cursor of a node whose copy has this digest. If the digest is unknown, the node gets the
+  // full state.
   Cursor resume(endpoints::Topic topic, uint64_t digest) const;
   bool is_current(endpoints::Topic topic, const Cursor& cursor) const;
   // The next serialised rpc::TopicPage. It may exceed `bytes_max` by one entry.
@@ -84,8 +85,9 @@ class EndpointFeed {
 
   endpoints::Index index_;
   std::map<endpoints::Topic, Log> logs_;
-  Log empty_;  // of all topics without entries, those of removed networks among them
-  // No log ends later. A new log begins after it, so that no old cursor points into it.
+  Log empty_;  // the log of every topic without entries, such as a removed network's
+  // The highest position of any log. A new log begins after it, so that no old cursor points into
+  // the new log.
   uint64_t last_position_ = 1;
   std::map<endpoints::Topic, std::set<StreamId>> readers_;
 };

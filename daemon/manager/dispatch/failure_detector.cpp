@@ -1,5 +1,5 @@
-// Declares a node down when its lease expires. One timer, set to the leases' next check. Heartbeats
-// don't move it.
+// Declares a node down when its lease expires. One timer is set to the leases' next check.
+// Heartbeats don't move it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/failure_detector.hpp"
 
@@ -25,7 +25,8 @@ void FailureDetector::note_leader() {
   // A manager that starts and finds a leader, or that founds the cluster, knows of no outage.
   const bool was_outage =
       outage_from_ ? *outage_from_ <= now : queue_.leading() && queue_.store().cluster();
-  // But that leader may have just ended one, and hand over before it can announce its own restart.
+  // But that leader may have just ended an outage, and hand over before it can announce its own
+  // restart.
   const raft::Raft& raft = queue_.member().raft();
   const bool has_restarted = !outage_from_ && raft.configuration().is_voter(raft.self());
   if (has_restarted && !queue_.leading()) restarts_until_ = now + dispatcher::kLeaderlessMax;

@@ -17,7 +17,8 @@
 
 namespace skep::manager {
 
-// The timing for the cluster as it is now. The default one if there is no cluster yet.
+// The timing of heartbeats and leases for the cluster's present size and settings, or the default
+// if there is no cluster yet.
 dispatcher::Timing timing_of(const store::View& view);
 
 class FailureDetector {
@@ -39,7 +40,7 @@ class FailureDetector {
   // Fails unless a majority confirms this leader, even if the request changes nothing. A deposed
   // leader would send the node older assignments than it has.
   asio::awaitable<Status> submit_for(model::NodeId node, Queue::Request request);
-  // A node may have been turned away because too many dial at once.
+  // Call when a node may have been turned away because too many dial at once.
   void note_crowd();
   void forget(model::NodeId node) { leases_.forget(node); }
   // Call when the cluster's row or the number of nodes may have changed.
@@ -49,7 +50,7 @@ class FailureDetector {
   uint64_t expiries() const { return expiries_; }
 
  private:
-  // There is a leader again: this manager or another.
+  // Records that there is a leader again: this manager or another.
   void note_leader();
   // Whether a daemon may have stopped without finding a leader to tell.
   bool may_have_missed_restarts() const;
@@ -60,10 +61,11 @@ class FailureDetector {
   OnExpired on_expired_;
   dispatcher::Leases leases_;
   asio::steady_timer timer_;
-  // On the monotonic clock: from then on, this manager has been without a leader for too long. Nullopt
-  // until it has known one, and the maximum while it does.
+  // The monotonic time from which the lack of a leader counts as an outage. Nullopt until this
+  // manager has known a leader, and the maximum while there is one.
   std::optional<std::chrono::nanoseconds> outage_from_;
-  std::chrono::nanoseconds restarts_until_{};  // those that began in the last outage
+  // When restarts begun in the last outage should be over.
+  std::chrono::nanoseconds restarts_until_{};
   uint64_t renewals_ = 0;
   uint64_t expiries_ = 0;
   Alive alive_;

@@ -1,11 +1,11 @@
-// The rates, and why an agent stays below them.
+// The rate limits for a node's calls, each with the reason why an honest agent stays below it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/node_limits.hpp"
 
 namespace skep::manager {
 namespace {
 
-// An agent retries at least once a second, so a refused one gets in before its 3 s lease expires.
+// An agent retries at least once a second, so a refused agent gets in before its 3 s lease expires.
 constexpr transport::Rate kNodeCallRate{.per_second = 2, .burst = 20};
 // An agent renews once for each change of role or root, and backs off after a failure.
 constexpr transport::Rate kNodeRenewalRate{.per_second = 0.5, .burst = 10};

@@ -18,15 +18,16 @@
 
 namespace skep::manager {
 
-// Encoded. A typical description has less than 1 KiB.
+// The limit for a node's encoded description. A typical description has less than 1 KiB.
 inline constexpr size_t kDescriptionBytesMax = 32 * 1024;
-// In one status call. An agent sends at most 2000.
+// The limit for task updates in one status call. An agent sends at most 2000.
 inline constexpr int kStatusUpdatesMax = 10'000;
 
 class NodeLimits {
  public:
   using TimePoint = transport::PermitBucket::TimePoint;
-  // Each has its own bucket. A row update is Away, Leave, or a heartbeat that reports new trust.
+  // Each kind of call has its own bucket. A row update is Away, Leave, or a heartbeat that reports
+  // new trust.
   enum class Call : uint8_t { session, assignments, row_update, renewal, images };
 
   // Takes a permit. Errors: unavailable.

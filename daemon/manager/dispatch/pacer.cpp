@@ -16,7 +16,7 @@ std::vector<model::NodeId> nodes_of_volume(const store::Row<model::ClusterVolume
   return nodes;
 }
 
-// Whether it may change more of the directory than that a node is down.
+// Whether the change may affect the directory topic in any other way than by marking a node down.
 bool is_directory_news(const store::RowChange& change) {
   if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
     return !node->before || !node->after || node->before->status.state == model::NodeState::down ||
@@ -152,7 +152,7 @@ std::optional<std::chrono::milliseconds> Pacer::turn(base::MonoTime now) {
   const endpoints::Index& index = sources_.endpoints.index();
   closed_.resize(closed_.size() - std::min(closed_.size(), kTurnItems));
   if (index.busy()) note_topics(sources_.endpoints.follow({}), directory_);
-  // A part of the entries would make the nodes remove the others.
+  // Send nothing before the index is complete: nodes would remove the entries that are missing.
   if (!index.loaded()) return kAtOnce;
   bool ready = index.busy() || !closed_.empty();
   const auto lanes = {&continued_, &endpoints_, &tasks_, &opened_, &directory_, &deaths_};

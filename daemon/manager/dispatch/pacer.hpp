@@ -1,15 +1,17 @@
 // Decides which nodes get their next item of assignments, and when.
 //
-// A stream that has news waits in a lane. Each lane has a rate, and a budget for one turn of the
-// loop. An item carries all that the node lacks, whichever lane it comes from. So a quiet or small
-// cluster is served at once, and under load the items get larger instead of more frequent.
+// A stream that has changes waits in one of several queues, called lanes. Each lane has a rate, and
+// a budget for one iteration of the loop. An item carries all that the node lacks, whichever lane
+// it comes from. So a quiet or small cluster is served at once, and under load the items get larger
+// instead of more frequent.
 //
-// A changed topic is only noted. Its lane works in rounds: a round takes the topics noted so far and
-// visits their readers. A task's drain time assumes that all nodes hear of its withdrawal at once.
-// In a large cluster its own node is therefore told to stop it only after that round.
+// A changed topic is only recorded at first. Its lane works in rounds: a round takes the topics
+// recorded so far and visits their readers. A task's drain time assumes that all nodes hear of its
+// withdrawal at once. In a large cluster its own node is therefore told to stop it only after that
+// round.
 //
 // Followers have a pacer without streams, which keeps the endpoints ready for an election. No I/O:
-// the caller runs the turns and sends the items.
+// the caller calls turn() and sends the items.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -25,7 +27,7 @@ namespace skep::manager {
 
 class Pacer {
  public:
-  // A lane's budget for one turn: a few milliseconds, with the writes that follow.
+  // A lane's budget for one call of turn(): a few milliseconds, with the writes that follow.
   static constexpr size_t kTurnItems = 64;
   static constexpr size_t kTurnBytes = 128 << 10;
   static constexpr size_t kTurnVisits = 2'000;
@@ -34,7 +36,7 @@ class Pacer {
   // While this many streams are in the middle of a large state, new ones begin only slowly. If all
   // shared a full link, their heartbeats would time out, and each would have to start again.
   static constexpr size_t kUnfinishedMax = 32;
-  // The time between turns while the lanes wait for their rates.
+  // The time between two calls of turn() while the lanes wait for their rates.
   static constexpr std::chrono::milliseconds kPause{10};
 
   // `view` must outlive the pacer. `wake` asks for a turn(), which it must not run itself.
@@ -46,13 +48,14 @@ class Pacer {
   bool is_open(StreamId id) const { return streams_.contains(id); }
   // The stream's item, if it has one. It gets no other until sent(). Requires: is_open().
   std::optional<std::string> take(StreamId id);
-  // These two ignore a stream that is closed.
+  // These two methods ignore a stream that is closed.
   void sent(StreamId id);
   void close(StreamId id);
 
   // Must get every change to the view.
   void follow(const std::vector<store::RowChange>& changes);
-  // Does a bounded amount of work. Returns the time until the next turn; nullopt if no work remains.
+  // Does a bounded amount of work. Returns the time until the next call; nullopt if no work
+  // remains.
   std::optional<std::chrono::milliseconds> turn(base::MonoTime now);
 
  private:
@@ -66,13 +69,13 @@ class Pacer {
     std::optional<std::string> item;
     size_t unsent_bytes = 0;
     bool queued = false;     // in `tasks_`
-    bool missed = false;     // its turn came while its item was unsent
+    bool missed = false;     // it was due while its last item was still unsent
     uint64_t served_at = 0;  // by `clock_`
   };
   using Streams = std::unordered_map<StreamId, Stream>;  // never iterated
   struct Round {
     std::set<endpoints::Topic> topics;
-    std::vector<std::pair<StreamId, model::TaskId>> stops;  // released at its end
+    std::vector<std::pair<StreamId, model::TaskId>> stops;  // task stops, sent after the round
     uint64_t changed_at = 0;  // by `clock_`; a stream that was served later is skipped
   };
   struct Lane {
@@ -90,29 +93,29 @@ class Pacer {
   void follow_volume(const store::Replaced<model::ClusterVolume>& change);
   void tell(model::NodeId node, const store::RowChange& change);
   void enqueue(StreamId id, Stream& stream);
-  // Returns true if the lane could go on at once.
+  // Makes one batch of items for the lane's streams. Returns true if the lane could go on at once.
   bool serve(Lane& lane, base::MonoTime now);
   void advance_round(Lane& lane);
 
   FeedSources sources_;
   std::function<void()> wake_;
   Streams streams_;
-  std::vector<Streams::node_type> closed_;  // freed a few in each turn
+  std::vector<Streams::node_type> closed_;  // turn() frees a few at a time
   std::unordered_map<model::NodeId, StreamId> stream_of_;
-  std::set<std::pair<model::NodeId, model::VolumeId>> volumes_;  // that concern a node
+  std::set<std::pair<model::NodeId, model::VolumeId>> volumes_;  // each node's cluster volumes
   StreamId last_stream_ = 0;
   uint64_t clock_ = 0;  // counts the changes of topics
   size_t unsent_bytes_ = 0;
 
-  std::set<StreamId> unfinished_;  // their last item promised another
-  // Items a second, and at once.
+  std::set<StreamId> unfinished_;  // streams whose last item announced another
+  // Each rate is the number of items per second, and the size of a burst.
   transport::PermitBucket slow_opening_{{20, 1}};
-  Lane continued_{{20'000, 1'000}};  // streams that had their turn, and need another item
+  Lane continued_{{20'000, 1'000}};  // streams that were served, and need another item
   Lane tasks_{{1'000, 5'000}};
   Lane endpoints_{{5'000, 1'000}};
   Lane opened_{{2'000, 1'000}};
   Lane directory_{{1'000, 1'000}};
-  Lane deaths_{{200, 100}};  // the directory says only that a node need not be probed any more
+  Lane deaths_{{200, 100}};  // directory changes that only say that a node is down
 };
 
 }  // namespace skep::manager

@@ -50,11 +50,11 @@ struct Session {
   std::string sent_roots;  // the trusted roots and wanted issuer last sent to the node
   std::string told_wanted;
   bool managers_dirty = true;        // the node's manager list is out of date
-  std::optional<std::string> ended;  // why
+  std::optional<std::string> ended;  // the reason, once the session has ended
   async::Signal row_signal;
   async::Signal task_signal;
-  std::weak_ptr<int> row_stream;           // expires when the node no longer reads that stream
-  std::vector<std::string> tunnel_orders;  // serialised, for its next item
+  std::weak_ptr<int> row_stream;           // expires when the node no longer reads its row's stream
+  std::vector<std::string> tunnel_orders;  // serialised, for the row stream's next item
 };
 
 }  // namespace skep::manager

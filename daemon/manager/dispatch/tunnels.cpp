@@ -36,7 +36,7 @@ Status Tunnels::admit(model::NodeId node, model::Role role) {
     if (entry && entry->node == node) ++to_node;
     return !entry;
   });
-  // No role may keep a higher one from the nodes.
+  // Lower roles get only a part of the tunnels, so that they can't lock out a higher role.
   const size_t eighths = role == model::Role::admin ? 8 : role == model::Role::deploy ? 7 : 6;
   if (to_node >= kPerNodeMax / 8 * eighths || entries_.size() >= kTunnelsMax / 8 * eighths) {
     return fail(ErrorKind::unavailable, "this manager has too many requests to nodes in progress");

@@ -1,9 +1,10 @@
 // A manager's side of tunnels (daemon/transport/tunnel.hpp). Any manager can open one.
 //
-// Managers never dial a node. The asking manager draws a ticket, the leader passes it on in the
-// node's session, and the node dials the asking manager and shows it. A ticket is good for one
-// tunnel, and only with that node's certificate. So a node can neither open a tunnel nor write into
-// another node's, and what it sends is bounded by the windows of the tunnels that it was asked for.
+// Managers never dial a node. The asking manager makes a random ticket, the leader passes it on in
+// the node's session, and the node dials the asking manager and presents the ticket. A ticket is
+// good for one tunnel, and only with that node's certificate. So a node can neither open a tunnel
+// nor write into another node's, and what it sends is bounded by the windows of the tunnels that it
+// was asked for.
 //
 // Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0
@@ -21,10 +22,11 @@ namespace skep::manager {
 
 class Tunnels {
  public:
-  static constexpr size_t kTunnelsMax = 2048;  // each holds a window or two
+  static constexpr size_t kTunnelsMax = 2048;  // each buffers one or two windows of data
   static constexpr size_t kPerNodeMax = 200;   // below the calls that one connection may have
 
-  // The references must outlive this object. Its coroutines don't use it after their first wait.
+  // The references must outlive this object. Its coroutines don't use the object after their first
+  // wait.
   Tunnels(asio::any_io_executor loop, const Queue& queue, Dispatcher& dispatcher,
           LeaderClient& leader, model::IdSource& ids, model::NodeId self)
       : loop_(std::move(loop)),
@@ -37,12 +39,12 @@ class Tunnels {
   // See Control::open_tunnel().
   asio::awaitable<Result<transport::OwnedTunnel>> open(model::NodeId node,
                                                        model::Principal principal);
-  // Tunnel: a node shows its ticket, and gets this end's messages.
+  // The RPC method Tunnel: a node presents its ticket, and gets this end's messages.
   asio::awaitable<Status> attach(transport::Caller caller, std::string payload,
                                  transport::ItemSink& sink);
-  // TunnelData: a message of the node's end.
+  // The RPC method TunnelData: receives a message from the node's end.
   Result<std::string> take_message(const transport::Caller& caller, const std::string& payload);
-  // Ends the tunnels to this node, or to all if it is none.
+  // Ends the tunnels to `node`, or all tunnels if `node` is none.
   void cut(model::NodeId node, const std::string& why);
 
  private:

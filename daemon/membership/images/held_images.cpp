@@ -1,4 +1,5 @@
-// The calls from other nodes, then a push, then the rounds that follow the list.
+// A manager's stored images: serves them to other nodes, pushes new ones, and keeps the local
+// copies in line with the cluster's list.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/held_images.hpp"
 
@@ -20,7 +21,8 @@ constexpr std::chrono::minutes kReservationTime{60};
 constexpr std::chrono::minutes kKeepImageDeadline{50};  // within the reservation
 constexpr std::chrono::seconds kCopiesDeadline{2};
 constexpr std::chrono::seconds kImageRetryDelay{5};
-// Between two checks of an image that one node causes. Each reads all of the image.
+// The minimum time between two checks of an image caused by one node. A check reads the whole
+// image.
 constexpr std::chrono::minutes kDamageReportPause{5};
 
 // A demoted manager may still have its certificate, so its row must agree.
@@ -211,7 +213,7 @@ asio::awaitable<Status> HeldImages::copy_from_runtime(model::HeldImage image,
 asio::awaitable<Status> HeldImages::wait_for_majority(model::HeldImage image) {
   rpc::KeepImageRequest request;
   codec::encode(image, request.mutable_image());
-  const size_t needed = (others().size() + 1) / 2;  // besides this one
+  const size_t needed = (others().size() + 1) / 2;  // besides this manager
   const auto answers =
       ask_others(transport::Method::keep_image, request.SerializeAsString(), kKeepImageDeadline);
   while (answers->replies.size() < needed) {

@@ -8,7 +8,8 @@
 // list. Such a folder has a reservation, which ends when the list has the image, or after an hour.
 // See docs/decisions/0058.
 //
-// Runs on the loop. Outlives the Manager, so it looks at that again after each wait.
+// Runs on the loop. This object outlives the Manager, so after each wait it checks that a Manager
+// still runs.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -43,7 +44,7 @@ class HeldImages {
   using Handled = asio::awaitable<Result<std::string>>;
   struct Answers;
   struct Reservation {
-    model::WallTime pushed_at;  // of the entry that ends it; zero: any
+    model::WallTime pushed_at;  // identifies the list entry that ends the reservation; zero: any
     base::MonoTime until;
   };
 
@@ -57,7 +58,7 @@ class HeldImages {
 
   // The addresses of the other managers, beginning with `first`. Empty unless this is a manager.
   std::vector<std::string> others(model::NodeId first = {}) const;
-  // Starts the call at each of them.
+  // Starts the same call at each of the other managers.
   std::shared_ptr<Answers> ask_others(transport::Method method, const std::string& payload,
                                       std::chrono::milliseconds deadline);
   asio::awaitable<void> ask(std::shared_ptr<Answers> answers, std::string address,
@@ -82,14 +83,14 @@ class HeldImages {
   TaskHost& host_;
   ManagerHost& manager_;
   ImageFolders folders_;
-  async::NameLocks locks_;  // by image while it changes; by node while it reads a piece
-  // These three are by the image's digest.
+  async::NameLocks locks_;  // locks an image that changes, or a node that reads a piece
+  // These three containers are keyed by the image's digest.
   std::set<std::string> complete_;
-  std::set<std::string> suspect_;  // the next fetch checks the bytes that are here
+  std::set<std::string> suspect_;  // may be damaged: the next fetch verifies the local files
   std::map<std::string, Reservation> reserved_;
-  // When a node last made an image suspect.
+  // When each node last caused a check of an image.
   std::map<std::pair<model::NodeId, std::string>, base::MonoTime> reported_;
-  bool knew_list_ = false;  // in the last round
+  bool knew_list_ = false;  // the last round of run() could read the cluster's list
   bool outdated_ = false;   // woken since that round began
   async::Signal woken_;
   async::CoroutineGroup background_;

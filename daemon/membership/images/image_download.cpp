@@ -1,4 +1,5 @@
-// An attempt records whether the manager failed, because the store's error doesn't say which side did.
+// Downloads an image's blobs from the managers. An attempt records whether the manager failed,
+// because the store's error doesn't say which side did.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_download.hpp"
 
@@ -72,7 +73,7 @@ asio::awaitable<Status> copy_pieces(drivers::Source source, drivers::Sink sink) 
   }
 }
 
-// One blob from one manager.
+// An attempt to download one blob from one manager.
 struct ImageDownload::Attempt {
   drivers::Blob blob;
   int64_t offset = 0;

@@ -1,4 +1,4 @@
-// Reads the blobs of one held image from the managers, on a connection of its own.
+// Reads the blobs of one stored image from the managers, on a connection of its own.
 //
 // It asks for one piece at a time, so a slow disk here costs a manager no memory. It stays with a
 // manager until that fails, lacks a blob or sends a damaged one, and then tries the next. A manager

@@ -1,4 +1,5 @@
-// A job may refer to its coroutine's variables, because that waits for it even when cancelled.
+// Reads and writes the blobs of stored images. A job on the disk thread may refer to its
+// coroutine's variables, because the coroutine waits for the job even when cancelled.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_folders.hpp"
 
@@ -127,7 +128,7 @@ ImageFolders::Reply<bool> ImageFolders::find(std::string image, std::string blob
   BlobHash hash;
   for (uint64_t offset = 0;; offset += kPieceBytes) {
     const Result<std::string> piece = co_await read(image, blob, offset);
-    if (!piece) co_return false;  // the error may pass, and this may be the only copy
+    if (!piece) co_return false;  // the error may be temporary, and this may be the only copy
     hash.add(*piece);
     if (piece->size() < kPieceBytes) break;
   }

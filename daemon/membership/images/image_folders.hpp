@@ -1,4 +1,4 @@
-// The files of the images that a manager holds: ROOT/IMAGE/BLOB, both named by their digests.
+// The files of the images that a manager stores: ROOT/IMAGE/BLOB, both named by their digests.
 //
 // A blob that several images have is one file with several links, so removing an image's folder
 // frees exactly what no other image needs. A blob gets its name only after its digest was checked
@@ -48,10 +48,10 @@ class ImageFolders {
 
   // The digests of the images, complete or not.
   Reply<std::vector<std::string>> list();
-  // kPieceBytes from `offset` on, or fewer at the end of the blob.
+  // Reads kPieceBytes from `offset` on, or fewer at the end of the blob.
   Reply<std::string> read(std::string image, std::string blob, uint64_t offset);
-  // Whether the image has the blob. Takes a missing one from another image, and removes a damaged one.
-  // One that can't be read counts as missing, but stays until write() replaces it.
+  // Whether the image has the blob. Links a missing blob from another image, and removes a damaged
+  // one. A blob that can't be read counts as missing, but stays until write() replaces it.
   Reply<bool> find(std::string image, std::string blob, Check check);
   // Errors: those of `fill`; invalid if the bytes have another digest; exhausted if they would take
   // the space that the raft log needs.
@@ -63,7 +63,7 @@ class ImageFolders {
 
   Result<std::string> image_path(const std::string& image) const;
   Result<std::string> blob_path(const std::string& image, const std::string& blob) const;
-  // These block.
+  // These two methods block on the disk.
   Status make_image_folder(const std::string& path);
   Status link_from_another_image(const std::string& path);
 

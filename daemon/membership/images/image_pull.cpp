@@ -1,4 +1,4 @@
-// Only the blobs that the runtime lacks are copied.
+// Pulls an image from the managers. Only the blobs that the runtime lacks are copied.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_pull.hpp"
 
@@ -73,7 +73,8 @@ asio::awaitable<Result<agent::HeldByManagers>> ImagePull::pull(model::ImageRefer
   SKEP_CO_TRY_ASSIGN(const model::HeldImage image, codec::decode(reply.image()));
   SKEP_CO_TRY(co_await download(image, std::move(progress)));
   drivers::ContentDriver& content = host_.agent().resources().images.content();
-  // As after any pull, it is also named by its digest. Only then is it removed when the disk fills.
+  // As after any pull, the image is also named by its digest. Only then is it removed when the disk
+  // fills.
   Status named = co_await content.tag(
       image.digest, name.registry + "/" + name.repository + "@" + image.digest, drivers::Keep::no);
   if (named && name.digest.empty()) {

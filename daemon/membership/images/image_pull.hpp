@@ -1,9 +1,9 @@
-// Brings an image that the managers hold into this node's runtime.
+// Brings an image that the managers store into this node's runtime.
 //
-// Before each pull, the node asks the leader in its session whether the name is held. The blobs come
-// from any manager, straight into the runtime, which checks their digests. Nothing listens on the
-// node, so its local users can't read them. A node downloads one image at a time: it may have only
-// a few connections, and a layer that two images share then travels once.
+// Before each pull, the node asks the leader in its session whether the managers store that image.
+// The blobs come from any manager, straight into the runtime, which checks their digests. Nothing
+// listens on the node, so its local users can't read them. A node downloads one image at a time: it
+// may have only a few connections, and a layer that two images share then travels once.
 //
 // Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
