@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/config.hpp"
 
+#include <fmt/core.h>
 #include <toml++/toml.h>
 #include <algorithm>
 #include <array>
@@ -24,14 +25,11 @@ namespace {
 constexpr size_t kPluginNameMax = 63;  // bytes
 constexpr const char* kDefaultPath = "/etc/skep/skepd.toml";
 
-// The file and line for an error message.
-std::string at(std::string_view origin, const toml::node& node) {
-  return std::string(origin) + ":" + std::to_string(node.source().begin.line);
-}
-
+// An error that names the file and the line of `node`.
 tl::unexpected<Error> complain(std::string_view origin, const toml::node& node,
                                const std::string& message) {
-  return fail(ErrorKind::invalid, at(origin, node) + ": " + message);
+  return fail(ErrorKind::invalid,
+              fmt::format("{}:{}: {}", origin, node.source().begin.line, message));
 }
 
 // Parses a size such as "512m" into bytes. Returns 0 for "none".
@@ -55,36 +53,13 @@ class Section {
   Section(const toml::table& table, std::string path, std::string_view origin)
       : table_(table), path_(std::move(path)), origin_(origin) {}
 
-  Status text(std::string_view key, std::string& out) {
-    known_.push_back(key);
-    const toml::node* node = table_.get(key);
-    if (!node) return {};
-    const auto* value = node->as_string();
-    if (!value) return complain(origin_, *node, "'" + name(key) + "' must be a string");
-    out = value->get();
-    return {};
-  }
-
-  Status flag(std::string_view key, bool& out) {
-    known_.push_back(key);
-    const toml::node* node = table_.get(key);
-    if (!node) return {};
-    const auto* value = node->as_boolean();
-    if (!value) return complain(origin_, *node, "'" + name(key) + "' must be true or false");
-    out = value->get();
-    return {};
-  }
+  Status text(std::string_view key, std::string& out) { return scalar(key, "a string", out); }
+  Status flag(std::string_view key, bool& out) { return scalar(key, "true or false", out); }
 
   Status count(std::string_view key, int64_t least, int64_t& out) {
-    known_.push_back(key);
-    const toml::node* node = table_.get(key);
-    if (!node) return {};
-    const auto* value = node->as_integer();
-    if (!value || value->get() < least) {
-      return complain(origin_, *node,
-                      "'" + name(key) + "' must be a number from " + std::to_string(least) + " on");
-    }
-    out = value->get();
+    const std::string expected = fmt::format("a number from {} on", least);
+    SKEP_TRY(scalar(key, expected, out));
+    if (table_.contains(key) && out < least) return must_be(key, *table_.get(key), expected);
     return {};
   }
 
@@ -94,38 +69,33 @@ class Section {
     SKEP_TRY(text(key, word));
     if (word.empty()) return {};
     const std::optional<int64_t> bytes = parse_size(word);
-    if (bytes && *bytes != 0 && *bytes < least) {
-      return complain(origin_, *table_.get(key),
-                      "'" + name(key) + "' must be \"" + std::to_string(least >> 20) +
-                          "m\" at least, or a driver's process can't start; got \"" + word + "\"");
+    const toml::node& node = *table_.get(key);
+    if (!bytes) return must_be(key, node, R"(a size such as "512m" or "4g", or "none")");
+    if (*bytes != 0 && *bytes < least) {
+      return must_be(key, node,
+                     fmt::format(R"("{}m" at least, or a driver's process can't start; got "{}")",
+                                 least >> 20, word));
     }
-    if (bytes) out = *bytes;
-    if (bytes) return {};
-    return complain(origin_, *table_.get(key),
-                    "'" + name(key) + "' must be a size such as \"512m\" or \"4g\", or \"none\"");
+    out = *bytes;
+    return {};
   }
 
   Status texts(std::string_view key, std::vector<std::string>& out) {
-    known_.push_back(key);
-    const toml::node* node = table_.get(key);
+    const toml::node* node = consume(key);
     if (!node) return {};
-    const toml::array* values = node->as_array();
-    if (!values) return complain(origin_, *node, "'" + name(key) + "' must be a list of strings");
-    for (const toml::node& value : *values) {
-      if (!value.is_string()) {
-        return complain(origin_, value, "'" + name(key) + "' must be a list of strings");
-      }
+    if (!node->is_array()) return must_be(key, *node, "a list of strings");
+    for (const toml::node& value : *node->as_array()) {
+      if (!value.is_string()) return must_be(key, value, "a list of strings");
       out.push_back(value.as_string()->get());
     }
     return {};
   }
 
   Result<const toml::table*> table(std::string_view key) {
-    known_.push_back(key);
-    const toml::node* node = table_.get(key);
+    const toml::node* node = consume(key);
     if (!node) return nullptr;
     if (const toml::table* inner = node->as_table()) return inner;
-    return complain(origin_, *node, "'" + name(key) + "' must be a table");
+    return must_be(key, *node, "a table");
   }
 
   Status nothing_else() const {
@@ -138,6 +108,27 @@ class Section {
   }
 
  private:
+  // Marks the key as known. Returns its value, or null if the table lacks it.
+  const toml::node* consume(std::string_view key) {
+    known_.push_back(key);
+    return table_.get(key);
+  }
+
+  template <class Value>
+  Status scalar(std::string_view key, const std::string& expected, Value& out) {
+    const toml::node* node = consume(key);
+    if (!node) return {};
+    const auto* value = node->as<Value>();
+    if (!value) return must_be(key, *node, expected);
+    out = value->get();
+    return {};
+  }
+
+  tl::unexpected<Error> must_be(std::string_view key, const toml::node& node,
+                                const std::string& expected) const {
+    return complain(origin_, node, "'" + name(key) + "' must be " + expected);
+  }
+
   std::string name(std::string_view key) const {
     return path_.empty() ? std::string(key) : path_ + "." + std::string(key);
   }
@@ -258,13 +249,9 @@ Status read_ui(const toml::table& table, std::string_view origin, UiSection& ui)
 }
 
 Status read_labels(const toml::table& table, std::string_view origin, Config& config) {
-  for (const auto& [key, node] : table) {
-    const auto* value = node.as_string();
-    if (!value) {
-      return complain(origin, node, "'labels." + std::string(key.str()) + "' must be a string");
-    }
-    config.engine_labels[std::string(key.str())] = value->get();
-  }
+  Section section(table, "labels", origin);
+  for (const auto& [key, node] : table)
+    SKEP_TRY(section.text(key.str(), config.engine_labels[std::string(key.str())]));
   return {};
 }
 
@@ -411,9 +398,8 @@ Result<Config> parse_config(std::string_view text, std::string_view origin) {
   try {
     root = toml::parse(text, origin);
   } catch (const toml::parse_error& error) {
-    return fail(ErrorKind::invalid, std::string(origin) + ":" +
-                                        std::to_string(error.source().begin.line) + ": " +
-                                        std::string(error.description()));
+    return fail(ErrorKind::invalid,
+                fmt::format("{}:{}: {}", origin, error.source().begin.line, error.description()));
   }
   Config config = default_config();
   SKEP_TRY(read(root, origin, config));
