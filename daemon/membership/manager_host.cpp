@@ -52,13 +52,12 @@ Error too_old_for(const Error& why) {
 
 ManagerHost::ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
                          const AddressBook& addresses, const Keyring& keyring,
-                         EventSubscribers& subscribers, ReconcileLoops& loops)
+                         ReconcileLoops& loops)
     : loop_(loop),
       data_dir_(std::move(data_dir)),
       state_(state),
       addresses_(addresses),
       keyring_(keyring),
-      subscribers_(subscribers),
       loops_(loops) {}
 
 Status ManagerHost::require() const {
@@ -124,7 +123,9 @@ Status ManagerHost::start(const transport::NodeCredentials& credentials,
   Result<std::unique_ptr<manager::Manager>> started =
       manager::Manager::start(loop_, std::move(options), std::move(*log), std::move(founding),
                               [this](const manager::Control::ClusterEvent& event) {
-                                if (!events_muted_) subscribers_.publish(event);
+                                if (events_muted_) return;
+                                const auto sinks = sinks_;  // a sink may unsubscribe
+                                for (const auto& [id, sink] : sinks) sink(event);
                               });
   if (!started) {
     const ErrorKind kind = started.error().kind;
@@ -182,11 +183,8 @@ Status ManagerHost::replace_log(raft::RaftId member, raft::Generation generation
   remove_log();
   const Status made =
       manager::Manager::prepare(manager_options(state_.credentials()), member, generation);
-  if (!made) {
-    remove_log();  // a partial log would look like one that lost its content
-    return made;
-  }
-  return {};
+  if (!made) remove_log();  // a partial log would look like one that lost its content
+  return made;
 }
 
 void ManagerHost::remove_log() {

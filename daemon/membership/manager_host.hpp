@@ -11,13 +11,13 @@
 #include <chrono>
 #include <cstdint>
 #include <filesystem>
+#include <map>
 #include <memory>
 #include <string>
 #include <thread>
 
 #include "daemon/manager/manager.hpp"
 #include "daemon/membership/address_book.hpp"
-#include "daemon/membership/event_subscribers.hpp"
 #include "daemon/membership/keyring.hpp"
 #include "daemon/membership/log_health.hpp"
 #include "daemon/membership/reconcile_loop.hpp"
@@ -30,8 +30,7 @@ namespace asio = boost::asio;
 class ManagerHost {
  public:
   ManagerHost(asio::io_context& loop, std::filesystem::path data_dir, State& state,
-              const AddressBook& addresses, const Keyring& keyring, EventSubscribers& subscribers,
-              ReconcileLoops& loops);
+              const AddressBook& addresses, const Keyring& keyring, ReconcileLoops& loops);
 
   // Call before start(). `routes` adds methods to each Manager's server. `changed` is called when
   // the list of stored images may have changed, or has come or gone with the log.
@@ -40,6 +39,13 @@ class ManagerHost {
     image_routes_ = std::move(routes);
     images_changed_ = std::move(changed);
   }
+
+  // See manager::Control. A subscription survives a restart of the Manager, and may precede it.
+  uint64_t subscribe(manager::Manager::EventSink sink) {
+    sinks_[++last_sink_] = std::move(sink);
+    return last_sink_;
+  }
+  void unsubscribe(uint64_t subscription) { sinks_.erase(subscription); }
 
   bool running() const { return manager_ != nullptr; }
   // Requires: running().
@@ -90,10 +96,11 @@ class ManagerHost {
   State& state_;
   const AddressBook& addresses_;
   const Keyring& keyring_;
-  EventSubscribers& subscribers_;
   ReconcileLoops& loops_;
   std::function<void(transport::RpcServer&)> image_routes_;
   std::function<void()> images_changed_ = [] {};
+  std::map<uint64_t, manager::Manager::EventSink> sinks_;  // by subscription
+  uint64_t last_sink_ = 0;
   LogHealth log_health_;
   model::NodeId node_;  // the node id with which the Manager was started
   uint64_t starts_ = 0;

@@ -20,34 +20,27 @@ Node::Node(asio::io_context& loop, base::Config config)
       addresses_(config_.data_dir),
       keyring_(config_.data_dir),
       host_(loop.get_executor(), config_, host_events()),
-      manager_(loop, config_.data_dir, state_, addresses_, keyring_, subscribers_, loops_),
+      manager_(loop, config_.data_dir, state_, addresses_, keyring_, loops_),
       session_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, loops_),
       held_images_(loop.get_executor(), config_.data_dir, state_, host_, manager_),
       image_pull_(loop.get_executor(), state_, addresses_, host_, session_),
       role_keeper_(loop.get_executor(), state_, addresses_, keyring_, manager_, loops_.role),
-      address_keeper_(loop.get_executor(), state_, addresses_, manager_, session_, loops_.role),
       state_copy_(loop.get_executor(), keyring_, manager_),
       lifecycle_(loop.get_executor(), state_, addresses_, keyring_, host_, manager_, session_),
       lock_(state_, keyring_, manager_, lifecycle_, loops_),
       recovery_(config_.data_dir, state_, addresses_, keyring_, manager_, session_, lifecycle_),
-      control_(state_, addresses_, host_, manager_, session_, subscribers_, lifecycle_, lock_,
-               recovery_, held_images_) {}
+      control_(state_, addresses_, host_, manager_, session_, lifecycle_, lock_, recovery_,
+               held_images_) {}
 
 Node::~Node() = default;
 
 TaskHost::Events Node::host_events() {
   TaskHost::Events events;
   events.description_changed = [this] { session_.update_description(); };
-  events.report = [this](std::vector<agent::TaskReport> reports) {
-    session_.report(std::move(reports));
-  };
+  events.report = std::bind_front(&NodeSession::report, &session_);
   events.pull_from_managers = std::bind_front(&ImagePull::pull, &image_pull_);
-  events.wanted_images = [this](std::vector<std::string> keys) {
-    return session_.wanted_images(std::move(keys));
-  };
-  events.set_guests = [this](std::vector<model::OverlayGuest> guests) {
-    return session_.set_guests(std::move(guests));
-  };
+  events.wanted_images = std::bind_front(&NodeSession::wanted_images, &session_);
+  events.set_guests = std::bind_front(&NodeSession::set_guests, &session_);
   events.report_volume = std::bind_front(&NodeSession::report_volume, &session_);
   return events;
 }
@@ -57,7 +50,7 @@ asio::awaitable<Status> Node::start() {
   SKEP_CO_TRY(co_await lifecycle_.load());
   host_.start_monitoring(background_);
   background_.start(role_keeper_.run());
-  background_.start(address_keeper_.run());
+  background_.start(session_.follow_addresses());
   background_.start(lock_.run());
   background_.start(state_copy_.run());
   held_images_.start();
@@ -68,7 +61,6 @@ asio::awaitable<void> Node::stop() {
   host_.stop_monitoring();
   loops_.role.stop();
   loops_.lock.stop();
-  address_keeper_.stop();
   state_copy_.stop();
   held_images_.stop();
   // Stop the session before the leadership transfer. A session with the new leader would signal

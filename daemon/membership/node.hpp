@@ -10,7 +10,7 @@
 //   HeldImages     a manager's copies of pushed images
 //   ImagePull      brings those into this node's runtime
 //   RoleKeeper     promotion and demotion
-//   AddressKeeper  follows a change of the node's address
+//   StateCopy      raft.copy, a recent copy of the cluster's state
 //   Lifecycle      init, join, leave, restart
 //   SwarmLock      unlock, and changes of the unlock key
 //   Recovery       force new cluster; save and restore snapshots
@@ -27,7 +27,6 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/drivers/driver_set.hpp"
-#include "daemon/membership/address_keeper.hpp"
 #include "daemon/membership/images/image_pull.hpp"
 #include "daemon/membership/node_control.hpp"
 #include "daemon/membership/role_keeper.hpp"
@@ -64,7 +63,6 @@ class Node {
   // Never cancelled: a step that is under way when stop() begins is allowed to continue.
   async::CoroutineGroup background_;
   ReconcileLoops loops_;
-  EventSubscribers subscribers_;
   State state_;
   AddressBook addresses_;
   Keyring keyring_;
@@ -74,7 +72,6 @@ class Node {
   HeldImages held_images_;
   ImagePull image_pull_;
   RoleKeeper role_keeper_;
-  AddressKeeper address_keeper_;
   StateCopy state_copy_;
   Lifecycle lifecycle_;
   SwarmLock lock_;

@@ -13,15 +13,13 @@
 namespace skep::membership {
 
 NodeControl::NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
-                         ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
-                         Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery,
-                         HeldImages& images)
+                         ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle,
+                         SwarmLock& lock, Recovery& recovery, HeldImages& images)
     : state_(state),
       addresses_(addresses),
       host_(host),
       manager_(manager),
       session_(session),
-      subscribers_(subscribers),
       lifecycle_(lifecycle),
       lock_(lock),
       recovery_(recovery),
@@ -32,19 +30,16 @@ manager::Membership NodeControl::membership() const {
   manager::Membership out;
   out.error = state_.error();
   if (state_.entering()) out.state = LocalState::pending;
-  for (const agent::ManagerAddress& known : addresses_.get().managers) {
-    if (!state_.outside()) out.managers.push_back({known.node, known.address});
-  }
+  if (state_.outside()) return out;
+  for (const agent::ManagerAddress& known : addresses_.get().managers)
+    out.managers.push_back({known.node, known.address});
+  out.node = state_.identity().node;
+  out.cluster = state_.identity().cluster;
   if (state_.locked()) {
     out.state = LocalState::locked;
     out.error = manager::kLockedMessage;
-    out.node = state_.identity().node;
-    out.cluster = state_.identity().cluster;
     return out;
   }
-  if (!state_.member()) return out;
-  out.node = state_.identity().node;
-  out.cluster = state_.identity().cluster;
   // A manager that is still joining has no state to show.
   out.is_manager = store() != nullptr;
   out.network_trouble = host_.agent().tunnel_trouble();
@@ -68,10 +63,6 @@ manager::Membership NodeControl::membership() const {
   const std::string& address = addresses_.get().advertise_address;
   out.node_address = manager_.running() ? address.substr(0, address.rfind(':')) : address;
   return out;
-}
-
-const store::Store* NodeControl::store() const {
-  return manager_.store();
 }
 
 model::NodeId NodeControl::leader() const {
@@ -99,10 +90,6 @@ manager::NodeFigures NodeControl::figures() const {
   return out;
 }
 
-asio::awaitable<Status> NodeControl::fresh() {
-  return manager_.fresh();
-}
-
 asio::awaitable<Result<model::NodeId>> NodeControl::init(manager::InitRequest request) {
   if (request.force_new_cluster && !state_.outside()) {
     co_return co_await recovery_.force_new_cluster(std::move(request));
@@ -114,14 +101,6 @@ asio::awaitable<Status> NodeControl::join(manager::JoinRequest request) {
   SKEP_CO_TRY(co_await lifecycle_.join(std::move(request)));
   co_await host_.agent().probe_nodes();
   co_return Status();
-}
-
-asio::awaitable<Status> NodeControl::leave(bool force) {
-  return lifecycle_.leave(force);
-}
-
-asio::awaitable<Status> NodeControl::unlock(std::string key) {
-  return lock_.unlock(std::move(key));
 }
 
 asio::awaitable<Result<storage::NamelessFile>> NodeControl::save_snapshot(
@@ -174,11 +153,7 @@ void NodeControl::renew_session() {
 }
 
 uint64_t NodeControl::subscribe(std::function<void(const ClusterEvent&)> sink) {
-  return subscribers_.subscribe(std::move(sink));
-}
-
-void NodeControl::unsubscribe(uint64_t subscription) {
-  subscribers_.unsubscribe(subscription);
+  return manager_.subscribe(std::move(sink));
 }
 
 }  // namespace skep::membership

@@ -24,22 +24,22 @@ namespace asio = boost::asio;
 class NodeControl final : public manager::Control {
  public:
   NodeControl(const State& state, const AddressBook& addresses, TaskHost& host,
-              ManagerHost& manager, NodeSession& session, EventSubscribers& subscribers,
-              Lifecycle& lifecycle, SwarmLock& lock, Recovery& recovery, HeldImages& images);
+              ManagerHost& manager, NodeSession& session, Lifecycle& lifecycle, SwarmLock& lock,
+              Recovery& recovery, HeldImages& images);
 
   manager::Membership membership() const override;
-  const store::Store* store() const override;
+  const store::Store* store() const override { return manager_.store(); }
   model::NodeId leader() const override;
   manager::TrustInfo trust() const override;
   manager::NodeFigures figures() const override;
-  asio::awaitable<Status> fresh() override;
+  asio::awaitable<Status> fresh() override { return manager_.fresh(); }
   asio::awaitable<Result<model::NodeId>> init(manager::InitRequest request) override;
   asio::awaitable<Status> join(manager::JoinRequest request) override;
-  asio::awaitable<Status> leave(bool force) override;
+  asio::awaitable<Status> leave(bool force) override { return lifecycle_.leave(force); }
   asio::awaitable<Result<storage::NamelessFile>> save_snapshot(
       std::optional<std::string> passphrase) override;
   asio::awaitable<Result<model::NodeId>> restore_snapshot(manager::RestoreRequest request) override;
-  asio::awaitable<Status> unlock(std::string key) override;
+  asio::awaitable<Status> unlock(std::string key) override { return lock_.unlock(std::move(key)); }
   asio::awaitable<Status> update_cluster(uint64_t version, model::ClusterSpec spec,
                                          manager::TokenRotation rotate) override;
   asio::awaitable<Result<std::string>> write(manager::Write write) override;
@@ -55,7 +55,7 @@ class NodeControl final : public manager::Control {
   asio::awaitable<netcheck::Traffic> traffic() override { return host_.agent().traffic(); }
   void renew_session() override;
   uint64_t subscribe(std::function<void(const ClusterEvent&)> sink) override;
-  void unsubscribe(uint64_t subscription) override;
+  void unsubscribe(uint64_t subscription) override { manager_.unsubscribe(subscription); }
 
  private:
   const State& state_;
@@ -63,7 +63,6 @@ class NodeControl final : public manager::Control {
   TaskHost& host_;
   ManagerHost& manager_;
   NodeSession& session_;
-  EventSubscribers& subscribers_;
   Lifecycle& lifecycle_;
   SwarmLock& lock_;
   Recovery& recovery_;

@@ -9,6 +9,7 @@
 #include "core/model/words.hpp"
 #include "core/raft/forced_group.hpp"
 #include "daemon/agent/session/session.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/base/random_ids.hpp"
@@ -18,6 +19,7 @@ namespace skep::membership {
 namespace {
 
 constexpr std::chrono::seconds kWantedImagesDeadline{5};
+constexpr std::chrono::seconds kAddressPeriod{1};  // well below a node's lease
 
 }  // namespace
 
@@ -70,6 +72,28 @@ asio::awaitable<Status> NodeSession::wait_until_connected(std::chrono::seconds l
   }
   if (!state_.error().empty()) co_return fail(ErrorKind::denied, state_.error());
   co_return Status{};
+}
+
+// Polls, because a check costs only a few system calls and can't miss an event.
+asio::awaitable<void> NodeSession::follow_addresses() {
+  while (!stopped_) {
+    if (state_.member() && !state_.entering() && !state_.leaving()) restart_if_moved();
+    co_await async::sleep_for(kAddressPeriod);
+  }
+}
+
+void NodeSession::restart_if_moved() {
+  const std::string listen = addresses_.get().listen_address;
+  const std::string advertised = addresses_.get().advertise_address;
+  if (!addresses_.follow()) return;
+  if (manager_.running() && (listen != addresses_.get().listen_address ||
+                             advertised != addresses_.get().advertise_address)) {
+    manager_.close();
+    const Status started = manager_.start_without_events(state_.credentials());
+    if (!started) base::log_error("node", "restarting the manager: " + started.error().message);
+    loops_.role.wake();  // tries again after a failure
+  }
+  start(state_.credentials());
 }
 
 // Asking for another address opens a new session, so the row always reflects the latest request.
@@ -150,6 +174,7 @@ asio::awaitable<void> NodeSession::announce_leave() {
 }
 
 asio::awaitable<void> NodeSession::stop() {
+  stopped_ = true;
   const Status told = co_await agent::announce_restart(session_);
   if (!told) {
     base::log_warning("node",
@@ -174,21 +199,15 @@ agent::SessionEvents NodeSession::session_events() {
     host_.agent().take_row(row);
     loops_.role.wake();
   };
-  events.on_managers = [this](std::vector<agent::ManagerAddress> managers) {
-    managers_changed(std::move(managers));
-  };
-  events.on_generation = [this](raft::Generation generation) {
-    return generation_changed(generation);
-  };
-  events.on_spread = [this](std::chrono::milliseconds spread) { spread_changed(spread); };
+  events.on_managers = std::bind_front(&NodeSession::managers_changed, this);
+  events.on_generation = std::bind_front(&NodeSession::generation_changed, this);
+  events.on_spread = std::bind_front(&NodeSession::spread_changed, this);
   events.on_refused = [this](const Error& why) {
     state_.set_error(why.message);
     base::log_error("node", "the cluster refuses this node: " + why.message);
     answered_.notify();
   };
-  events.certificate_changed = [this](const transport::NodeCredentials& fresh) {
-    return certificate_changed(fresh);
-  };
+  events.certificate_changed = std::bind_front(&NodeSession::certificate_changed, this);
   events.warn = [](std::string_view line) { base::log_warning("session", line); };
   events.on_connected = [this](bool connected, const std::string& why) {
     host_.agent().set_managed(connected);

@@ -38,6 +38,11 @@ class NodeSession {
              std::vector<agent::ManagerAddress> managers = {});
   // Waits for the first connection. Errors: denied (the cluster rejects the node), deadline.
   asio::awaitable<Status> wait_until_connected(std::chrono::seconds limit);
+  // Runs until stop(). When one of the node's interfaces gets another address, as with DHCP,
+  // restarts the Manager and the session so that they announce it. Tasks keep running. A worker
+  // that was given no address needs none of this: its session breaks, and the leader sees the next
+  // session come from the new address.
+  asio::awaitable<void> follow_addresses();
   bool is_open() const { return session_ != nullptr; }
   bool connected() const { return session_ && session_->connected(); }
   // Errors: conflict, if the node's row has another data path address than the node has asked for.
@@ -72,6 +77,7 @@ class NodeSession {
   void close() { session_.reset(); }
 
  private:
+  void restart_if_moved();
   model::NodeDescription description() const;
   agent::SessionEvents session_events();
   void managers_changed(std::vector<agent::ManagerAddress> managers);
@@ -88,6 +94,7 @@ class NodeSession {
   ReconcileLoops& loops_;
   async::Signal answered_;  // a manager accepted or rejected the node
   transport::TunnelHandler tunnel_handler_;
+  bool stopped_ = false;
   std::unique_ptr<agent::AgentSession> session_;
 };
 

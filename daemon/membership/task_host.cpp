@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/task_host.hpp"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <array>
@@ -19,6 +20,7 @@
 #include "core/model/words.hpp"
 #include "daemon/agent/agent.hpp"
 #include "daemon/agent/networks/kernel_tables.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
@@ -29,6 +31,9 @@
 
 namespace skep::membership {
 namespace {
+
+constexpr std::chrono::seconds kDiscoveryPeriod{1};
+constexpr size_t kDockerPluginsMax = 32;  // each costs a process
 
 // Where the plugin volume-local, configured under `name`, keeps NAME/_data.
 std::string local_volumes_folder(const base::Config& config, const std::string& name) {
@@ -53,19 +58,13 @@ TaskHost::TaskHost(asio::any_io_executor loop, const base::Config& config, Event
       config_(config),
       events_(std::move(events)),
       hostname_(config_.hostname.empty() ? machine_hostname() : config_.hostname),
-      drivers_changed_(loop_),
-      discovery_(
-          config_,
-          [this](drivers::PluginConfig plugin) {
-            return drivers_->add_volume_driver(std::move(plugin));
-          },
-          std::bind_front(&TaskHost::volume_driver_added, this)) {}
+      drivers_changed_(loop_) {}
 
 asio::awaitable<Status> TaskHost::start() {
   const std::string name_file = std::filesystem::path(config_.data_dir) / "node-name";
   SKEP_CO_TRY_ASSIGN(name_, persistent_name(name_file, hostname_));
   SKEP_CO_TRY(co_await start_drivers());
-  co_await discovery_.scan();
+  co_await discover_volume_plugins();
   co_return co_await start_agent();
 }
 
@@ -110,7 +109,7 @@ Result<drivers::PluginConfig> TaskHost::fresh_config(const std::string& name) co
   SKEP_TRY_ASSIGN(const base::Config now, base::load_config(config_.path));
   const auto section = now.plugins.find(name);
   if (section != now.plugins.end()) return plugin_config(section->second);
-  if (discovery_.has_found(name)) return docker_plugin_config(name, now);
+  if (docker_plugins_.contains(name)) return docker_plugin_config(name, now);
   return fail(ErrorKind::conflict, "plugin " + name + " is not in " +
                                        (now.path.empty() ? "the configuration" : now.path) +
                                        " any more: removing it needs a restart of skepd");
@@ -207,12 +206,11 @@ asio::awaitable<Status> TaskHost::start_agent() {
 
 void TaskHost::start_monitoring(async::CoroutineGroup& group) {
   group.start(probe_periodically());
-  group.start(discovery_.run());
+  group.start(discover_periodically());
 }
 
 void TaskHost::stop_monitoring() {
   stopping_ = true;
-  discovery_.stop();
   drivers_changed_.notify();
 }
 
@@ -228,10 +226,36 @@ asio::awaitable<void> TaskHost::probe_periodically() {
   }
 }
 
-void TaskHost::volume_driver_added(const std::string& name, drivers::VolumeDriver* driver) {
-  if (agent_) agent_->add_volume_driver({name, name, driver});
-  drivers_changed_.notify();
-  notify_description_changed();
+// Adds a driver for each new Docker volume plugin. The driver stays until skepd exits: a plugin
+// whose socket is gone is usually just restarting, and may still need an Unmount. Meanwhile its
+// probe fails, which removes it from the node's description.
+asio::awaitable<void> TaskHost::discover_volume_plugins() {
+  const std::set<std::string> names = drivers::find_docker_plugins(config_.volume_driver_dirs);
+  for (const std::string& name : names) {
+    // Each plugin is tried once. A configured plugin of the same name has precedence.
+    if (config_.plugins.contains(name) || !docker_plugins_.insert(name).second) continue;
+    Result<drivers::VolumeDriver*> added =
+        fail(ErrorKind::invalid, fmt::format("there are more than {}", kDockerPluginsMax));
+    if (docker_plugins_.size() <= kDockerPluginsMax)
+      added = co_await drivers_->add_volume_driver(docker_plugin_config(name, config_));
+    if (stopping_) co_return;
+    if (!added) {
+      base::log_error("node", "Docker plugin " + name + " is not used: " + added.error().message);
+      continue;
+    }
+    base::log_info("node", "found the Docker plugin " + name);
+    if (agent_) agent_->add_volume_driver({name, name, *added});
+    drivers_changed_.notify();
+    notify_description_changed();
+  }
+}
+
+// Polls, because inotify can't watch directories that don't exist yet.
+asio::awaitable<void> TaskHost::discover_periodically() {
+  while (!stopping_) {
+    co_await discover_volume_plugins();
+    co_await async::sleep_for(kDiscoveryPeriod);
+  }
 }
 
 void TaskHost::notify_description_changed() {

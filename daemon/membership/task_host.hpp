@@ -9,6 +9,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -18,7 +19,6 @@
 #include "daemon/base/config.hpp"
 #include "daemon/dns/resolver.hpp"
 #include "daemon/drivers/driver_set.hpp"
-#include "daemon/membership/volume_plugin_discovery.hpp"
 
 namespace skep::membership {
 
@@ -61,7 +61,8 @@ class TaskHost {
   asio::awaitable<Result<agent::NetworkDrivers>> network_drivers();
   asio::awaitable<Status> start_agent();
   asio::awaitable<void> probe_periodically();
-  void volume_driver_added(const std::string& name, drivers::VolumeDriver* driver);
+  asio::awaitable<void> discover_volume_plugins();
+  asio::awaitable<void> discover_periodically();
   void notify_description_changed();
 
   asio::any_io_executor loop_;
@@ -71,7 +72,7 @@ class TaskHost {
   std::string name_;      // the name that drivers use; see node_name.hpp
   bool stopping_ = false;
   async::Signal drivers_changed_;
-  VolumePluginDiscovery discovery_;
+  std::set<std::string> docker_plugins_;  // found so far, even if their driver couldn't be added
   std::unique_ptr<drivers::DriverSet> drivers_;
   std::unique_ptr<dns::Resolver> resolver_;            // null without an overlay driver
   std::unique_ptr<ports::Reservations> reservations_;  // null without an overlay driver
