@@ -1,4 +1,4 @@
-// The archive's header, key and chunks. archive.hpp describes the format.
+// Writes and reads an archive's header, key and chunks. archive.hpp describes the format.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/archive.hpp"
 

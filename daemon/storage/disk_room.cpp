@@ -1,5 +1,5 @@
-// The ballast is created under a temporary name, so that we never count on a partially allocated
-// one.
+// Checks the disk's free space, and creates and deletes the ballast. The ballast is created under a
+// temporary name, so that we never count on a partially allocated one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/disk_room.hpp"
 

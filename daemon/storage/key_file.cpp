@@ -1,5 +1,6 @@
-// The file has two lines: `skep raft key 1 plain` or `... sealed`, then the keys in base64. Each
-// key is a 4-byte number and 32 bytes. The keys, plain or sealed, are followed by their CRC-32.
+// Reads and writes the file with a raft log's keys. The file has two lines: `skep raft key 1 plain`
+// or `... sealed`, then the keys in base64. Each key is a 4-byte number and 32 bytes. The keys,
+// plain or sealed, are followed by their CRC-32.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/key_file.hpp"
 
@@ -53,7 +54,8 @@ Result<std::string> read_keys(FileSystem& files, const std::string& path) {
   return file->read(0, kFileBytesMax);
 }
 
-// A manager must start on a full disk too. The next start tries again.
+// A full disk is no error here, because a manager must be able to start on it. The next start
+// writes the spare again.
 Status write_spare_keys(FileSystem& files, const std::string& path, std::string_view content) {
   const auto spare = files.create(path + kSpare);
   Status written = spare ? (*spare)->write(0, content) : fail(spare.error());
@@ -106,7 +108,7 @@ Result<std::string> unwrap(const UnlockKey& key, std::string_view wrapped) {
 // --- the file ------------------------------------------------------------------------------
 
 Result<std::optional<KeyFile>> KeyFile::open(FileSystem& files, std::string path) {
-  // Left by a crash in replace_file, and never used.
+  // A crash in replace_file may have left this file, which is never used.
   SKEP_TRY(files.remove(path + ".tmp"));
   const auto decoded = [&](const std::string& text) { return decode(files, path, text); };
   const Result<std::string> content = read_keys(files, path);

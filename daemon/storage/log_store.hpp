@@ -91,7 +91,7 @@ class LogStore {
   // Does deferrable maintenance: checkpointing the write-ahead log, the ballast and old keys. Call
   // it between other operations, when nothing is waiting for the disk. A failure breaks the store.
   virtual Status tidy() = 0;
-  // As of the last tidy().
+  // The disk's free space as of the last tidy().
   virtual DiskSpace room() const = 0;
 
   // The swarm lock. While locked(), only unlock(), locked() and room() may be called, and load()

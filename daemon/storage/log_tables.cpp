@@ -1,4 +1,4 @@
-// Format 1 had neither keys nor snapshot files. No such logs exist any more.
+// The SQL that reads and writes the raft log's rows, and the checksums that protect them.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/log_tables.hpp"
 

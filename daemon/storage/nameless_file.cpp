@@ -1,4 +1,5 @@
-// Uses O_TMPFILE where the file system supports it.
+// Creates, writes and reads an unnamed temporary file. Uses O_TMPFILE where the file system
+// supports it.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/nameless_file.hpp"
 
@@ -24,7 +25,7 @@ tl::unexpected<Error> failure(const os::Error& error) {
 Result<NamelessFile> NamelessFile::create(const std::string& folder) {
   int file = ::open(folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (file < 0 && (errno == EOPNOTSUPP || errno == EISDIR)) {
-    // Not every file system supports it. Create a named file and unlink it instead.
+    // Not every file system supports O_TMPFILE. Create a named file and unlink it instead.
     std::string path = folder + "/nameless.XXXXXX";
     file = ::mkostemp(path.data(), O_CLOEXEC);
     if (file >= 0) ::unlink(path.c_str());

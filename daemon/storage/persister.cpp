@@ -1,4 +1,4 @@
-// The storage thread; see the header.
+// The storage thread: runs the queued disk jobs, and posts their results to the event loop.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/persister.hpp"
 

@@ -39,7 +39,7 @@ class Persister {
   Persister(const Persister&) = delete;
   Persister& operator=(const Persister&) = delete;
 
-  // These are non-blocking and callable from any thread. `done` runs on the loop.
+  // These methods are non-blocking and callable from any thread. `done` runs on the loop.
   using Done = std::function<void(Status)>;
   void persist(raft::Persist batch, Done done);
 

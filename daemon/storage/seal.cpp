@@ -1,4 +1,4 @@
-// Implemented with OpenSSL's EVP interface.
+// Encrypts and decrypts records with AES-256-GCM, through OpenSSL's EVP interface.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/seal.hpp"
 

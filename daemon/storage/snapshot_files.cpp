@@ -1,5 +1,5 @@
-// An empty state still has one chunk, marked as last. The exception is a log's initial empty state,
-// which has no file.
+// Writes and reads snapshot files, chunk by chunk. An empty state still has one chunk, marked as
+// last. The exception is a log's initial empty state, which has no file.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/snapshot_files.hpp"
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kChunk = raft::kSnapshotChunkBytes;
 constexpr uint64_t kChunkOnDisk = kChunk + KeyFile::kOverhead;
-// Takes tens of milliseconds on a slow disk.
+// Flushing this much takes tens of milliseconds on a slow disk.
 constexpr uint64_t kSyncEveryBytes = 4 << 20;
 
 std::string chunk_about(const SnapshotFile& file, uint64_t number, bool last) {

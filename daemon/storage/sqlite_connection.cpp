@@ -1,4 +1,4 @@
-// The only file that includes sqlite3.h.
+// Wraps SQLite's C interface. This is the only file that includes sqlite3.h.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_connection.hpp"
 

@@ -81,7 +81,8 @@ class Connection {
   Status reserve_log(int64_t bytes);
   // Pages in the write-ahead log after the last commit.
   int log_pages() const { return log_pages_ ? *log_pages_ : 0; }
-  // Moves all of those pages into the database. Errors: conflict if another connection is at it.
+  // Moves all pages of the write-ahead log into the database. Errors: conflict if another
+  // connection is doing so.
   Status checkpoint();
 
  private:

@@ -18,12 +18,14 @@
 namespace skep::storage {
 namespace {
 
-// 4 KiB each. Larger means fewer and longer stalls, and a longer recovery.
+// A checkpoint runs after this many pages of 4 KiB. More pages mean fewer but longer stalls, and a
+// longer recovery.
 constexpr int kCheckpointPages = 1000;
 // The write-ahead log is preallocated to this size, which it rarely exceeds. Flushing a file that
 // doesn't grow writes only its data.
 constexpr size_t kLogFileBytes = (kCheckpointPages + 24) * size_t{4096 + 24};
-// About two thousand writes on a full disk, when no checkpoint succeeds.
+// Room in the write-ahead log for about two thousand writes on a full disk, when no checkpoint
+// succeeds.
 constexpr int64_t kLogReserveBytes = 32 << 20;
 // Fully received snapshots awaiting installation. A leader change can produce a second one; any
 // more are leftovers.
@@ -90,11 +92,11 @@ class SqliteLogStore final : public LogStore {
   std::optional<LogTables> tables_;
   std::optional<KeyFile> keys_;               // none: there is no log
   raft::Index first_;                         // first entry; one above the last if there are none
-  raft::Index last_;                          // durable
+  raft::Index last_;                          // the last durable entry
   SnapshotFile snapshot_;                     // the manifest row
   std::optional<SnapshotReader> reader_;      // of snapshot_
-  std::unique_ptr<SnapshotWriter> making_;    // here
-  std::unique_ptr<SnapshotWriter> incoming_;  // from a leader
+  std::unique_ptr<SnapshotWriter> making_;    // a snapshot that this manager takes
+  std::unique_ptr<SnapshotWriter> incoming_;  // a snapshot that a leader sends
   std::vector<SnapshotFile> received_;        // whole, not installed
   bool old_keys_ = false;                     // some keys may be ready to drop
   bool reserved_ = false;                     // the write-ahead log has kLogReserveBytes

@@ -1,7 +1,7 @@
-// SQLite documents the format as stable (sqlite.org/fileformat2.html, "The Write-Ahead Log"): a
-// 32-byte header, then frames of 24 bytes plus a page. A frame holds the header's two salts and a
-// running checksum over all earlier frames. A transaction's last frame holds the database's new
-// page count, and other frames hold 0.
+// Verifies the frames of SQLite's write-ahead log. SQLite documents the format as stable
+// (sqlite.org/fileformat2.html, "The Write-Ahead Log"): a 32-byte header, then frames of 24 bytes
+// plus a page. A frame holds the header's two salts and a running checksum over all earlier frames.
+// A transaction's last frame holds the database's new page count, and other frames hold 0.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/wal_check.hpp"
 

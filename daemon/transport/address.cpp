@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// IPv6 addresses contain colons, so a colon separates the port only if it is the only one or
-// follows a bracket.
+// Parses and prints "host:port". IPv6 addresses contain colons, so a colon separates the port only
+// if it is the only one or follows a bracket.
 #include "daemon/transport/address.hpp"
 
 #include "core/model/words.hpp"

@@ -1,4 +1,5 @@
-// Walks the wire format along the message's type. No type contains itself, which bounds the recursion.
+// Counts a message's parts before decoding it, by walking the wire format along the message's type.
+// No type contains itself, which bounds the recursion.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/bounded_message.hpp"
 

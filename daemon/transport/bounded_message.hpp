@@ -13,8 +13,8 @@
 
 namespace skep::transport {
 
-// Texts, inner messages and unknown fields in one message. A full batch of status reports has about
-// 15 000, and one more for each port of the node that a task holds.
+// The limit for strings, inner messages and unknown fields in one message. A full batch of status
+// reports has about 15 000, and one more for each port of the node that a task reserves.
 inline constexpr size_t kMessagePartsMax = 200'000;
 
 // Requires: `bytes` fit into a frame. Errors: too_large; invalid if they are malformed.

@@ -1,4 +1,5 @@
-// The read chain, the write chain, and their shutdown.
+// A connection's two chains of asynchronous operations, for reading and for writing, and their
+// shutdown.
 //
 // Each chain starts an operation only after its previous one has completed. The read chain waits
 // until the socket is readable, so an idle connection needs no buffer.

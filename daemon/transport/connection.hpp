@@ -47,7 +47,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     uint32_t frame_bytes_max = kFrameBytesMax;  // of incoming frames
     size_t queue_bytes_max = kQueueBytesMax;
     bool back_pressure = false;
-    std::weak_ptr<ServerTurns> turns{};  // if set, each read waits for its turn
+    std::weak_ptr<ServerTurns> turns{};  // if set, it decides when each read runs
   };
 
   // Requires a completed handshake.
@@ -55,7 +55,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void start(OnFrame on_frame, OnClosed on_closed);
   void send(const rpc::Frame& frame);
-  // Waits until at most `bytes_max` are queued. Errors: the reason why it has closed.
+  // Waits until at most `bytes_max` are queued. Errors: the reason why the connection has closed.
   asio::awaitable<Status> wait_for_room(size_t bytes_max = kSendWaitBytes);
   asio::awaitable<Status> send_wait(rpc::Frame frame);
   // Closes the connection for a local reason. Idempotent.

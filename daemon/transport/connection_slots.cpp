@@ -1,4 +1,5 @@
-// The eviction rules of the header. The sources are scanned only when all slots are taken.
+// Grants connection slots, and chooses the connection to evict. The sources are scanned only when
+// all slots are taken.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/connection_slots.hpp"
 

@@ -1,4 +1,4 @@
-// Reads the length prefix, checks the limit and parses the protobuf.
+// Decodes frames: reads the length prefix, checks the limit and parses the protobuf.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 

@@ -1,4 +1,5 @@
-// Each join step is one call, and all share one deadline.
+// Obtains a node's certificate from a manager, at a join or a renewal. Each join step is one call,
+// and all share one deadline.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/join.hpp"
 

@@ -24,7 +24,7 @@ struct JoinOrder {
   std::string token;
   model::NodeAvailability availability = model::NodeAvailability::active;
   std::chrono::milliseconds deadline{15'000};  // overall
-  model::Ipv4 data_path{};  // that the node will claim; a manager refuses it if it is taken
+  model::Ipv4 data_path{};  // the node's address for overlays; refused if another node has it
 };
 
 // Errors: invalid "invalid join token" (malformed, wrong or rotated), precondition "remote CA does

@@ -1,4 +1,4 @@
-// OpenSSL 3 through its EVP interface: keys, requests, certificates.
+// Creates and verifies keys, signing requests and certificates, through OpenSSL 3's EVP interface.
 //
 // Every object is owned by a unique_ptr from creation. OpenSSL keeps errors in a per-thread queue.
 // `openssl_error` drains it, so an old failure is never reported as a new one.
@@ -48,7 +48,7 @@ constexpr std::string_view kRootName = "skep-ca";
 constexpr std::string_view kWorkerUnit = "skep-worker";
 constexpr std::string_view kManagerUnit = "skep-manager";
 constexpr std::string_view kAuthorityUnit = "skep-authority";
-// In the year 2255. WallTime ends in 2262.
+// The latest supported time, in the year 2255. WallTime ends in 2262.
 constexpr int64_t kSecondsMax = 9'000'000'000;
 constexpr identity::CertificateLife kAlways{{0}, {kSecondsMax * 1'000'000'000}};
 using identity::kBackdate;
@@ -254,11 +254,11 @@ Status check_request(X509_REQ* request) {
   return {};
 }
 
-// What a certificate says that can't sign others.
+// The contents of a leaf certificate, which can't sign other certificates.
 struct Leaf {
   std::vector<std::pair<const char*, std::string>> subject;
   std::string usage;              // in OpenSSL's notation
-  std::string alternative_names;  // likewise; empty: none
+  std::string alternative_names;  // in the same notation; empty: none
   identity::CertificateLife life = kAlways;
 };
 

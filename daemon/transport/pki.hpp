@@ -89,8 +89,8 @@ Result<std::string> sign_request(const KeyAndCertificate& root, std::string_view
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
                                          const CertificateOrder& order, model::WallTime now);
 
-// Generates a key and a certificate for the Engine API. It is a server's
-// for these host names and addresses, or a client's if there are none. It is never a node's.
+// Generates a key and a certificate for the Engine API. It is a server certificate for `hosts`, or
+// a client certificate if `hosts` is empty. It is never valid as a node certificate.
 Result<KeyAndCertificate> make_api_certificate(const KeyAndCertificate& root,
                                                const std::string& name,
                                                const std::vector<std::string>& hosts);

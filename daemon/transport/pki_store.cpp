@@ -39,7 +39,7 @@ Status write_file(const fs::path& path, std::string_view text) {
   return disk_status(os::replace_file(path, text));
 }
 
-// nullopt: no such file.
+// Returns nullopt if the file doesn't exist.
 Result<std::optional<std::string>> read_file(const fs::path& path) {
   os::Result<std::string> text = os::read_file(path, {.bytes_max = kFileBytesMax});
   if (text) return std::optional(std::move(*text));
@@ -49,7 +49,7 @@ Result<std::optional<std::string>> read_file(const fs::path& path) {
   return fail(ErrorKind::internal, text.error().message());
 }
 
-// The two files. nullopt: the node has no credentials.
+// The contents of the two files of a node's credentials.
 struct Files {
   std::string root;
   std::string key;  // the text before the certificate

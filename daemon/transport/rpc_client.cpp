@@ -1,4 +1,4 @@
-// Dials, and matches responses to the coroutines waiting for them.
+// The RPC client: dials, and matches responses to the coroutines waiting for them.
 //
 // A waiting coroutine sleeps on its own timer. The response, the deadline or a closed connection
 // wakes it, and it then checks which occurred.

@@ -40,7 +40,8 @@ struct ClientOptions {
   std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
   // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one does.
   std::function<void()> on_turned_away{};
-  // Optional. This manager may show its node certificate: a new one has no root key yet.
+  // Optional. The manager with this id may show its node certificate, since a new manager has no
+  // root key yet.
   model::NodeId known_manager{};
 };
 
@@ -63,7 +64,8 @@ class RpcClient {
   // Sends a one-way call; neither delivery nor the response is reported. Does nothing on a closed
   // connection. Sending faster than the peer reads eventually closes the connection.
   void notify(Method method, std::string payload);
-  // Like notify(), but first waits while much is queued. Errors: the reason why it has closed.
+  // Like notify(), but first waits while much is queued. Errors: the reason why the connection has
+  // closed.
   asio::awaitable<Status> notify_when_ready(Method method, std::string payload);
   // Returns when the stream ends: with success, the server's error, or an error from on_item (which
   // ends the stream).

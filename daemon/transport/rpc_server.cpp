@@ -1,4 +1,4 @@
-// Listening, handshakes and the list of connected peers.
+// The RPC server: listens, performs the handshakes, and keeps the list of connected peers.
 //
 // The accept loop pauses after an error, such as running out of descriptors, instead of spinning. A
 // handshake that takes too long is closed.
@@ -25,17 +25,19 @@ namespace {
 
 using asio::ip::tcp;
 constexpr std::chrono::milliseconds kAcceptPause{100};
-// In one iteration of the loop. A full backlog would drop the managers' connections too.
+// The connections accepted in one iteration of the loop. A full backlog would drop the managers'
+// connections too.
 constexpr int kAcceptsMax = 128;
-// A client's second message may come in pieces. One that needs more steps loses its precedence.
+// A client's second message may come in pieces. A handshake that needs more steps loses its
+// precedence.
 constexpr int kHandshakeStepsMax = 4;
 const Connection::Limits kAnonymousLimits = {.frame_bytes_max = kAnonymousFrameBytesMax,
                                              .queue_bytes_max = 128 * 1024,
                                              .back_pressure = true};
 // The kernel would otherwise buffer megabytes of answers for a peer that doesn't read.
 constexpr int kAnonymousSendBufferBytes = 16 * 1024;
-// Fits an MTU of 1280, in both directions. On a path that drops larger packets without an ICMP error,
-// a node still keeps its session, and can report that path.
+// This TCP segment size fits an MTU of 1280, in both directions. On a path that drops larger
+// packets without an ICMP error, a node still keeps its session, and can report that path.
 constexpr int kSegmentBytesMax = 1220;
 
 // The key for per-address limits. For IPv6 that is the /64, which one host may own in full.

@@ -38,14 +38,16 @@ struct ServerOptions {
   // Optional. Called when a node connects. If it returns true, the node may only ask for a renewal.
   std::function<bool(const PeerIdentity&)> has_expired;
   Log log;
-  // By address. A handshake holds its slot for about one round trip, so this doesn't limit how many
-  // members may share an address.
+  // Handshakes are limited by address. A handshake holds its slot for about one round trip, so this
+  // doesn't limit how many members may share an address.
   SlotLimits handshakes = {.total = 512, .per_source = 256, .stale_after = std::chrono::seconds(2)};
-  // By address. A joining node gives up on a call after five seconds.
+  // Anonymous connections are limited by address. A joining node gives up on a call after five
+  // seconds.
   SlotLimits anonymous = {.total = 256, .per_source = 128, .stale_after = std::chrono::seconds(5)};
-  // By node. Each has one for its session, and may have one for tunnels. A manager needs a few connections to each other manager.
+  // Members' connections are limited by node. Each node has one for its session, and may have one
+  // for tunnels. A manager needs a few connections to each other manager.
   SlotLimits members = {.total = 32'768, .per_source = 256, .guaranteed = 8, .stale_after = {}};
-  // A worker needs two or three, and each can hold 20 MiB of frames.
+  // A worker needs two or three connections, and each can hold 20 MiB of frames.
   size_t connections_per_worker = 8;
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds collect_max{50};         // see ServerTurns

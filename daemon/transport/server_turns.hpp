@@ -6,8 +6,9 @@
 // the order of arrival, each would get its turn just when its client gives up.
 //
 // The kernel reports ready sockets in the order of arrival, and Asio takes 128 in each iteration.
-// Raft's sockets and all timers wait in that same line. So while the line is long, the workers'
-// reads are only collected. A slow loop looks the same, so that has a time limit.
+// Raft's sockets and all timers wait in that same queue. So while that queue is long, the workers'
+// reads are only collected, and run later. A slow loop looks like a long queue, so collecting has a
+// time limit.
 //
 // A server that isn't busy delays nothing. Runs on the loop; own it with a shared_ptr.
 // SPDX-License-Identifier: Apache-2.0
@@ -32,7 +33,7 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
   // With this many new reads in one iteration, more are likely to wait in the kernel.
   static constexpr int kReadsOfLongLine = 96;
 
-  // The highest goes first.
+  // The priority of a waiting handshake. The highest rank goes first.
   struct Rank {
     bool manager = false;
     bool begun = false;
@@ -40,7 +41,7 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
     auto operator<=>(const Rank&) const = default;
   };
 
-  // After collecting for `collect_max`, it works for one iteration.
+  // After collecting reads for `collect_max`, the server runs them for one iteration.
   ServerTurns(boost::asio::any_io_executor loop, std::chrono::milliseconds collect_max)
       : loop_(std::move(loop)), collect_max_(collect_max) {}
 
@@ -89,11 +90,11 @@ class ServerTurns : public std::enable_shared_from_this<ServerTurns> {
   base::MonoTime collect_until_;
   bool collecting_ = false;
   bool refill_posted_ = false;
-  // These three count in the current iteration.
+  // These three counters apply to the current iteration.
   int steps_left_ = kStepsPerIteration;
   int reads_left_ = kReadsPerIteration;
   int new_reads_ = 0;
-  // What waits.
+  // The handshake steps and the reads that are waiting.
   std::map<Rank, async::Signal*> steps_;
   std::deque<std::function<void()>> reads_;
 };

@@ -1,4 +1,4 @@
-// TLS contexts and error messages.
+// Builds the TLS contexts, and turns OpenSSL's errors into messages.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tls.hpp"
 
@@ -66,7 +66,7 @@ Result<TlsContext> client_context(const std::string& root_pem, const NodeCredent
   // From 3.5 on, OpenSSL's own first choice is a post-quantum one, which must stay.
   if (OpenSSL_version_num() < 0x30500000 &&
       SSL_CTX_set1_groups_list(context->native_handle(), "P-256:X25519:P-384:P-521") != 1) {
-    ERR_clear_error();  // one of them is disabled, so the system's list stays
+    ERR_clear_error();  // one of the groups is disabled, so the system's list stays
   }
   return context;
 }

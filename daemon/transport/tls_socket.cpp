@@ -1,4 +1,5 @@
-// OpenSSL reads and writes through a BIO over two members of the socket.
+// Runs a TLS session on a TCP socket. OpenSSL reads and writes through a BIO over two members of
+// the socket.
 //
 // Only the handshake reads from the descriptor itself. It takes no more than its own records, so a
 // request that follows it stays in the kernel and makes the socket readable.

@@ -1,8 +1,8 @@
 // A TCP socket and its TLS session, for connections between nodes.
 //
-// A leader holds one for each node, so it has no buffer while it is idle. Asio's TLS stream keeps
-// 68 KiB, and sends each record by itself. Here the owner waits on the socket and writes to it; this
-// class only performs the handshake, decrypts and encrypts. Runs on the loop.
+// A leader has one such socket for each node, so a socket has no buffer while it is idle. Asio's
+// TLS stream keeps 68 KiB, and sends each record by itself. Here the owner waits on the socket and
+// writes to it; this class only performs the handshake, decrypts and encrypts. Runs on the loop.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -47,7 +47,7 @@ class TlsSocket {
   asio::ip::tcp::socket socket_;
   SSL* session_;
   std::string_view input_;  // what OpenSSL has yet to read, during receive()
-  std::string output_;      // what it has written
+  std::string output_;      // what OpenSSL has written
 };
 
 }  // namespace skep::transport

@@ -1,4 +1,5 @@
-// One function for each kind of entry and direction.
+// Converts endpoint entries to and from their wire format, with one function for each kind and
+// direction.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/topic_pages.hpp"
 

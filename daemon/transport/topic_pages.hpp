@@ -20,7 +20,7 @@ std::string encode_removal(model::IdBits key);
 std::string encode_page_fields(endpoints::Topic topic, uint64_t base, bool more);
 
 struct TopicPage {
-  endpoints::Change change;  // this page's part of it
+  endpoints::Change change;  // the part of the change that is on this page
   uint64_t base = 0;
   uint64_t generation = 0;
   bool more = false;

@@ -1,5 +1,6 @@
-// Bytes wait in two queues of pieces. Small pieces are joined, so a queue's memory stays below twice
-// its bytes, and many small writes become one message.
+// Moves a tunnel's bytes within its windows. Bytes wait in two queues of pieces. Small pieces are
+// joined, so a queue's memory stays below twice its bytes, and many small writes become one
+// message.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tunnel.hpp"
 

@@ -5,8 +5,9 @@
 //
 // Each direction has a window. An end sends only what the other has room for, and gets credit back
 // as that is read. So a stalled reader holds one window and delays no other tunnel, and the carrier
-// can always deliver, also the news that an end has closed. A window is small until its reader widens
-// it, because credit can't be taken back and one reader may have a tunnel to every node.
+// can always deliver, including the message that an end has closed. A window is small until its
+// reader widens it, because credit can't be taken back and one reader may have a tunnel to every
+// node.
 //
 // Runs on the loop. One read and one write may be in progress at a time. Both can be cancelled.
 // SPDX-License-Identifier: Apache-2.0

@@ -67,7 +67,7 @@ class AssignmentFeed {
 
   // The next serialised AssignmentsItem, or nullopt if the node is up to date.
   std::optional<std::string> next();
-  // Whether the last item promised another.
+  // Whether the last item announced that another item follows.
   bool more() const { return more_; }
 
  private:

@@ -1,4 +1,5 @@
-// Dials, sends the call, and classifies the error if the connection breaks.
+// Forwards calls to the leader: dials, sends the call, and classifies the error if the connection
+// breaks.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes/forwarder.hpp"
 
@@ -24,7 +25,7 @@ struct Forwarder::Dial {
     outcome = std::move(with);
     finished.notify();
   }
-  // Whether it is still dialling or is connected.
+  // Whether the dial is still in progress, or its connection is open.
   bool good() const { return !outcome || (*outcome && (**outcome)->open()); }
 
   std::string address;

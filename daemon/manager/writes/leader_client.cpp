@@ -1,4 +1,5 @@
-// Retry loops that pause between attempts, unless the leader has changed.
+// Retries writes and read barriers until a leader answers. There is a pause between attempts,
+// unless the leader has changed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes/leader_client.hpp"
 

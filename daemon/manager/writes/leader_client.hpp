@@ -32,7 +32,7 @@ class LeaderClient {
   // Resolves with the result of perform(). Errors: the write's own; unavailable if there was no
   // leader in time; unknown_outcome if it may have been committed.
   asio::awaitable<Result<std::string>> write(Write write);
-  // The same with a caller-chosen id, which makes retries idempotent.
+  // Like write() above, but with a caller-chosen id, which makes retries idempotent.
   asio::awaitable<Result<std::string>> write(Write write, model::RequestId id);
   // Waits until the store has everything committed before the call. Errors: unavailable.
   asio::awaitable<Status> fresh();
@@ -40,7 +40,7 @@ class LeaderClient {
   // If this manager was just elected, waits a bounded time until its queue accepts writes.
   asio::awaitable<void> finish_election();
   // One attempt at a write on this manager. Errors: as write(); unavailable on a follower.
-  // Requires: no attempt of it is in the log up to the index `not_through`.
+  // Requires: no attempt of the write is in the log up to the index `not_through`.
   asio::awaitable<Result<std::string>> perform_here(Write write, model::RequestId id,
                                                     uint64_t not_through);
   // One call to the leader. Errors: unavailable if no other manager is known to lead;

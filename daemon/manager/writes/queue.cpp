@@ -44,12 +44,13 @@ constexpr model::Nanoseconds kClockTolerance = std::chrono::seconds(5);
 // 2026-01-01. A board without a battery boots with an earlier date, such as 1970.
 constexpr model::WallTime kEarliestSetClock{1'767'225'600'000'000'000};
 
-// Each request costs an answer. One that changed nothing may have compared many rows.
+// The weights of requests in a lane. Each request costs an answer, and a request that changed
+// nothing may still have compared many rows.
 constexpr size_t kAnswerWeight = 1;
 constexpr size_t kUnchangedWeight = 8;
 constexpr size_t kReadsPerWeight = 2;
 
-// About how many tasks' changes cost as much as this one with its consequences.
+// Estimates the cost of a change and its consequences, as a number of changed tasks.
 size_t weight_of(const store::RowChange& change, const store::View& store) {
   constexpr size_t kOtherRow = 4;
   if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change))
@@ -58,7 +59,8 @@ size_t weight_of(const store::RowChange& change, const store::View& store) {
     return kOtherRow * store.weight_of(service->after ? *service->after : *service->before);
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
   if (node == nullptr) return kOtherRow;
-  // It may get a task of each global service, and each of its tasks may be stopped and replaced.
+  // A node may get a task of each global service, and each of its tasks may be stopped and
+  // replaced.
   size_t weight = kOtherRow + store.totals().global_services;
   if (!node->before) return weight;
   store.each_task_of_node(node->before->id, [&](const auto& task) {
@@ -164,13 +166,14 @@ std::pair<model::WallTime, raft::Index> Queue::known_time() {
 void Queue::learn_time(const raft::Message& message, model::WallTime time, raft::Index index) {
   if (!time || message.generation != member_->identity().generation) return;
   if (time_index_ && message.from != raft().leader()) return;
-  if (index.value < store_.applied_index()) return;  // the sender may have missed a step
+  if (index.value < store_.applied_index()) return;  // the sender may have missed a clock step
   last_time_ = time;
   last_mono_ = base::mono_now();
   time_index_ = index.value;
 }
 
-// `mono` is when the store's time was read.
+// Continues the cluster's time from the store's last entry. `mono` is when the store's time was
+// read.
 void Queue::continue_from_store(std::chrono::nanoseconds mono) {
   if (time_index_ >= store_.applied_index()) return;
   last_time_ = store_.last_time();

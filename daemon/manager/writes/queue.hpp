@@ -3,8 +3,8 @@
 // A request is a function that modifies a Draft. Requests accumulate while a transaction is being
 // persisted. Once it is applied, they all run on one new Draft, the planner adds their
 // consequences, and the combined change is proposed. Batches thus grow with load. A caller gets its
-// response when its change and the planner's turn are durable. A large decision goes on in further
-// turns, and other requests are served in each of them.
+// response when its change and the planner's first batch of changes are durable. A large decision
+// goes on in further batches, and other requests are served in each of them.
 //
 // A RaftMember provides consensus. The queue proposes entries, and applies committed ones on both
 // leader and followers. A follower rejects every request; the caller must send writes to the
@@ -48,7 +48,7 @@ namespace asio = boost::asio;
 
 // Callers beyond this limit are rejected, since something downstream is stuck.
 inline constexpr size_t kWaitingMax = 50'000;
-// What one turn takes from each lane, in changed tasks. Other rows count as several.
+// How much one batch takes from each lane, in changed tasks. Any other row counts as several tasks.
 inline constexpr size_t kLaneWeightMax = 1000;
 
 class Queue {
@@ -94,13 +94,13 @@ class Queue {
   // unknown_outcome: it may or may not have been committed. unavailable: there is no leader.
   // `reads` is how many rows it compares, if they can be many. They count towards its lane's limit.
   asio::awaitable<Status> submit(Request request, Lane lane = Lane::nodes, size_t reads = 0);
-  // The same for a request with a non-empty id. Returns the request's result, at most
+  // Like submit(), for a request with a non-empty id. Returns the request's result, at most
   // store::kAnswerBytesMax bytes. A completed request gets its recorded result, even on a follower.
   // A duplicate of a request in progress waits for the original.
   using Asked = std::function<Result<std::string>(store::Draft&)>;
   asio::awaitable<Result<std::string>> submit_once(model::RequestId id, Asked request);
-  // The same without a response, for requests that are repeated until they take effect. Exempt from
-  // the queue limit.
+  // Like submit(), but without a response, for requests that are repeated until they take effect.
+  // Exempt from the queue limit.
   void post(Request request);
 
   // The cluster's time, used in rows and for deadlines. It goes on steadily when the machine's clock
@@ -120,7 +120,7 @@ class Queue {
   void snapshot_soon();
   RaftMember& member() { return *member_; }
   const RaftMember& member() const { return *member_; }
-  // For ManagerFigures.
+  // The queue's metrics, for ManagerFigures.
   size_t writes_waiting() const { return waiting_.size(); }
   const base::Durations& planning_times() const { return planning_times_; }
   const base::Durations& commit_times() const { return commit_times_; }
@@ -188,11 +188,12 @@ class Queue {
   base::Durations planning_times_;
   base::Durations commit_times_;
   model::WallTime last_time_;             // latest from now() or from an entry
-  std::chrono::nanoseconds last_mono_{};  // when that was
+  std::chrono::nanoseconds last_mono_{};  // the monotonic time of last_time_
   std::optional<uint64_t> time_index_;    // the entry at which the time was last learnt
   std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
-  std::optional<raft::Index> snapshot_due_;               // covers this, and keeps no entries
-  uint64_t bytes_since_snapshot_ = 0;                     // of applied entries
+  // A requested snapshot must cover this entry, and keeps no entries.
+  std::optional<raft::Index> snapshot_due_;
+  uint64_t bytes_since_snapshot_ = 0;  // of applied entries
   bool pump_scheduled_ = false;
   bool planner_due_ = false;
   bool held_back_ = false;  // the pump awaits a leadership transfer

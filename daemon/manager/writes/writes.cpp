@@ -112,7 +112,8 @@ struct Performer {
   }
   Result<std::string> operator()(const CreateService& write) {
     SKEP_TRY_ASSIGN(const model::ServiceId made, planner::create_service(draft, write.spec, ids));
-    // The API's answer has them too, but `docker stack deploy` discards those of a create.
+    // The API's answer has these warnings too, but `docker stack deploy` discards those of a
+    // create.
     for (const std::string& warning : model::service_warnings(write.spec)) {
       base::log_warning("manager", "service " + write.spec.name + ": " + warning);
     }

@@ -101,7 +101,7 @@ struct RemoveImage {
   std::string reference;
   bool force = false;  // even if a rollback needs it
 };
-// Takes a hold, or renews one that has an id.
+// Takes a volume lease, or renews it if it has an id.
 struct HoldVolumes {
   model::VolumeHold hold;
 };
@@ -109,7 +109,7 @@ struct EndHold {
   model::VolumeHoldId id;
   model::NodeId moved_to{};  // none: the data stays
 };
-// Records a slot's home before it has run there.
+// Records a slot's volume node before the slot has run there.
 struct ClaimVolume {
   model::VolumeClaim claim;  // without id and node
 };
@@ -126,7 +126,8 @@ struct JoinGroup {
   model::NodeId node;
   std::string address;  // host:port
   raft::RaftId member;  // its log's raft id; zero if it has no log
-  model::FeatureLevel feature_level = model::FeatureLevel::base;  // that its program reads
+  // The highest level that the node's skepd reads.
+  model::FeatureLevel feature_level = model::FeatureLevel::base;
 };
 // A manager leaves permanently.
 struct LeaveGroup {
@@ -149,8 +150,9 @@ struct GroupFacts {
   std::function<bool(raft::RaftId)> reachable;
 };
 
-// Whether the write creates an object or adds replicas. A leader with a full disk refuses only these,
-// since any other write may be part of the cure. So may a new job (decision 0091).
+// Whether the write creates an object or adds replicas. A leader with a full disk refuses only
+// these, since any other write may help to free space. A new job is allowed for the same reason
+// (decision 0091).
 bool needs_disk_space(const Write& write, const store::View& view);
 
 // Modifies the draft, or returns an error and leaves it unchanged. Returns the id of the created

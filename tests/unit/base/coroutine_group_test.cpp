@@ -1,4 +1,4 @@
-// Tests waiting for a group of coroutines, cancelling it and leaving it behind, and single ones.
+// Tests how coroutines are spawned, and how a group of them is awaited, cancelled and destroyed.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/base/async/coroutine_group.hpp"
 

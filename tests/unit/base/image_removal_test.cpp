@@ -1,4 +1,4 @@
-// The rules by which a node removes images, and counts as full.
+// Tests the rules by which a node removes images, and counts as full.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <catch2/catch.hpp>

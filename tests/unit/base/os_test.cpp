@@ -1,4 +1,4 @@
-// What the callers of sdk/os rely on: bounds, modes, links, descriptors and signals.
+// Tests what the callers of sdk/os rely on: bounds, modes, links, descriptors and signals.
 // SPDX-License-Identifier: Apache-2.0
 #include <signal.h>
 

@@ -1,4 +1,4 @@
-// Untrusted text in the log: what is escaped and what is kept.
+// Tests which parts of untrusted text are escaped in the log.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/printable.hpp"
 

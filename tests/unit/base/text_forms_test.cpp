@@ -1,4 +1,4 @@
-// Times and bytes as text: RFC 3339 and base64.
+// Tests times and bytes as text: RFC 3339 and base64.
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 

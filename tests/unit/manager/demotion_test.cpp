@@ -1,4 +1,4 @@
-// A manager's certificate gives a manager's rights only while the node's row agrees.
+// Tests that a manager's certificate gives a manager's rights only while the node's row agrees.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/common.hpp"
 #include "core/raft/codec/message_codec.hpp"
@@ -85,7 +85,8 @@ TEST_CASE_METHOD(ManagerFixture, "a retry whose answer is forgotten is not appli
   CHECK(run(manager->write(CreateFile<model::Config>{{.name = "a", .data = "b"}})));
 }
 
-// Its role used to stay "manager", so it could renew a manager's certificate forever.
+// Regression: such a node's role used to stay "manager", so it could renew a manager's certificate
+// forever.
 TEST_CASE_METHOD(ManagerFixture,
                  "a node that is demoted before it joins the raft group becomes a worker") {
   put_node(2, Role::manager);

@@ -44,7 +44,7 @@ struct FedNode {
     state = agent::AssignmentState(held);
     stream = pacer->open(here.id, digests, [] {});
   }
-  // One task here, and the others there.
+  // Adds one task on the node `here`, and the rest on `there`.
   void add_tasks(uint32_t count) {
     std::vector<store::Change> tasks;
     for (uint32_t number = 2; number < count + 2; ++number)
@@ -359,7 +359,7 @@ struct FedCrowd : FedNode {
     }
     return std::exchange(notified, {}).size();
   }
-  // Runs turns for as long as no pause is due.
+  // Runs the pacer for as long as no pause is due.
   size_t read_at_once() {
     while (pacer->turn(now) == std::chrono::milliseconds(0)) continue;
     return read();

@@ -1,4 +1,4 @@
-// What a node can still do with an expired certificate.
+// Tests what a node can still do with an expired certificate.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/detached.hpp>
 

@@ -1,4 +1,5 @@
-// What the failure detector adds to the rules of leases: the first lease, and who may grant one.
+// Tests what the failure detector adds to the rules of leases: the first lease, and who may grant
+// one.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/failure_detector.hpp"
 

@@ -1,4 +1,4 @@
-// A write forwarded to a lost leader gets a prompt and accurate result.
+// Tests that a write forwarded to a lost leader gets a prompt and accurate result.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes/forwarder.hpp"
 

@@ -1,4 +1,4 @@
-// A worker with a valid certificate that sends too much, or too often.
+// Tests the limits for a worker with a valid certificate that sends too much, or too often.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"

@@ -1,4 +1,4 @@
-// The limits on joining, and who can use them up.
+// Tests the limits on joining, and who can use them up.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/timing.hpp"
 #include "tests/unit/manager/manager_fixture.hpp"

@@ -216,7 +216,7 @@ TEST_CASE("no new snapshot is taken while a follower is receiving the last one, 
   CHECK(index() == sent);
   while (applied() < sent + 90) write();
   managers.run_until([&] { return index() > sent; });
-  // Once chunks get through, it reaches the same state, from whichever snapshot.
+  // Once chunks get through, the third manager reaches the same state, from whichever snapshot.
   managers.lost = nullptr;
   managers.run_until([&] { return managers.configuration(1).is_voter(RaftId{3}); });
   managers.run_until([&] { return managers.queue(3).store().applied_index() == applied(); });

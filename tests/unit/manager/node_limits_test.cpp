@@ -1,4 +1,4 @@
-// Pacing of status calls, on virtual time.
+// Tests the pacing of status calls, on virtual time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/node_limits.hpp"
 

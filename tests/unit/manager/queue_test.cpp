@@ -196,7 +196,7 @@ TEST_CASE("a request whose plan never converges is refused, and the rest of its 
   CHECK(bench.ask({bench.create("c", 1)})[0]);
 }
 
-// Regression: nodes repeat all reports in a new session, and one turn compared those of 125 nodes.
+// Regression: nodes repeat all reports in a new session, and one batch compared those of 125 nodes.
 TEST_CASE("a client doesn't wait behind large reports that change nothing") {
   using Lane = manager::Queue::Lane;
   Disk disk;

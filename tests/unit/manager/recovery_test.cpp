@@ -1,4 +1,4 @@
-// Forcing a new group is atomic, whichever disk operation fails.
+// Tests that forcing a new group is atomic, whichever disk operation fails.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/recovery.hpp"
 

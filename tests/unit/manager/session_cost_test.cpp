@@ -1,4 +1,5 @@
-// After an election all nodes open a session at once, so none of its steps may walk all nodes.
+// Tests that opening a session never walks all nodes. After an election, all nodes open a session
+// at once.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/dispatcher/leases.hpp"
 #include "daemon/base/clock.hpp"

@@ -1,4 +1,4 @@
-// Who may open a tunnel and who may answer, with a real manager and a real session.
+// Tests who may open a tunnel and who may answer, with a real manager and a real session.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/tunnels.hpp"
 

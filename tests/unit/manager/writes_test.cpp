@@ -177,7 +177,8 @@ TEST_CASE("a promoted node gets the same raft id however often it asks") {
   CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", RaftId{4}}) == "4");
   CHECK(group.node(4)->manager->raft_id == 4);
   CHECK(group.node(4)->manager->address == "10.0.0.4:2377");
-  // It lost its log before it was added. The old id may have promised something, so it is retired.
+  // The node lost its log before it was added. The old id may have promised something, so it is
+  // retired.
   CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "5");
   CHECK(group.store.cluster()->last_raft_id == 5);
 }
@@ -196,7 +197,7 @@ TEST_CASE("a node with a program too old for the cluster can't become a manager"
   four.description.feature_level = cluster.feature_level;
   group.put(four);
   REQUIRE(group.set_role(4, NodeRole::manager));
-  // It was downgraded before asking. The running program's level counts.
+  // The node was downgraded before asking. The running program's level counts.
   CHECK_FALSE(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}}));
   CHECK(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}, cluster.feature_level}) == "4");
 }

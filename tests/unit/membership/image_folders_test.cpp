@@ -1,4 +1,4 @@
-// A manager's folders of images, on a real disk: what gets a name, what is shared, what is refused.
+// Tests a manager's image folders on a real disk: which blobs are stored, shared or refused.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/images/image_folders.hpp"
 

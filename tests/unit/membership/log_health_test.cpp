@@ -1,4 +1,4 @@
-// When a failed raft log is read again, on virtual time.
+// Tests when a failed raft log is read again, on virtual time.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/log_health.hpp"
 

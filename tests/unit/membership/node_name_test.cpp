@@ -1,4 +1,5 @@
-// A machine may be renamed, but its drivers' objects carry the old name.
+// Tests that a node keeps its first name. A machine may be renamed, but its drivers' objects carry
+// the old name.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/node_name.hpp"
 

@@ -1,4 +1,4 @@
-// When a reconciliation step runs, and which failures are reported. The event loop is polled.
+// Tests when a reconciliation step runs, and which failures are reported. The event loop is polled.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/reconcile_loop.hpp"
 

@@ -1,4 +1,4 @@
-// Cluster archives round-trip, and any damage gives a clear error.
+// Tests that cluster archives round-trip, and any damage gives a clear error.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/archive.hpp"
 

@@ -167,7 +167,7 @@ class Run {
   Model wanted_;  // after the current step
 };
 
-// Checks that there are no stray files.
+// Checks that there are no leftover files.
 void check_tidy(const FaultyDisk& disk, const Loaded& loaded) {
   size_t snapshots = 0;
   for (const std::string& path : disk.paths()) {

@@ -1,4 +1,5 @@
-// Long jobs on the storage thread run in slices between persists, and are abandoned at shutdown.
+// Tests that long jobs on the storage thread run in slices between persists, and are abandoned at
+// shutdown.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/executor_work_guard.hpp>
 #include <future>

@@ -1,4 +1,4 @@
-// The storage thread with a real store and the real core: a whole single-voter manager's log.
+// Tests the storage thread with a real store and the real core: a whole single-voter manager's log.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/persister.hpp"
 

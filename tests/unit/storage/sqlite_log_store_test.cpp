@@ -1,4 +1,5 @@
-// Persisted data is recovered, outside changes are detected, and a failed write is final.
+// Tests the SQLite log store on a real disk: persisted data is recovered, outside changes are
+// detected, and a failed write is final.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_log_store.hpp"
 

@@ -1,5 +1,5 @@
-// Peers that try to exhaust a manager's memory, connections or log, and the members that must get
-// through meanwhile. Addresses of 127.0.0.0/8 stand for different machines.
+// Tests peers that try to exhaust a manager's memory, connections or log, and the members that must
+// get through meanwhile. Addresses of 127.0.0.0/8 stand for different machines.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/use_awaitable.hpp>
 #include <boost/asio/write.hpp>

@@ -1,4 +1,5 @@
-// The frame reader assembles frames from chunks of any size, and enforces its limit immediately.
+// Tests that the frame reader assembles frames from chunks of any size, and enforces its limit
+// immediately.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 

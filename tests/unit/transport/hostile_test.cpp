@@ -1,4 +1,4 @@
-// Protocol violations are rejected and logged, and close only the offender's connection.
+// Tests that protocol violations are rejected and logged, and close only the offender's connection.
 // SPDX-License-Identifier: Apache-2.0
 #include <boost/asio/connect.hpp>
 #include <boost/asio/redirect_error.hpp>

@@ -1,4 +1,4 @@
-// The rules of a tunnel's two ends: windows, half-close, and what a peer can't do.
+// Tests the rules of a tunnel's two ends: windows, half-close, and what a peer can't do.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/tunnel.hpp"
 
