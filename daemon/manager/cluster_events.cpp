@@ -13,135 +13,113 @@
 namespace skep::manager {
 namespace {
 
-std::string_view state_text(model::NodeState state) {
-  switch (state) {
-    case model::NodeState::unknown:
-      return "unknown";
-    case model::NodeState::down:
-      return "down";
-    case model::NodeState::ready:
-      return "ready";
-    case model::NodeState::disconnected:
-      return "disconnected";
-  }
-  return "unknown";
+using ClusterEvent = Control::ClusterEvent;
+
+// Docker's names, in the order of model::NodeState and model::NodeAvailability.
+constexpr const char* kNodeStateNames[] = {"unknown", "down", "ready", "disconnected"};
+constexpr const char* kAvailabilityNames[] = {"active", "pause", "drain"};
+
+template <class Row>
+ClusterEvent bare_event(const store::Replaced<Row>& change, std::string_view type, std::string id,
+                        std::string name) {
+  ClusterEvent event{type, ClusterEvent::Action::update, std::move(id), std::move(name), {}, {}};
+  if (!change.after) event.action = ClusterEvent::Action::remove;
+  if (!change.before) event.action = ClusterEvent::Action::create;
+  return event;
 }
 
-std::string update_state_text(const model::Service& service) {
-  if (!service.rollout) return "";
-  return std::string(model::update_state_name(*service.rollout));
+// Adds the attributes KEY.new and KEY.old, if the values differ. An empty old value is left out.
+void add_if_changed(ClusterEvent& event, const std::string& key, std::string_view was,
+                    std::string_view is) {
+  if (was == is) return;
+  event.attributes[key + ".new"] = is;
+  if (!was.empty()) event.attributes[key + ".old"] = was;
 }
 
-std::string_view availability_text(model::NodeAvailability availability) {
-  switch (availability) {
-    case model::NodeAvailability::active:
-      return "active";
-    case model::NodeAvailability::pause:
-      return "pause";
-    case model::NodeAvailability::drain:
-      return "drain";
-  }
-  return "active";
+std::optional<ClusterEvent> row_event(const store::Replaced<model::Node>& change,
+                                      const store::View&) {
+  const auto& [before, after] = change;
+  const model::Node& node = change.row();
+  ClusterEvent event = bare_event(change, "node", node.id.str(), node.description.hostname);
+  if (!before || !after) return event;
+  add_if_changed(event, "state", kNodeStateNames[static_cast<size_t>(before->status.state)],
+                 kNodeStateNames[static_cast<size_t>(after->status.state)]);
+  add_if_changed(event, "availability",
+                 kAvailabilityNames[static_cast<size_t>(before->spec.availability)],
+                 kAvailabilityNames[static_cast<size_t>(after->spec.availability)]);
+  return event;
+}
+
+std::string_view update_state_text(const model::Service& service) {
+  return service.rollout ? model::update_state_name(*service.rollout) : std::string_view();
+}
+
+std::optional<ClusterEvent> row_event(const store::Replaced<model::Service>& change,
+                                      const store::View& view) {
+  const auto& [before, after] = change;
+  ClusterEvent event = bare_event(change, "service", change.row().id.str(), change.row().name);
+  if (!before || !after) return event;
+  add_if_changed(event, "updatestate", update_state_text(*before), update_state_text(*after));
+  const store::Row<model::ServiceSpec> then = view.spec_of(*before);
+  const store::Row<model::ServiceSpec> now = view.spec_of(*after);
+  if (!then || !now) return event;
+  add_if_changed(event, "image", then->task.container.image, now->task.container.image);
+  const auto* was = std::get_if<model::Replicated>(&then->mode);
+  const auto* is = std::get_if<model::Replicated>(&now->mode);
+  if (was && is)
+    add_if_changed(event, "replicas", std::to_string(was->replicas), std::to_string(is->replicas));
+  return event;
+}
+
+std::optional<ClusterEvent> row_event(const store::Replaced<model::Network>& change,
+                                      const store::View&) {
+  if (change.before && change.after) return std::nullopt;  // only the allocator's cursor changes
+  return bare_event(change, "network", change.row().id.str(), change.row().spec.name);
 }
 
 // A volume claim causes an event only when it moves to another node.
-std::optional<Control::ClusterEvent> claim_event(const store::Replaced<model::VolumeClaim>& change,
-                                                 model::WallTime time) {
+std::optional<ClusterEvent> row_event(const store::Replaced<model::VolumeClaim>& change,
+                                      const store::View&) {
   if (!change.before || !change.after) return std::nullopt;
   const model::VolumeClaim& claim = *change.after;
-  return Control::ClusterEvent{.type = "volume",
-                               .action = Control::ClusterEvent::Action::update,
-                               .id = claim.volume,
-                               .name = claim.volume,
-                               .attributes = {{"service", claim.service},
-                                              {"slot", std::to_string(claim.slot)},
-                                              {"node.new", claim.hostname},
-                                              {"node.old", claim.former_hostname},
-                                              {"message", model::move_warning(claim)}},
-                               .time = time};
+  ClusterEvent event = bare_event(change, "volume", claim.volume, claim.volume);
+  event.attributes = {{"service", claim.service},
+                      {"slot", std::to_string(claim.slot)},
+                      {"node.new", claim.hostname},
+                      {"node.old", claim.former_hostname},
+                      {"message", model::move_warning(claim)}};
+  return event;
 }
 
-std::optional<Control::ClusterEvent> volume_event(
-    const store::Replaced<model::ClusterVolume>& change, Control::ClusterEvent::Action action,
-    model::WallTime time) {
-  const model::ClusterVolumeSpec& spec = (change.after ? change.after : change.before)->spec;
-  Control::ClusterEvent event{"volume", action, spec.name, spec.name, {{"driver", spec.driver}},
-                              time};
+std::optional<ClusterEvent> row_event(const store::Replaced<model::ClusterVolume>& change,
+                                      const store::View&) {
+  const model::ClusterVolumeSpec& spec = change.row().spec;
+  ClusterEvent event = bare_event(change, "volume", spec.name, spec.name);
+  event.attributes["driver"] = spec.driver;
   if (!change.before || !change.after) return event;
   event.attributes["message"] = volume_news(*change.before, *change.after);
   return event.attributes["message"].empty() ? std::nullopt : std::optional(event);
+}
+
+template <class Row>
+concept IsFileRow = std::is_same_v<decltype(Row::spec), model::FileSpec>;
+
+// Of all other rows, only configs and secrets have events.
+template <class Row>
+std::optional<ClusterEvent> row_event(const store::Replaced<Row>& change, const store::View&) {
+  if constexpr (IsFileRow<Row>) {
+    const Row& file = change.row();
+    return bare_event(change, model::kKindOf<Row>.noun, file.id.str(), file.spec.name);
+  }
+  return std::nullopt;
 }
 
 }  // namespace
 
 std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
                                               const store::View& view, model::WallTime time) {
-  using Action = Control::ClusterEvent::Action;
-  const auto action = [](const auto& replaced) {
-    if (!replaced.before) return Action::create;
-    return replaced.after ? Action::update : Action::remove;
-  };
-  if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-    const model::Node& row = node->after ? *node->after : *node->before;
-    model::Labels attributes;
-    if (node->before && node->after) {
-      if (node->before->status.state != row.status.state) {
-        attributes["state.new"] = state_text(row.status.state);
-        attributes["state.old"] = state_text(node->before->status.state);
-      }
-      if (node->before->spec.availability != row.spec.availability) {
-        attributes["availability.new"] = availability_text(row.spec.availability);
-        attributes["availability.old"] = availability_text(node->before->spec.availability);
-      }
-    }
-    return Control::ClusterEvent{
-        "node", action(*node), row.id.str(), row.description.hostname, std::move(attributes), time};
-  }
-  if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-    const model::Service& row = service->after ? *service->after : *service->before;
-    model::Labels attributes;
-    if (service->before && service->after) {
-      const auto now = view.spec_of(row);
-      const auto then = view.spec_of(*service->before);
-      const auto* count_now = now ? std::get_if<model::Replicated>(&now->mode) : nullptr;
-      const auto* count_then = then ? std::get_if<model::Replicated>(&then->mode) : nullptr;
-      if (count_now && count_then && *count_now != *count_then) {
-        attributes["replicas.new"] = std::to_string(count_now->replicas);
-        attributes["replicas.old"] = std::to_string(count_then->replicas);
-      }
-      if (now && then && now->task.container.image != then->task.container.image) {
-        attributes["image.new"] = now->task.container.image;
-        attributes["image.old"] = then->task.container.image;
-      }
-      const std::string state_now = update_state_text(row);
-      const std::string state_then = update_state_text(*service->before);
-      if (state_now != state_then) {
-        attributes["updatestate.new"] = state_now;
-        if (!state_then.empty()) attributes["updatestate.old"] = state_then;
-      }
-    }
-    return Control::ClusterEvent{"service", action(*service),      row.id.str(),
-                                 row.name,  std::move(attributes), time};
-  }
-  if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
-    if (network->before && network->after)
-      return std::nullopt;  // only the allocator's cursor changes
-    const model::Network& row = network->after ? *network->after : *network->before;
-    return Control::ClusterEvent{"network", action(*network), row.id.str(), row.spec.name, {},
-                                 time};
-  }
-  if (const auto* claim = std::get_if<store::Replaced<model::VolumeClaim>>(&change))
-    return claim_event(*claim, time);
-  if (const auto* volume = std::get_if<store::Replaced<model::ClusterVolume>>(&change))
-    return volume_event(*volume, action(*volume), time);
-  std::optional<Control::ClusterEvent> event;
-  model::each_file_type([&]<class File>() {
-    const auto* file = std::get_if<store::Replaced<File>>(&change);
-    if (!file) return;
-    const File& row = file->after ? *file->after : *file->before;
-    event = Control::ClusterEvent{
-        model::kKindOf<File>.noun, action(*file), row.id.str(), row.spec.name, {}, time};
-  });
+  auto event = std::visit([&](const auto& replaced) { return row_event(replaced, view); }, change);
+  if (event) event->time = time;
   return event;
 }
 
@@ -161,7 +139,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
                                const store::View& view) {
   using model::NodeState;
   const auto& [before, after] = change;
-  const model::Node& node = after ? *after : *before;
+  const model::Node& node = change.row();
   const std::string name = planner::described(node) + " (" + node.id.str() + ")";
   if (!after) return LogLine{LogLevel::info, name + " was removed"};
   const NodeState was = before ? before->status.state : NodeState::unknown;
@@ -195,7 +173,7 @@ std::optional<LogLine> line_of(const store::Replaced<model::Node>& change,
 std::optional<LogLine> line_of(const store::Replaced<model::Service>& change,
                                const store::View& view) {
   const auto& [before, after] = change;
-  const std::string name = "service " + (after ? after : before)->name;
+  const std::string name = "service " + change.row().name;
   if (!after) return LogLine{LogLevel::info, name + " was removed"};
   const store::Row<model::ServiceSpec> spec = view.spec_of(*after);
   if (!spec) return std::nullopt;

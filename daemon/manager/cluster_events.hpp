@@ -1,6 +1,6 @@
 // Turns committed row changes into the events that the API streams, and into lines of the log.
 //
-// Nodes, services and networks have events, with Docker's attribute names. Other rows have none.
+// Nodes, services, networks, volumes, configs and secrets have events, with Docker's attributes.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -57,7 +57,7 @@ bool AssignmentFeed::follow_volume(const store::Replaced<model::ClusterVolume>& 
       was && is ? *was == *is && before->capacity_bytes == after->capacity_bytes : was == is;
   if (same && !(before && before->controller == node_) && !(after && after->controller == node_))
     return false;
-  dirty_volumes_.insert((after ? after : before)->id);
+  dirty_volumes_.insert(change.row().id);
   return true;
 }
 
@@ -89,7 +89,7 @@ bool AssignmentFeed::follow_task(const store::Replaced<model::Task>& change) {
   const auto& [before, after] = change;
   const bool was_here = before && before->node == node_;
   const bool is_here = after && after->node == node_;
-  const model::TaskId id = (after ? after : before)->id;
+  const model::TaskId id = change.row().id;
   if ((!was_here && !is_here) || deferred_.contains(id)) return false;
   if (dirty_.contains(id)) return true;
   if (was_here && is_here && before->desired == after->desired &&

@@ -54,9 +54,9 @@ constexpr size_t kReadsPerWeight = 2;
 size_t weight_of(const store::RowChange& change, const store::View& store) {
   constexpr size_t kOtherRow = 4;
   if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change))
-    return store.weight_of(task->after ? *task->after : *task->before);
+    return store.weight_of(task->row());
   if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change))
-    return kOtherRow * store.weight_of(service->after ? *service->after : *service->before);
+    return kOtherRow * store.weight_of(service->row());
   const auto* node = std::get_if<store::Replaced<model::Node>>(&change);
   if (node == nullptr) return kOtherRow;
   // A node may get a task of each global service, and each of its tasks may be stopped and
