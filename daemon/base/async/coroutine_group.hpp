@@ -11,6 +11,7 @@
 #include <boost/asio/awaitable.hpp>
 #include <chrono>
 #include <memory>
+#include <utility>
 
 #include "daemon/base/clock.hpp"
 
@@ -31,8 +32,8 @@ class CoroutineGroup {
   // handler. The result does nothing once the group is cancelled or destroyed.
   template <class Callback>
   auto guard(Callback callback) const {
-    return [state = state_, callback](const auto&... arguments) {
-      if (!is_cancelled(*state)) callback(arguments...);
+    return [state = state_, callback](auto&&... arguments) {
+      if (!is_cancelled(*state)) callback(std::forward<decltype(arguments)>(arguments)...);
     };
   }
   boost::asio::awaitable<void> done();

@@ -28,6 +28,22 @@ raft::Tick now_tick() {
   return {static_cast<uint64_t>(base::mono_now() / kTick)};
 }
 
+// Calls `start` with a callback, and resumes with the value that the callback gets later.
+template <class T>
+asio::awaitable<T> await_callback(std::function<void(std::function<void(T)>)> start) {
+  const auto initiate = [&start](auto handler) {
+    // The callback must be copyable, but a coroutine's handler isn't.
+    auto shared = std::make_shared<decltype(handler)>(std::move(handler));
+    start([shared](T result) { std::move (*shared)(std::move(result)); });
+  };
+  co_return co_await asio::async_initiate<const asio::use_awaitable_t<>, void(T)>(
+      initiate, asio::use_awaitable);
+}
+
+tl::unexpected<Error> daemon_stopping() {
+  return fail(ErrorKind::cancelled, "the daemon is stopping");
+}
+
 }  // namespace
 
 Result<std::unique_ptr<RaftMember>> RaftMember::open(asio::io_context& loop,
@@ -50,14 +66,7 @@ RaftMember::RaftMember(asio::io_context& loop, std::unique_ptr<storage::LogStore
       raft_(std::move(raft)),
       events_(std::move(events)),
       persister_(loop, std::move(log),
-                 [this, alive = std::weak_ptr(alive_)](const storage::DiskSpace& space) {
-                   if (alive.expired()) return;
-                   if (space.read_only && !read_only_) {
-                     base::log_warning("manager", space.read_only->message);
-                   }
-                   read_only_ = space.read_only;
-                   if (events_.settled) events_.settled();
-                 }),
+                 background_.guard([this](const storage::DiskSpace& space) { note_space(space); })),
       tick_timer_(loop),
       silence_timer_(loop),
       pause_timer_(loop),
@@ -70,6 +79,12 @@ RaftMember::~RaftMember() {
   stop();
 }
 
+void RaftMember::note_space(const storage::DiskSpace& space) {
+  if (space.read_only && !read_only_) base::log_warning("manager", space.read_only->message);
+  read_only_ = space.read_only;
+  if (events_.settled) events_.settled();
+}
+
 void RaftMember::start() {
   step(raft::TimePassed{});
   started_ = true;
@@ -77,15 +92,14 @@ void RaftMember::start() {
 
 void RaftMember::stop() {
   if (std::exchange(stopped_, true)) return;
-  alive_.reset();
+  background_.cancel();
   tick_timer_.cancel();
   silence_timer_.cancel();
   pause_timer_.cancel();
-  const Error why{ErrorKind::cancelled, "the daemon is stopping"};
-  for (auto& [id, read] : std::exchange(reads_, {})) answer(std::move(read), fail(why));
-  for (auto& [index, read] : std::exchange(confirmed_reads_, {}))
-    answer(std::move(read), fail(why));
-  for (auto& [id, waiting] : std::exchange(changes_, {})) answer(std::move(waiting), fail(why));
+  const Status why = daemon_stopping();
+  for (auto& [id, read] : std::exchange(reads_, {})) answer(std::move(read), why);
+  for (auto& [index, read] : std::exchange(confirmed_reads_, {})) answer(std::move(read), why);
+  for (auto& [id, waiting] : std::exchange(changes_, {})) answer(std::move(waiting), why);
 }
 
 void RaftMember::propose(raft::ProposalId id, std::string bytes) {
@@ -104,47 +118,27 @@ void RaftMember::transfer(raft::RaftId to) {
 }
 
 asio::awaitable<Status> RaftMember::change(raft::Configuration configuration) {
-  const auto start = [this](auto handler, raft::Configuration wanted) {
-    // Answer must be copyable, but a coroutine's handler isn't.
-    auto shared = std::make_shared<decltype(handler)>(std::move(handler));
+  return await_callback<Status>([this, configuration](Answer done) {
+    if (stopped_) return answer(std::move(done), daemon_stopping());
     const raft::ProposalId id = next_proposal();
-    changes_[id] = [shared](Status status) { std::move (*shared)(std::move(status)); };
-    if (stopped_) {
-      answer(std::move(changes_.extract(id).mapped()),
-             fail(ErrorKind::cancelled, "the daemon is stopping"));
-      return;
-    }
-    step(raft::ChangeConfiguration{id, std::move(wanted)});
-  };
-  co_return co_await asio::async_initiate<const asio::use_awaitable_t<>, void(Status)>(
-      start, asio::use_awaitable, std::move(configuration));
+    changes_[id] = std::move(done);
+    step(raft::ChangeConfiguration{id, configuration});
+  });
 }
 
 asio::awaitable<Status> RaftMember::read() {
-  const auto start = [this](auto handler) {
-    auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-    Answer answered = [shared](Status status) { std::move (*shared)(std::move(status)); };
-    if (stopped_) {
-      answer(std::move(answered), fail(ErrorKind::cancelled, "the daemon is stopping"));
-      return;
-    }
+  return await_callback<Status>([this](Answer done) {
+    if (stopped_) return answer(std::move(done), daemon_stopping());
     const raft::ReadId id{++last_read_};
-    reads_[id] = std::move(answered);
+    reads_[id] = std::move(done);
     step(raft::ReadRequest{id});
-  };
-  co_return co_await asio::async_initiate<const asio::use_awaitable_t<>, void(Status)>(
-      start, asio::use_awaitable);
+  });
 }
 
 asio::awaitable<Result<bool>> RaftMember::set_unlock_key(std::optional<storage::UnlockKey> key) {
-  const auto start = [this](auto handler, std::optional<storage::UnlockKey> wanted) {
-    auto shared = std::make_shared<decltype(handler)>(std::move(handler));
-    persister_.set_unlock_key(std::move(wanted), [shared](Result<bool> old_keys) {
-      std::move (*shared)(std::move(old_keys));
-    });
-  };
-  co_return co_await asio::async_initiate<const asio::use_awaitable_t<>, void(Result<bool>)>(
-      start, asio::use_awaitable, std::move(key));
+  return await_callback<Result<bool>>([this, key](std::function<void(Result<bool>)> done) {
+    persister_.set_unlock_key(key, std::move(done));
+  });
 }
 
 std::vector<raft::MemberProgress> RaftMember::progress() const {
@@ -181,18 +175,15 @@ void RaftMember::take_snapshot(raft::Index applied, uint64_t keep_entries,
   SKEP_ASSERT(!saving_, "one snapshot at a time");
   saving_ = true;
   const raft::SnapshotPointer at = raft_.snapshot_pointer(applied);
-  persister_.save_snapshot(
-      at, std::move(write), [this, at, keep_entries, alive = std::weak_ptr(alive_)](Status status) {
-        if (alive.expired()) return;
-        saving_ = false;
-        if (!status) {
-          return base::log_error("manager", "saving a snapshot: " + status.error().message);
-        }
-        // The copy shares the entries' bytes, so the loop isn't the one to free them.
-        raft::Log before = raft_.log();
-        step(raft::SnapshotTaken{at.index, keep_entries});
-        discard(std::move(before));
-      });
+  const auto saved = [this, at, keep_entries](Status status) {
+    saving_ = false;
+    if (!status) return base::log_error("manager", "saving a snapshot: " + status.error().message);
+    // The copy shares the entries' bytes, so the loop isn't the one to free them.
+    raft::Log before = raft_.log();
+    step(raft::SnapshotTaken{at.index, keep_entries});
+    discard(std::move(before));
+  };
+  persister_.save_snapshot(at, std::move(write), background_.guard(saved));
 }
 
 // Converts real time to raft's time. A stalled event loop has not read its messages, so the other
@@ -279,26 +270,23 @@ void RaftMember::log_refusal(const raft::RefusedMessage& refused) {
 void RaftMember::persist(raft::Persist persist) {
   const raft::PersistDone done = persist.done();
   expect_disk();
-  persister_.persist(std::move(persist),
-                     [this, done, alive = std::weak_ptr(alive_)](Status status) {
-                       if (alive.expired()) return;
-                       heard_disk();
-                       if (status) return step(done);
-                       step(raft::PersistFailed{done.epoch, status.error().message});
-                     });
+  const auto persisted = [this, done](Status status) {
+    heard_disk();
+    if (status) return step(done);
+    step(raft::PersistFailed{done.epoch, status.error().message});
+  };
+  persister_.persist(std::move(persist), background_.guard(persisted));
 }
 
 // Raft asks for one persist at a time.
 void RaftMember::expect_disk() {
   silence_timer_.expires_after(kSilenceLimit);
-  silence_timer_.async_wait(
-      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
-        if (error || alive.expired()) return;
-        // The answer may have come in the same turn, too late to cancel this wait.
-        if (silence_timer_.expiry() > base::mono_time()) return;
-        disk_silent_ = true;
-        base::log_warning("manager", kSilent);
-      });
+  silence_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
+    // The disk may have answered in the same iteration, too late to cancel this wait.
+    if (error || silence_timer_.expiry() > base::mono_time()) return;
+    disk_silent_ = true;
+    base::log_warning("manager", kSilent);
+  }));
 }
 
 void RaftMember::heard_disk() {
@@ -314,21 +302,19 @@ std::string RaftMember::disk_warning() const {
 }
 
 void RaftMember::read_chunk(raft::ReadChunk chunk) {
-  persister_.read_chunk(
-      std::move(chunk), [this, alive = std::weak_ptr(alive_)](raft::ChunkRead read, Status why) {
-        if (alive.expired()) return;
-        if (!why) base::log_warning("manager", "reading a snapshot: " + why.error().message);
-        step(std::move(read));
-      });
+  const auto done = [this](raft::ChunkRead read, Status why) {
+    if (!why) base::log_warning("manager", "reading a snapshot: " + why.error().message);
+    step(std::move(read));
+  };
+  persister_.read_chunk(std::move(chunk), background_.guard(done));
 }
 
 void RaftMember::store_chunk(raft::StoreChunk chunk) {
-  persister_.store_chunk(std::move(chunk), [this, alive = std::weak_ptr(alive_)](
-                                               raft::ChunkStored stored, Status why) {
-    if (alive.expired()) return;
+  const auto done = [this](raft::ChunkStored stored, Status why) {
     if (!why) base::log_warning("manager", "storing a snapshot: " + why.error().message);
     step(std::move(stored));
-  });
+  };
+  persister_.store_chunk(std::move(chunk), background_.guard(done));
 }
 
 // If a snapshot can't be read back, the disk has lost acknowledged data.
@@ -338,18 +324,19 @@ void RaftMember::load_snapshot(raft::SnapshotPointer at) {
     if (!covered.proposal) continue;
     tell_dropped({*covered.proposal, {ErrorKind::unknown_outcome, "no longer the leader"}});
   }
-  persister_.load_snapshot(
-      at, [this, at, alive = std::weak_ptr(alive_)](Result<storage::Snapshot> snapshot) {
-        if (alive.expired() || loading_ != at) return;  // a newer one is on its way
-        if (!snapshot) return take_up(at, fail(snapshot.error()));
-        asio::post(reader_, [this, at, alive, state = std::move(snapshot->state)] {
-          // Safe without checking `alive`, because the destructor waits for this job.
-          auto loaded = events_.load(at.index, state);
-          asio::post(loop_, [this, at, alive, loaded = std::move(loaded)]() mutable {
-            if (!alive.expired() && loading_ == at) take_up(at, std::move(loaded));
-          });
-        });
-      });
+  const auto take = background_.guard([this, at](Result<std::function<void()>> loaded) {
+    if (loading_ == at) take_up(at, std::move(loaded));
+  });
+  const auto decode = [this, at, take](Result<storage::Snapshot> snapshot) {
+    if (loading_ != at) return;  // a newer snapshot is on its way
+    if (!snapshot) return take_up(at, fail(snapshot.error()));
+    // This job needs no guard, because the destructor waits for it.
+    asio::post(reader_, [this, at, take, state = std::move(snapshot->state)] {
+      auto loaded = events_.load(at.index, state);
+      asio::post(loop_, [take, loaded = std::move(loaded)]() mutable { take(std::move(loaded)); });
+    });
+  };
+  persister_.load_snapshot(at, background_.guard(decode));
 }
 
 void RaftMember::take_up(raft::SnapshotPointer at, Result<std::function<void()>> loaded) {
@@ -392,12 +379,11 @@ void RaftMember::tell_entries() {
 void RaftMember::pause_entries() {
   paused_ = true;
   pause_timer_.expires_after(kTurnPause);
-  pause_timer_.async_wait(
-      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
-        if (error || alive.expired()) return;
-        paused_ = false;
-        step(raft::TimePassed{});
-      });
+  pause_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
+    if (error) return;
+    paused_ = false;
+    step(raft::TimePassed{});
+  }));
 }
 
 void RaftMember::tell_dropped(const raft::Dropped& dropped) {
@@ -420,12 +406,11 @@ bool RaftMember::needs_ticks() const {
 void RaftMember::arm_tick() {
   ticking_ = true;
   tick_timer_.expires_after(kTick);
-  tick_timer_.async_wait(
-      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
-        if (error || alive.expired()) return;
-        ticking_ = false;
-        step(raft::TimePassed{});
-      });
+  tick_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
+    if (error) return;
+    ticking_ = false;
+    step(raft::TimePassed{});
+  }));
 }
 
 }  // namespace skep::manager

@@ -24,6 +24,7 @@
 #include <string>
 
 #include "core/raft/raft.hpp"
+#include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/storage/log_store.hpp"
 #include "daemon/storage/persister.hpp"
 #include "daemon/transport/limited_log.hpp"
@@ -129,6 +130,7 @@ class RaftMember {
   void persist(raft::Persist persist);
   void expect_disk();
   void heard_disk();
+  void note_space(const storage::DiskSpace& space);
   void read_chunk(raft::ReadChunk chunk);
   void store_chunk(raft::StoreChunk chunk);
   void load_snapshot(raft::SnapshotPointer at);
@@ -145,7 +147,7 @@ class RaftMember {
   storage::Identity identity_;
   raft::Raft raft_;
   Events events_;
-  std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
+  async::CoroutineGroup background_{loop_.get_executor()};  // guards the callbacks until stop()
   storage::Persister persister_;
   std::deque<raft::Input> inputs_;                      // received during a step
   std::deque<raft::Committed> committed_;               // not delivered yet

@@ -132,7 +132,7 @@ bool Queue::leading() const {
 void Queue::stop() {
   if (std::exchange(stopped_, true)) return;
   leading_ = false;
-  alive_.reset();
+  background_.cancel();
   if (member_) member_->stop();
   deadline_timer_.cancel();
   abandon_in_flight({ErrorKind::unknown_outcome, "the daemon is stopping"});
@@ -278,11 +278,11 @@ void Queue::enqueue(Waiting waiting) {
 void Queue::schedule_pump() {
   if (pump_scheduled_ || in_flight_ || stopped_) return;
   pump_scheduled_ = true;
-  asio::post(loop_, [this, alive = std::weak_ptr(alive_)] {
-    if (alive.expired()) return;
+  const auto run = [this] {
     pump_scheduled_ = false;
     pump();
-  });
+  };
+  asio::post(loop_, background_.guard(run));
 }
 
 void Queue::pump() {
@@ -445,9 +445,8 @@ void Queue::note_role(const raft::RoleChange& change) {
 
 void Queue::note_broken() {
   if (!raft().broken() || std::exchange(broken_told_, true) || !events_.broken) return;
-  asio::post(loop_, [this, alive = std::weak_ptr(alive_)] {
-    if (!alive.expired()) events_.broken(unreadable_ ? *unreadable_ : *raft().broken());
-  });
+  const auto report = [this] { events_.broken(unreadable_ ? *unreadable_ : *raft().broken()); };
+  asio::post(loop_, background_.guard(report));
 }
 
 // A manager elected while it catches up has a complete log but an incomplete store.
@@ -510,12 +509,11 @@ void Queue::arm_deadline() {
   }
   deadline_timer_.expires_after(std::max(*next - now(), model::Nanoseconds(0)));
   // Cancelling doesn't affect a handler that is already queued.
-  deadline_timer_.async_wait(
-      [this, alive = std::weak_ptr(alive_)](const boost::system::error_code& error) {
-        if (error || alive.expired()) return;
-        planner_due_ = true;
-        schedule_pump();
-      });
+  deadline_timer_.async_wait(background_.guard([this](const boost::system::error_code& error) {
+    if (error) return;
+    planner_due_ = true;
+    schedule_pump();
+  }));
 }
 
 }  // namespace skep::manager

@@ -190,7 +190,7 @@ class Queue {
   model::WallTime last_time_;             // latest from now() or from an entry
   std::chrono::nanoseconds last_mono_{};  // the monotonic time of last_time_
   std::optional<uint64_t> time_index_;    // the entry at which the time was last learnt
-  std::shared_ptr<int> alive_ = std::make_shared<int>();  // posted work checks it
+  async::CoroutineGroup background_{loop_.get_executor()};  // guards the callbacks until stop()
   // A requested snapshot must cover this entry, and keeps no entries.
   std::optional<raft::Index> snapshot_due_;
   uint64_t bytes_since_snapshot_ = 0;  // of applied entries
