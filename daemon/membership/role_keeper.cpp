@@ -158,11 +158,7 @@ asio::awaitable<Result<RoleKeeper::Admission>> RoleKeeper::ask_to_join(raft::Raf
   const std::vector<agent::ManagerAddress> managers = addresses_.get().managers;
   for (const agent::ManagerAddress& known : managers) {
     if (!state_.member() || known.node == state_.identity().node) continue;
-    transport::ClientOptions options;
-    options.root_pem = state_.credentials().root_pem;
-    options.credentials = state_.credentials();
-    options.cluster = state_.identity().cluster;
-    options.connect_timeout = kConnectTimeout;
+    transport::ClientOptions options = transport::dial_as(state_.credentials(), kConnectTimeout);
     Result<std::unique_ptr<transport::RpcClient>> client =
         co_await transport::RpcClient::connect(loop_, known.address, std::move(options));
     if (!client) {

@@ -45,6 +45,11 @@ struct ClientOptions {
   model::NodeId known_manager{};
 };
 
+// The options for dialling a manager of the node's own cluster.
+inline ClientOptions dial_as(const NodeCredentials& node, std::chrono::milliseconds timeout) {
+  return {node.root_pem, node, node.identity.cluster, timeout};
+}
+
 class RpcClient {
  public:
   // Errors name the address: unavailable (unreachable, refused, no TLS), precondition (not a

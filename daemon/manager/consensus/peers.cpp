@@ -166,11 +166,7 @@ asio::awaitable<void> Peers::Lane::run() {
 }
 
 asio::awaitable<Status> Peers::Lane::dial() {
-  transport::ClientOptions options;
-  options.root_pem = shared_->options.credentials.root_pem;
-  options.credentials = shared_->options.credentials;
-  options.cluster = shared_->options.credentials.identity.cluster;
-  options.connect_timeout = kConnectTimeout;
+  auto options = transport::dial_as(shared_->options.credentials, kConnectTimeout);
   options.known_manager = place_.node;
   std::string address = place_.address;
   client_.reset();  // late responses on the old connection are ignored

@@ -41,11 +41,7 @@ std::shared_ptr<Forwarder::Dial> Forwarder::dial_to(const std::string& address) 
 }
 
 asio::awaitable<void> Forwarder::run(std::shared_ptr<Dial> dial) {
-  transport::ClientOptions options;
-  options.root_pem = credentials_.root_pem;
-  options.credentials = credentials_;
-  options.cluster = credentials_.identity.cluster;
-  options.connect_timeout = kForwardTimeout;
+  transport::ClientOptions options = transport::dial_as(credentials_, kForwardTimeout);
   std::string address = dial->address;
   Result<std::unique_ptr<transport::RpcClient>> client =
       co_await transport::RpcClient::connect(loop_, std::move(address), std::move(options));

@@ -35,11 +35,8 @@ asio::awaitable<Status> read_manifest_text(drivers::Source source, std::string d
 
 asio::awaitable<Result<std::unique_ptr<transport::RpcClient>>> dial_manager(
     std::string address, transport::NodeCredentials credentials) {
-  transport::ClientOptions options;
-  options.root_pem = credentials.root_pem;
-  options.cluster = credentials.identity.cluster;
-  options.credentials = std::move(credentials);
-  options.connect_timeout = std::chrono::seconds(2);  // another manager may be quicker
+  // The timeout is short, because another manager may be quicker.
+  transport::ClientOptions options = transport::dial_as(credentials, std::chrono::seconds(2));
   const asio::any_io_executor loop = co_await asio::this_coro::executor;
   co_return co_await transport::RpcClient::connect(loop, std::move(address), std::move(options));
 }
