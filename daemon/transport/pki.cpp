@@ -254,6 +254,31 @@ Status check_request(X509_REQ* request) {
   return {};
 }
 
+// A certificate for `key` that still lacks its subject and its signature.
+Result<Certificate> new_certificate(EVP_PKEY* key, const identity::CertificateLife& life) {
+  Certificate certificate(X509_new());
+  if (!certificate || X509_set_version(certificate.get(), X509_VERSION_3) != 1 ||
+      X509_set_pubkey(certificate.get(), key) != 1) {
+    return openssl_error("make a certificate");
+  }
+  SKEP_TRY(set_serial(certificate.get()));
+  SKEP_TRY(set_validity(certificate.get(), life));
+  return certificate;
+}
+
+// Adds the issuer's name and the extensions that aren't empty, signs, and returns the PEM text.
+Result<std::string> sign_certificate(X509* certificate, X509* issuer, EVP_PKEY* issuer_key,
+                                     const std::vector<std::pair<int, std::string>>& extensions) {
+  if (X509_set_issuer_name(certificate, X509_get_subject_name(issuer)) != 1)
+    return openssl_error("set an issuer");
+  for (const auto& [nid, value] : extensions) {
+    if (!value.empty()) SKEP_TRY(add_extension(certificate, issuer, nid, value));
+  }
+  if (X509_sign(certificate, issuer_key, EVP_sha256()) == 0)
+    return openssl_error("sign a certificate");
+  return certificate_text(certificate);
+}
+
 // The contents of a leaf certificate, which can't sign other certificates.
 struct Leaf {
   std::vector<std::pair<const char*, std::string>> subject;
@@ -265,31 +290,17 @@ struct Leaf {
 Result<std::string> sign_leaf(const KeyAndCertificate& root, EVP_PKEY* key, const Leaf& leaf) {
   SKEP_TRY_ASSIGN(Certificate issuer, read_certificate(root.certificate_pem));
   SKEP_TRY_ASSIGN(Key issuer_key, read_key(root.key_pem));
-  const Certificate owned(X509_new());
-  X509* const certificate = owned.get();
-  if (!certificate || X509_set_version(certificate, X509_VERSION_3) != 1 ||
-      X509_set_issuer_name(certificate, X509_get_subject_name(issuer.get())) != 1 ||
-      X509_set_pubkey(certificate, key) != 1) {
-    return openssl_error("make a certificate");
-  }
-  SKEP_TRY(set_serial(certificate));
-  SKEP_TRY(set_validity(certificate, leaf.life));
+  SKEP_TRY_ASSIGN(const Certificate certificate, new_certificate(key, leaf.life));
   for (const auto& [field, value] : leaf.subject) {
-    SKEP_TRY(add_name(X509_get_subject_name(certificate), field, value));
+    SKEP_TRY(add_name(X509_get_subject_name(certificate.get()), field, value));
   }
-  const std::pair<int, std::string> extensions[] = {{NID_basic_constraints, "critical,CA:FALSE"},
-                                                    {NID_key_usage, "critical,digitalSignature"},
-                                                    {NID_ext_key_usage, leaf.usage},
-                                                    {NID_subject_key_identifier, "hash"},
-                                                    {NID_authority_key_identifier, "keyid"},
-                                                    {NID_subject_alt_name, leaf.alternative_names}};
-  for (const auto& [nid, value] : extensions) {
-    if (!value.empty()) SKEP_TRY(add_extension(certificate, issuer.get(), nid, value));
-  }
-  if (X509_sign(certificate, issuer_key.get(), EVP_sha256()) == 0) {
-    return openssl_error("sign a certificate");
-  }
-  return certificate_text(certificate);
+  return sign_certificate(certificate.get(), issuer.get(), issuer_key.get(),
+                          {{NID_basic_constraints, "critical,CA:FALSE"},
+                           {NID_key_usage, "critical,digitalSignature"},
+                           {NID_ext_key_usage, leaf.usage},
+                           {NID_subject_key_identifier, "hash"},
+                           {NID_authority_key_identifier, "keyid"},
+                           {NID_subject_alt_name, leaf.alternative_names}});
 }
 
 Result<model::Issuer> issuer_of(X509* root) {
@@ -370,25 +381,15 @@ Status check_signing_key(EVP_PKEY* key) {
 
 Result<KeyAndCertificate> make_root() {
   SKEP_TRY_ASSIGN(Key key, new_key());
-  Certificate root(X509_new());
-  if (!root || X509_set_version(root.get(), X509_VERSION_3) != 1) {
-    return openssl_error("make a certificate");
-  }
-  SKEP_TRY(set_serial(root.get()));
-  SKEP_TRY(set_validity(root.get(), kAlways));
+  SKEP_TRY_ASSIGN(const Certificate root, new_certificate(key.get(), kAlways));
   SKEP_TRY(add_name(X509_get_subject_name(root.get()), "CN", kRootName));
-  if (X509_set_issuer_name(root.get(), X509_get_subject_name(root.get())) != 1 ||
-      X509_set_pubkey(root.get(), key.get()) != 1) {
-    return openssl_error("fill the root certificate");
-  }
-  SKEP_TRY(
-      add_extension(root.get(), root.get(), NID_basic_constraints, "critical,CA:TRUE,pathlen:1"));
-  SKEP_TRY(add_extension(root.get(), root.get(), NID_key_usage, "critical,keyCertSign,cRLSign"));
-  SKEP_TRY(add_extension(root.get(), root.get(), NID_subject_key_identifier, "hash"));
-  if (X509_sign(root.get(), key.get(), EVP_sha256()) == 0) return openssl_error("sign the root");
   KeyAndCertificate result;
   SKEP_TRY_ASSIGN(result.key_pem, key_text(key.get()));
-  SKEP_TRY_ASSIGN(result.certificate_pem, certificate_text(root.get()));
+  SKEP_TRY_ASSIGN(result.certificate_pem,
+                  sign_certificate(root.get(), root.get(), key.get(),
+                                   {{NID_basic_constraints, "critical,CA:TRUE,pathlen:1"},
+                                    {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                                    {NID_subject_key_identifier, "hash"}}));
   return result;
 }
 
@@ -483,27 +484,15 @@ Result<std::string> cross_sign(const KeyAndCertificate& by, std::string_view roo
   // to identify their issuer.
   const int place = X509_get_ext_by_NID(root.get(), NID_subject_key_identifier, -1);
   if (place < 0) return fail(ErrorKind::invalid, "the root has no subject key identifier");
-  Certificate crossed(X509_new());
-  if (!crossed || X509_set_version(crossed.get(), X509_VERSION_3) != 1) {
-    return openssl_error("make a certificate");
-  }
-  SKEP_TRY(set_serial(crossed.get()));
-  SKEP_TRY(set_validity(crossed.get(), kAlways));
-  if (X509_set_issuer_name(crossed.get(), X509_get_subject_name(issuer.get())) != 1 ||
-      X509_set_subject_name(crossed.get(), X509_get_subject_name(root.get())) != 1 ||
-      X509_set_pubkey(crossed.get(), X509_get0_pubkey(root.get())) != 1 ||
+  SKEP_TRY_ASSIGN(Certificate crossed, new_certificate(X509_get0_pubkey(root.get()), kAlways));
+  if (X509_set_subject_name(crossed.get(), X509_get_subject_name(root.get())) != 1 ||
       X509_add_ext(crossed.get(), X509_get_ext(root.get(), place), -1) != 1) {
     return openssl_error("fill a cross-signed certificate");
   }
-  SKEP_TRY(add_extension(crossed.get(), issuer.get(), NID_basic_constraints,
-                         "critical,CA:TRUE,pathlen:0"));
-  SKEP_TRY(
-      add_extension(crossed.get(), issuer.get(), NID_key_usage, "critical,keyCertSign,cRLSign"));
-  SKEP_TRY(add_extension(crossed.get(), issuer.get(), NID_authority_key_identifier, "keyid"));
-  if (X509_sign(crossed.get(), issuer_key.get(), EVP_sha256()) == 0) {
-    return openssl_error("cross-sign a certificate");
-  }
-  return certificate_text(crossed.get());
+  return sign_certificate(crossed.get(), issuer.get(), issuer_key.get(),
+                          {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                           {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                           {NID_authority_key_identifier, "keyid"}});
 }
 
 Result<NodeCredentials> make_credentials(const KeyAndCertificate& root,
