@@ -27,11 +27,10 @@ using identity::Method;
 using Log = std::function<void(std::string_view)>;
 
 struct Caller {
-  std::optional<PeerIdentity> identity;       // verified; absent: no certificate was shown
-  std::string remote_address;                 // without the port
-  std::optional<model::NodeId> forwarded_by;  // the manager that forwarded the call
-  uint64_t request_id = 0;                    // the same across retries
-  bool expired = false;                       // its certificate had expired when it connected
+  std::optional<PeerIdentity> identity;  // verified; absent: no certificate was shown
+  std::string remote_address;            // without the port
+  uint64_t request_id = 0;               // the same across retries
+  bool expired = false;                  // its certificate had expired when it connected
 };
 
 // Receives the items from a stream's handler.

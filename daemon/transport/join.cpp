@@ -37,12 +37,6 @@ Result<Reply> parse(const Result<std::string>& payload) {
   return reply;
 }
 
-// A `final` error is a manager's decision. After any other error, the next address is tried.
-struct Attempt {
-  Result<NodeCredentials> outcome;
-  bool final = false;
-};
-
 asio::awaitable<Result<std::string>> fetch_root(asio::any_io_executor loop, std::string address,
                                                 base::MonoTime end) {
   ClientOptions options;
@@ -89,34 +83,27 @@ asio::awaitable<Result<std::string>> await_certificate(RpcClient& client, std::s
   co_return fail(ErrorKind::deadline, "the manager has not issued the certificate in time");
 }
 
-asio::awaitable<Attempt> attempt(asio::any_io_executor loop, std::string address, JoinOrder order,
-                                 identity::JoinToken token, base::MonoTime end) {
-  Attempt result;
-  const Result<std::string> root = co_await fetch_root(loop, address, end);
-  if (!root) {
-    result.outcome = fail(root.error());
-    co_return result;
-  }
-  result.final = true;
-  if (const Status matches = check_root(*root, token); !matches) {
-    result.outcome = fail(matches.error());
-    co_return result;
-  }
+// Joins through one manager. Sets `is_final` if an error is that manager's decision, so that no
+// other address should be tried.
+asio::awaitable<Result<NodeCredentials>> attempt(asio::any_io_executor loop, std::string address,
+                                                 JoinOrder order, identity::JoinToken token,
+                                                 base::MonoTime end, bool& is_final) {
+  SKEP_CO_TRY_ASSIGN(const std::string root, co_await fetch_root(loop, address, end));
+  is_final = true;
+  SKEP_CO_TRY(check_root(root, token));
+
   ClientOptions options;
-  options.root_pem = *root;
+  options.root_pem = root;
   options.connect_timeout = step_time(end);
   Result<std::unique_ptr<RpcClient>> client = co_await RpcClient::connect(loop, address, options);
-  Result<KeyAndRequest> request = make_request();
-  if (!client || !request) {
-    result.final = client.has_value();
-    result.outcome = fail(client ? request.error() : client.error());
-    co_return result;
-  }
+  is_final = client.has_value();
+  if (!client) co_return fail(client.error());
+  SKEP_CO_TRY_ASSIGN(KeyAndRequest request, make_request());
   rpc::IssueCertificateRequest issue;
   issue.set_feature_level(static_cast<uint32_t>(model::kNewestFeatureLevel));
   issue.set_data_path(order.data_path.bits);
   issue.set_token(order.token);
-  issue.set_csr_pem(request->csr_pem);
+  issue.set_csr_pem(request.csr_pem);
   issue.set_availability(static_cast<proto::NodeAvailability>(order.availability));
   const std::string payload = issue.SerializeAsString();
   const Result<std::string> answer =
@@ -124,17 +111,11 @@ asio::awaitable<Attempt> attempt(asio::any_io_executor loop, std::string address
   const Result<rpc::IssueCertificateReply> issued = parse<rpc::IssueCertificateReply>(answer);
   if (!issued) {
     // After too many joins or without a leader, another manager may still succeed.
-    result.final = issued.error().kind != ErrorKind::unavailable;
-    result.outcome = fail(issued.error());
-    co_return result;
+    is_final = issued.error().kind != ErrorKind::unavailable;
+    co_return fail(issued.error());
   }
-  Result<std::string> certificate = co_await await_certificate(**client, issued->node(), end);
-  if (!certificate) {
-    result.outcome = fail(certificate.error());
-    co_return result;
-  }
-  result.outcome = check_credentials(*root, std::move(*certificate), std::move(request->key_pem));
-  co_return result;
+  SKEP_CO_TRY_ASSIGN(std::string pem, co_await await_certificate(**client, issued->node(), end));
+  co_return check_credentials(root, std::move(pem), std::move(request.key_pem));
 }
 
 }  // namespace
@@ -151,9 +132,10 @@ asio::awaitable<Result<NodeCredentials>> obtain_certificate(asio::any_io_executo
   // A manager that has just started may need a moment, so retry until the deadline.
   while (true) {
     for (const std::string& address : order.remote_addresses) {
-      Attempt tried = co_await attempt(loop, address, order, token, end);
-      if (tried.outcome || tried.final) co_return std::move(tried.outcome);
-      last = tried.outcome.error();
+      bool is_final = false;
+      Result<NodeCredentials> tried = co_await attempt(loop, address, order, token, end, is_final);
+      if (tried || is_final) co_return tried;
+      last = tried.error();
       if (last->kind == ErrorKind::invalid) co_return fail(*last);
     }
     if (base::mono_time() + std::chrono::seconds(1) >= end) co_return fail(*last);

@@ -10,6 +10,8 @@
 #include <boost/asio/post.hpp>
 #include <exception>
 
+#include "core/model/codec/common.hpp"
+
 namespace skep::transport {
 namespace {
 
@@ -189,18 +191,9 @@ Status ServerPeer::admit(const rpc::Request& request) {
     return fail(ErrorKind::unimplemented, "unknown method " + std::to_string(request.method()));
   }
   const std::string name(method->name);
-  if (!request.cluster().empty()) {
-    const model::ClusterId ours = context_->options.credentials.identity.cluster;
-    std::string bytes;
-    for (const uint64_t word : {ours.bits.high, ours.bits.low}) {
-      for (int shift = 56; shift >= 0; shift -= 8) {
-        bytes.push_back(static_cast<char>(static_cast<uint8_t>(word >> shift)));
-      }
-    }
-    if (bytes != request.cluster()) {
-      return fail(ErrorKind::precondition, "this node belongs to another cluster");
-    }
-  }
+  const model::ClusterId ours = context_->options.credentials.identity.cluster;
+  if (!request.cluster().empty() && request.cluster() != codec::encode_id(ours))
+    return fail(ErrorKind::precondition, "this node belongs to another cluster");
   if (caller_.expired && method->method != Method::renew_certificate) {
     return fail(ErrorKind::denied,
                 "this node's certificate has expired or was replaced, and must be renewed first");
@@ -257,37 +250,32 @@ void ServerPeer::begin(uint64_t stream, const rpc::Request& request, Method meth
     });
   }
   UnaryHandler& handler = context_->unary.find(method)->second;
+  auto finish = [self, call, stream](const std::exception_ptr& thrown,
+                                     Result<std::string> outcome) {
+    if (thrown) outcome = fail(ErrorKind::cancelled, "cancelled");
+    self->finish_unary(stream, std::move(outcome));
+  };
   asio::co_spawn(loop_, run_unary(handler, std::move(caller), request.payload()),
-                 asio::bind_cancellation_slot(call->signal.slot(),
-                                              [self, call, stream](const std::exception_ptr& thrown,
-                                                                   Result<std::string> outcome) {
-                                                if (thrown)
-                                                  outcome = fail(ErrorKind::cancelled, "cancelled");
-                                                self->finish_unary(stream, std::move(outcome));
-                                              }));
+                 asio::bind_cancellation_slot(call->signal.slot(), std::move(finish)));
 }
 
 asio::awaitable<Result<std::string>> ServerPeer::run_unary(UnaryHandler& handler, Caller caller,
                                                            std::string payload) {
-  Result<std::string> outcome;
   try {
-    outcome = co_await handler(std::move(caller), std::move(payload));
+    co_return co_await handler(std::move(caller), std::move(payload));
   } catch (const std::exception& error) {
-    outcome = fail(ErrorKind::internal, error.what());
+    co_return fail(ErrorKind::internal, error.what());
   }
-  co_return outcome;
 }
 
 asio::awaitable<Status> ServerPeer::run_stream(StreamHandler& handler, Caller caller,
                                                std::string payload,
                                                std::shared_ptr<StreamSink> sink) {
-  Status outcome;
   try {
-    outcome = co_await handler(std::move(caller), std::move(payload), *sink);
+    co_return co_await handler(std::move(caller), std::move(payload), *sink);
   } catch (const std::exception& error) {
-    outcome = fail(ErrorKind::internal, error.what());
+    co_return fail(ErrorKind::internal, error.what());
   }
-  co_return outcome;
 }
 
 void ServerPeer::answer(uint64_t stream, const Result<std::string>& outcome) {
