@@ -134,66 +134,33 @@ Status LogTables::put_generation(raft::Generation generation) {
   SKEP_TRY_ASSIGN(auto present, identity());
   if (!present) return fail(ErrorKind::internal, "a log without an identity has no generation");
   present->first.generation = generation;
-  SKEP_TRY_ASSIGN(Statement put,
-                  connection_.prepare("UPDATE identity SET generation = ?, checksum = ?"));
-  put.bind(1, generation.value);
-  put.bind(2, checksum(numbers_of(present->first)));
-  return put.run();
+  return connection_.run("UPDATE identity SET generation = ?, checksum = ?", generation.value,
+                         checksum(numbers_of(present->first)));
 }
 
 Status LogTables::put_key_check(std::string_view key_check) {
-  SKEP_TRY_ASSIGN(Statement put, connection_.prepare("UPDATE identity SET key_check = ?"));
-  put.bind(1, key_check);
-  return put.run();
+  return connection_.run("UPDATE identity SET key_check = ?", key_check);
 }
 
 Status LogTables::put_hard_state(const raft::HardState& state, raft::Index last) {
-  put_hard_state_.bind(1, state.term.value);
-  put_hard_state_.bind(2, state.vote.value);
-  put_hard_state_.bind(3, state.commit.value);
-  put_hard_state_.bind(4, last.value);
-  put_hard_state_.bind(
-      5, checksum({state.term.value, state.vote.value, state.commit.value, last.value}));
-  return put_hard_state_.run();
+  return put_hard_state_.run_with(
+      state.term.value, state.vote.value, state.commit.value, last.value,
+      checksum({state.term.value, state.vote.value, state.commit.value, last.value}));
 }
 
 Status LogTables::put_snapshot(const SnapshotFile& snapshot) {
   const std::string configuration = raft::encode(snapshot.at.configuration);
-  SKEP_TRY_ASSIGN(Statement put,
-                  connection_.prepare("REPLACE INTO snapshot VALUES (1, ?, ?, ?, ?, ?, ?, ?)"));
-  put.bind(1, snapshot.at.index.value);
-  put.bind(2, snapshot.at.term.value);
-  put.bind(3, snapshot.id);
-  put.bind(4, snapshot.bytes);
-  put.bind(5, uint64_t{snapshot.key});
-  put.bind(6, configuration);
-  put.bind(7, checksum(snapshot, configuration));
-  return put.run();
+  return connection_.run("REPLACE INTO snapshot VALUES (1, ?, ?, ?, ?, ?, ?, ?)",
+                         snapshot.at.index.value, snapshot.at.term.value, snapshot.id,
+                         snapshot.bytes, uint64_t{snapshot.key}, configuration,
+                         checksum(snapshot, configuration));
 }
 
 Status LogTables::put_entry(const raft::Entry& entry, KeyFile& keys) {
   const auto kind = static_cast<uint64_t>(entry.kind);
   SKEP_TRY_ASSIGN(const std::string sealed,
                   keys.seal(entry_about(entry.index, entry.term, kind), *entry.bytes));
-  put_entry_.bind(1, entry.index.value);
-  put_entry_.bind(2, entry.term.value);
-  put_entry_.bind(3, kind);
-  put_entry_.bind(4, sealed);
-  return put_entry_.run();
-}
-
-Status LogTables::cut_from(raft::Index first) {
-  cut_from_.bind(1, first.value);
-  return cut_from_.run();
-}
-
-Status LogTables::cut_through(raft::Index last) {
-  cut_through_.bind(1, last.value);
-  return cut_through_.run();
-}
-
-Status LogTables::cut_all() {
-  return connection_.execute("DELETE FROM entries");
+  return put_entry_.run_with(entry.index.value, entry.term.value, kind, sealed);
 }
 
 // --- reading -------------------------------------------------------------------------------

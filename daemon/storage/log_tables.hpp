@@ -42,9 +42,9 @@ class LogTables {
   Status put_hard_state(const raft::HardState& state, raft::Index last);
   Status put_snapshot(const SnapshotFile& snapshot);
   Status put_entry(const raft::Entry& entry, KeyFile& keys);
-  Status cut_from(raft::Index first);
-  Status cut_through(raft::Index last);
-  Status cut_all();
+  Status cut_from(raft::Index first) { return cut_from_.run_with(first.value); }
+  Status cut_through(raft::Index last) { return cut_through_.run_with(last.value); }
+  Status cut_all() { return connection_.execute("DELETE FROM entries"); }
 
   Result<std::optional<std::pair<Identity, std::string>>> identity();
   Result<std::pair<raft::HardState, raft::Index>> hard_state();

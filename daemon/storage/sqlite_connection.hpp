@@ -35,6 +35,13 @@ class Statement {
   Result<bool> next();
   // Runs a statement that yields no rows.
   Status run();
+  // Like run(), with `values` bound in order.
+  template <class... Values>
+  Status run_with(const Values&... values) {
+    int position = 0;
+    (bind(++position, values), ...);
+    return run();
+  }
   // Discards the remaining rows.
   void reset();
 
@@ -61,9 +68,7 @@ class Connection {
   template <class... Values>
   Status run(std::string_view sql, const Values&... values) {
     SKEP_TRY_ASSIGN(Statement statement, prepare(sql));
-    int position = 0;
-    (statement.bind(++position, values), ...);
-    return statement.run();
+    return statement.run_with(values...);
   }
   // Whether the file has no tables yet. Errors: unimplemented if it has some, and its user_version
   // isn't `format`.
