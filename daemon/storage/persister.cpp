@@ -19,6 +19,11 @@ Result<bool> load_some(LogStore& store, Snapshot& to) {
   return chunk.last;
 }
 
+template <class T>
+Status status_of(const Result<T>& result) {
+  return result ? Status() : fail(result.error());
+}
+
 }  // namespace
 
 Persister::Persister(boost::asio::io_context& loop, std::unique_ptr<LogStore> store,
@@ -54,18 +59,9 @@ void Persister::persist(raft::Persist batch, Done done) {
 void Persister::read_chunk(raft::ReadChunk read,
                            std::function<void(raft::ChunkRead, Status)> done) {
   add([this, read = std::move(read), done = std::move(done)](LogStore& store) {
-    Result<raft::ChunkRead> chunk = store.read_chunk(read);
-    raft::ChunkRead answer;
-    answer.to = read.to;
-    answer.snapshot = read.at.index;
-    answer.offset = read.offset;
-    Status why;
-    if (chunk) {
-      answer = std::move(*chunk);
-    } else {
-      why = fail(chunk.error());
-    }
-    post([done, answer, why] { done(answer, why); });
+    const Result<raft::ChunkRead> chunk = store.read_chunk(read);
+    const raft::ChunkRead nothing{read.to, read.at.index, read.offset, nullptr, 0, false};
+    post([done, answer = chunk.value_or(nothing), why = status_of(chunk)] { done(answer, why); });
     return true;
   });
 }
@@ -74,14 +70,8 @@ void Persister::store_chunk(raft::StoreChunk chunk,
                             std::function<void(raft::ChunkStored, Status)> done) {
   add([this, chunk = std::move(chunk), done = std::move(done)](LogStore& store) {
     const Result<raft::ChunkStored> stored = store.store_chunk(chunk);
-    raft::ChunkStored answer{chunk.at.index, 0, false};
-    Status why;
-    if (stored) {
-      answer = *stored;
-    } else {
-      why = fail(stored.error());
-    }
-    post([done, answer, why] { done(answer, why); });
+    const raft::ChunkStored nothing{chunk.at.index, 0, false};
+    post([done, answer = stored.value_or(nothing), why = status_of(stored)] { done(answer, why); });
     return true;
   });
 }
@@ -108,9 +98,7 @@ void Persister::save_snapshot(raft::SnapshotPointer at, SnapshotWrite write, Don
     const Result<bool> finished = save_some(store, *saving);
     if (finished && !*finished) return false;
     end(*saving);
-    Status status;
-    if (!finished) status = fail(finished.error());
-    post([done, status] { done(status); });
+    post([done, status = status_of(finished)] { done(status); });
     return true;
   };
   const auto give_up = [this, saving, done](const Error& why) {
@@ -207,9 +195,7 @@ void Persister::compact(raft::Index through, Done done) {
   const auto step = [this, through, done](LogStore& store) {
     const Result<bool> finished = store.compact(through);
     if (finished && !*finished) return false;
-    Status status;
-    if (!finished) status = fail(finished.error());
-    post([done, status] { done(status); });
+    post([done, status = status_of(finished)] { done(status); });
     return true;
   };
   add_long(

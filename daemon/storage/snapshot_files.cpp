@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/snapshot_files.hpp"
 
+#include <fmt/core.h>
 #include <zlib.h>
 
 #include <algorithm>
@@ -28,11 +29,7 @@ std::string temporary(const std::string& path) {
 }  // namespace
 
 std::string snapshot_path(const std::string& folder, const SnapshotFile& file) {
-  char name[64];
-  std::snprintf(name, sizeof name, "/%llu-%016llx.snapshot",
-                static_cast<unsigned long long>(file.at.index.value),
-                static_cast<unsigned long long>(file.id));
-  return folder + name;
+  return fmt::format("{}/{}-{:016x}.snapshot", folder, file.at.index.value, file.id);
 }
 
 uint32_t chunk_checksum(std::string_view bytes) {

@@ -69,6 +69,13 @@ size_t weight_of(const store::RowChange& change, const store::View& store) {
   return weight;
 }
 
+Queue::Asked with_empty_result(Queue::Request request) {
+  return [request = std::move(request)](store::Draft& draft) -> Result<std::string> {
+    SKEP_TRY(request(draft));
+    return std::string();
+  };
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Queue>> Queue::open(asio::io_context& loop,
@@ -123,10 +130,6 @@ RaftMember::Events Queue::member_events() {
 
 Queue::~Queue() {
   stop();
-}
-
-bool Queue::leading() const {
-  return leading_;
 }
 
 void Queue::stop() {
@@ -194,10 +197,7 @@ bool Queue::propose_clock_step() {
 }
 
 asio::awaitable<Status> Queue::submit(Request request, Lane lane, size_t reads) {
-  Asked asked = [request = std::move(request)](store::Draft& draft) -> Result<std::string> {
-    SKEP_TRY(request(draft));
-    return std::string();
-  };
+  Asked asked = with_empty_result(std::move(request));
   SKEP_CO_TRY(co_await wait_for(std::move(asked), model::RequestId(), lane, reads));
   co_return Status{};
 }
@@ -229,11 +229,7 @@ asio::awaitable<Result<std::string>> Queue::wait_for(Asked request, model::Reque
 }
 
 void Queue::post(Request request) {
-  Asked asked = [request = std::move(request)](store::Draft& draft) -> Result<std::string> {
-    SKEP_TRY(request(draft));
-    return std::string();
-  };
-  enqueue({std::move(asked), nullptr, {}});
+  enqueue({with_empty_result(std::move(request)), nullptr, {}});
 }
 
 void Queue::enqueue_once(Waiting waiting) {

@@ -114,7 +114,7 @@ class Queue {
   std::pair<model::WallTime, raft::Index> known_time();
   // Takes the known_time() that came with `message`, so that this manager can later lead with a wrong clock.
   void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
-  bool leading() const;
+  bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }
   // Snapshots and compacts the current log as soon as possible.
   void snapshot_soon();

@@ -147,9 +147,7 @@ struct Performer {
   }
   Result<std::string> operator()(const CreateNetwork& write) {
     const auto role = write.ingress ? planner::NetworkRole::ingress : planner::NetworkRole::overlay;
-    SKEP_TRY_ASSIGN(const model::NetworkId made,
-                    planner::create_network(draft, write.spec, ids, role));
-    return made.str();
+    return planner::create_network(draft, write.spec, ids, role).map(&model::NetworkId::str);
   }
   Result<std::string> operator()(const RemoveNetwork& write) {
     return nothing(planner::remove_network(draft, write.network));
