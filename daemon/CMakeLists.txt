@@ -6,7 +6,7 @@ endforeach()
 
 find_library(SKEP_SYSTEMD systemd REQUIRED)
 find_library(SKEP_JEMALLOC jemalloc REQUIRED)
-add_executable(skepd main.cpp base/memory.cpp)
+add_executable(skepd main.cpp)
 target_compile_definitions(skepd PRIVATE SKEP_VERSION="${SKEP_VERSION}")
 # Of an inline function's copies the linker takes the first, so those that are optimised for speed go first.
 target_link_libraries(skepd PRIVATE skep_store skep_planner skep_rpc skep_manager

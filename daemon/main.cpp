@@ -7,6 +7,7 @@
 // managers are notified.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <jemalloc/jemalloc.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
@@ -17,8 +18,10 @@
 #include <boost/asio/signal_set.hpp>
 #include <boost/asio/use_awaitable.hpp>
 #include <cerrno>
+#include <chrono>
 #include <csignal>
 #include <cstring>
+#include <ctime>
 #include <exception>
 #include <filesystem>
 #include <iostream>
@@ -27,16 +30,23 @@
 #include "daemon/api/server/server.hpp"
 #include "daemon/api/server/tls_listener.hpp"
 #include "daemon/api/socket/api_socket.hpp"
+#include "daemon/base/async/sleep.hpp"
 #include "daemon/base/async/spawn.hpp"
 #include "daemon/base/clock.hpp"
 #include "daemon/base/config.hpp"
 #include "daemon/base/folders.hpp"
 #include "daemon/base/log.hpp"
-#include "daemon/base/memory.hpp"
 #include "daemon/membership/node.hpp"
 #include "daemon/membership/plugin_configs.hpp"
 #include "daemon/version.hpp"
 #include "sdk/os/process.hpp"
+
+// The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's time
+// (docs/decisions/0077). jemalloc returns freed memory only during later allocations, so without
+// trim_memory_when_quiet() a node that once started fifty tasks would keep that peak for long.
+//
+// One arena is enough, since the other threads mostly wait. Huge pages would bloat a small worker.
+const char* malloc_conf = "narenas:1,tcache_max:1024,thp:never";
 
 namespace skep {
 namespace {
@@ -105,6 +115,21 @@ struct Listeners {
   int read;
 };
 
+constexpr std::chrono::seconds kTrimPeriod{15};
+constexpr std::clock_t kQuietClocksMax = CLOCKS_PER_SEC * kTrimPeriod.count() / 100;  // 1 %
+
+// Returns free memory to the kernel whenever the process has used little processor time. That takes
+// longer the more was freed, which is why it doesn't happen while the process is busy. Never ends.
+asio::awaitable<void> trim_memory_when_quiet() {
+  for (;;) {
+    const std::clock_t before = std::clock();
+    co_await async::sleep_for(kTrimPeriod);
+    if (std::clock() - before > kQuietClocksMax) continue;
+    for (const char* order : {"thread.tcache.flush", "arena.0.purge"})
+      mallctl(order, nullptr, nullptr, nullptr, 0);
+  }
+}
+
 // The daemon's main coroutine, from startup to shutdown.
 asio::awaitable<Status> live(asio::io_context& loop, base::Config config, Listeners listeners) {
   asio::signal_set signals(loop, SIGTERM, SIGINT);
@@ -159,7 +184,7 @@ int run(const Arguments& arguments) {
   asio::io_context loop(1);
   async::spawn(loop.get_executor(), socket.replace_lost_keepers());
   async::spawn(loop.get_executor(), read_socket.replace_lost_keepers());
-  async::spawn(loop.get_executor(), base::trim_memory_when_quiet());
+  async::spawn(loop.get_executor(), trim_memory_when_quiet());
   asio::co_spawn(loop, live(loop, std::move(*config), {socket.listener(), read_socket.listener()}),
                  [&](std::exception_ptr failure, Status status) {
                    outcome = std::move(status);

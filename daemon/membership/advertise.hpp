@@ -9,7 +9,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
-#include "daemon/membership/membership_file.hpp"
+#include "daemon/membership/address_book.hpp"
 
 namespace skep::membership {
 

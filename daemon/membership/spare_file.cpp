@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/spare_file.hpp"
 
+#include <fstream>
+
 #include "daemon/base/log.hpp"
 #include "daemon/storage/file_system.hpp"
 #include "sdk/os/files.hpp"
@@ -43,6 +45,17 @@ void update_spare(const std::string& path) {
 
 void remove_spare(const std::string& path) {
   warn_of_spare(storage::machine_files()->remove(path + kSpareSuffix));
+}
+
+Result<std::string> persistent_name(const std::string& file, const std::string& hostname) {
+  restore_from_spare(file);
+  std::string name;
+  if (!std::getline(std::ifstream(file), name) || name.empty()) {
+    name = hostname;
+    SKEP_TRY(storage::replace_file(*storage::machine_files(), file, name + "\n"));
+  }
+  update_spare(file);
+  return name;
 }
 
 }  // namespace skep::membership

@@ -9,6 +9,8 @@
 
 #include <string>
 
+#include "core/model/result.hpp"
+
 namespace skep::membership {
 
 // Call this before the file is read.
@@ -17,5 +19,10 @@ void restore_from_spare(const std::string& path);
 void update_spare(const std::string& path);
 // Call this before the file is removed or shortened, or the spare would undo that.
 void remove_spare(const std::string& path);
+
+// The name that drivers use for this node. It appears in container labels, cgroups and bridges.
+// Returns the name stored in `file`, storing `hostname` there on first use, so a renamed machine
+// still finds its containers. Blocks for a flush. Errors: internal, with the path.
+Result<std::string> persistent_name(const std::string& file, const std::string& hostname);
 
 }  // namespace skep::membership

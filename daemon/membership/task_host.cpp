@@ -25,8 +25,8 @@
 #include "daemon/base/log.hpp"
 #include "daemon/drivers/docker_plugins.hpp"
 #include "daemon/drivers/plugin_log.hpp"
-#include "daemon/membership/node_name.hpp"
 #include "daemon/membership/plugin_configs.hpp"
+#include "daemon/membership/spare_file.hpp"
 #include "sdk/os/json.hpp"
 
 namespace skep::membership {

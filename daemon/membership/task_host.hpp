@@ -69,7 +69,7 @@ class TaskHost {
   const base::Config& config_;
   Events events_;
   std::string hostname_;  // current display name
-  std::string name_;      // the name that drivers use; see node_name.hpp
+  std::string name_;      // the name that drivers use; see persistent_name()
   bool stopping_ = false;
   async::Signal drivers_changed_;
   std::set<std::string> docker_plugins_;  // found so far, even if their driver couldn't be added

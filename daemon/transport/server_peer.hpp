@@ -12,7 +12,7 @@
 #include <string>
 
 #include "daemon/transport/connection.hpp"
-#include "daemon/transport/limited_log.hpp"
+#include "daemon/transport/rate_limit.hpp"
 #include "daemon/transport/rpc_server.hpp"
 
 namespace skep::transport {

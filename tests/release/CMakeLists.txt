@@ -8,7 +8,7 @@ endforeach()
 set_tests_properties(release_upgrade PROPERTIES RUN_SERIAL ON)  # no request may fail
 
 # The skepd that this test upgrades to: the same libraries, with an invented feature level.
-add_executable(skepd-next ${CMAKE_SOURCE_DIR}/daemon/main.cpp ${CMAKE_SOURCE_DIR}/daemon/base/memory.cpp
+add_executable(skepd-next ${CMAKE_SOURCE_DIR}/daemon/main.cpp
   ${CMAKE_SOURCE_DIR}/tests/fakes/next_level.cpp)
 target_compile_definitions(skepd-next PRIVATE SKEP_VERSION="1.1.0")
 get_target_property(libraries skepd LINK_LIBRARIES)

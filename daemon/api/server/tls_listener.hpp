@@ -23,7 +23,7 @@
 #include "daemon/manager/control.hpp"
 #include "daemon/transport/address.hpp"
 #include "daemon/transport/connection_slots.hpp"
-#include "daemon/transport/limited_log.hpp"
+#include "daemon/transport/rate_limit.hpp"
 
 namespace skep::api {
 

@@ -27,7 +27,7 @@
 #include "daemon/base/async/coroutine_group.hpp"
 #include "daemon/storage/log_store.hpp"
 #include "daemon/storage/persister.hpp"
-#include "daemon/transport/limited_log.hpp"
+#include "daemon/transport/rate_limit.hpp"
 
 namespace skep::manager {
 

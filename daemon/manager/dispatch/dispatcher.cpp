@@ -26,7 +26,7 @@
 #include "daemon/base/log.hpp"
 #include "daemon/manager/cluster_events.hpp"
 #include "daemon/manager/dispatch/pacer.hpp"
-#include "daemon/manager/dispatch/session.hpp"
+#include "daemon/manager/dispatch/session_items.hpp"
 #include "daemon/transport/bounded_message.hpp"
 #include "daemon/transport/call.hpp"
 #include "daemon/transport/node_rpc.pb.h"

@@ -19,7 +19,7 @@
 #include "daemon/manager/dispatch/node_limits.hpp"
 #include "daemon/manager/dispatch/session_items.hpp"
 #include "daemon/transport/call.hpp"
-#include "daemon/transport/limited_log.hpp"
+#include "daemon/transport/rate_limit.hpp"
 
 namespace skep::rpc {
 class OpenTunnelRequest;

@@ -1,6 +1,6 @@
 // Tests the file that lets a node find its cluster again. An operator may have edited it.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/membership_file.hpp"
+#include "daemon/membership/address_book.hpp"
 
 #include <unistd.h>
 

@@ -1,7 +1,7 @@
 // Tests that a node keeps its first name. A machine may be renamed, but its drivers' objects carry
 // the old name.
 // SPDX-License-Identifier: Apache-2.0
-#include "daemon/membership/node_name.hpp"
+#include "daemon/membership/spare_file.hpp"
 
 #include <catch2/catch.hpp>
 
