@@ -32,7 +32,7 @@ class CoroutineGroup {
   // handler. The result does nothing once the group is cancelled or destroyed.
   template <class Callback>
   auto guard(Callback callback) const {
-    return [state = state_, callback](auto&&... arguments) {
+    return [state = state_, callback](auto&&... arguments) -> void {
       if (!is_cancelled(*state)) callback(std::forward<decltype(arguments)>(arguments)...);
     };
   }
