@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/certificate_authority.hpp"
 
+#include <fmt/core.h>
+
 #include "core/dispatcher/timing.hpp"
 #include "core/identity/expiry.hpp"
 #include "core/identity/rotation.hpp"
@@ -86,9 +88,10 @@ asio::awaitable<Result<std::string>> CertificateAuthority::issue_certificate(
                    "this cluster, or it was rotated");
   }
   if (queue_.store().totals().nodes >= dispatcher::kNodesMax) {
-    co_return fail(ErrorKind::exhausted, "a cluster can have at most " +
-                                             std::to_string(dispatcher::kNodesMax) +
-                                             " nodes: remove one with `skep node rm` first");
+    co_return fail(
+        ErrorKind::exhausted,
+        fmt::format("a cluster can have at most {} nodes: remove one with `skep node rm` first",
+                    dispatcher::kNodesMax));
   }
   if (*role == model::NodeRole::manager) {
     const model::FeatureLevel reads{request.feature_level()};

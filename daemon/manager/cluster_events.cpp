@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/cluster_events.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/files.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/modes.hpp"
@@ -235,8 +237,8 @@ std::optional<LogLine> line_of(const store::Replaced<model::VolumeClaim>& change
   const auto& [before, after] = change;
   if (!before || !after) return std::nullopt;
   return LogLine{after->moved_task ? LogLevel::warning : LogLevel::info,
-                 after->service + "." + std::to_string(after->slot) + " has moved to " +
-                     after->hostname + ", where " + model::move_warning(*after)};
+                 fmt::format("{}.{} has moved to {}, where {}", after->service, after->slot,
+                             after->hostname, model::move_warning(*after))};
 }
 
 std::optional<LogLine> line_of(const store::Replaced<model::ClusterVolume>& change,

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/group_handlers.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/common.hpp"
 #include "core/model/words.hpp"
@@ -58,7 +60,7 @@ Result<std::string> GroupHandlers::take_messages(const transport::Caller& caller
     const model::NodeId known = roster_.node_of(message.from);
     if (known && known != caller.identity->node) {
       return fail(ErrorKind::denied,
-                  "raft member " + std::to_string(message.from.value) + " is another node");
+                  fmt::format("raft member {} is another node", message.from.value));
     }
     if (!known && !caller.identity->is_authority) {
       return fail(ErrorKind::denied,

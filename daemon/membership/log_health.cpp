@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/log_health.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace skep::membership {
@@ -29,8 +31,10 @@ bool LogHealth::damaged() const {
 std::string LogHealth::message() const {
   const std::string& why = failure_->why.message;
   if (!damaged()) {
-    return why + "; this manager acknowledges nothing until it has read its log again, which it " +
-           "tries after " + std::to_string(backoff_.count() / 1000) + " s";
+    return fmt::format(
+        "{}; this manager acknowledges nothing until it has read its log again, which it tries "
+        "after {} s",
+        why, backoff_.count() / 1000);
   }
   if (failure_->why.kind == ErrorKind::unimplemented) {
     return why + "; until then the node continues as a worker";

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/membership/manager_host.hpp"
 
+#include <fmt/core.h>
+
 #include <utility>
 
 #include "core/raft/forced_group.hpp"
@@ -36,10 +38,9 @@ Status check_latest_writes(const std::string& log_path) {
       bytes < kWalHeaderBytes ? 1 : bytes - (bytes - kWalHeaderBytes) % kWalFrameBytes;
   if (size_of(log_path) == 0 || bytes >= kPaddedBytesMin || bytes == whole) return {};
   return fail(ErrorKind::internal,
-              wal +
-                  " is missing or cut short, so the latest writes may be lost (the only manager " +
-                  "can go on without them: `truncate -s " + std::to_string(whole) + " " + wal +
-                  "`, and restart skepd)");
+              fmt::format("{} is missing or cut short, so the latest writes may be lost (the only "
+                          "manager can go on without them: `truncate -s {} {}`, and restart skepd)",
+                          wal, whole, wal));
 }
 
 // The error for a log in this skep's format, whose entries or snapshot need a higher feature level.

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/disk_room.hpp"
 
+#include <fmt/core.h>
+
 namespace skep::storage {
 
 Ballast::Ballast(FileSystem& files, std::string folder, SpaceLimits limits)
@@ -17,9 +19,10 @@ void Ballast::check() {
   if (!free) return;
   room_.free_bytes = *free;
   if (room_.free_bytes < limits_.low_bytes) {
-    room_.read_only = Error{ErrorKind::exhausted,
-                            "read-only: the disk of this manager is nearly full (it needs " +
-                                std::to_string((limits_.low_bytes * 5 / 4) >> 20) + " MiB free)"};
+    room_.read_only = Error{
+        ErrorKind::exhausted,
+        fmt::format("read-only: the disk of this manager is nearly full (it needs {} MiB free)",
+                    (limits_.low_bytes * 5 / 4) >> 20)};
   } else if (enough(limits_.low_bytes)) {
     room_.read_only.reset();
   }

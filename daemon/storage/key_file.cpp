@@ -4,6 +4,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/key_file.hpp"
 
+#include <fmt/core.h>
 #include <openssl/crypto.h>
 #include <zlib.h>
 
@@ -220,9 +221,10 @@ Status KeyFile::unlock(const UnlockKey& key) {
 Status KeyFile::change(std::optional<UnlockKey> key) {
   SKEP_ASSERT(!locked(), "the keys are known");
   if (keys_.size() >= kKeysMax) {
-    return fail(ErrorKind::exhausted, "the keys of this manager's log were changed " +
-                                          std::to_string(kKeysMax) +
-                                          " times since its last snapshot; wait for the next one");
+    return fail(ErrorKind::exhausted,
+                fmt::format("the keys of this manager's log were changed {} times since its last "
+                            "snapshot; wait for the next one",
+                            kKeysMax));
   }
   SKEP_TRY_ASSIGN(const Secret fresh, Secret::random());
   const uint32_t next = number() + 1;
@@ -258,8 +260,8 @@ Result<std::string> KeyFile::seal(std::string_view about, std::string_view plain
 Result<std::string> KeyFile::unseal(std::string_view about, std::string_view sealed) {
   const auto it = keys_.find(number_of(sealed));
   if (it == keys_.end()) {
-    return fail(ErrorKind::internal, "needs key " + std::to_string(number_of(sealed)) +
-                                         ", which is not in the key file");
+    return fail(ErrorKind::internal,
+                fmt::format("needs key {}, which is not in the key file", number_of(sealed)));
   }
   return it->second.seal.open(about, sealed.substr(4));
 }

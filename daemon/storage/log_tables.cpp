@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/log_tables.hpp"
 
+#include <fmt/core.h>
 #include <zlib.h>
 
 #include <array>
@@ -225,12 +226,12 @@ Result<std::vector<raft::Entry>> LogTables::entries(KeyFile& keys) {
         keys.unseal(entry_about(entry.index, entry.term, kind), all.bytes(3));
     if (!bytes) return corrupt(where + " " + bytes.error().message);
     if (kind > static_cast<uint64_t>(raft::EntryKind::configuration)) {
-      return corrupt(where + " is of kind " + std::to_string(kind) + ", which is not known here");
+      return corrupt(fmt::format("{} is of kind {}, which is not known here", where, kind));
     }
     entry.kind = static_cast<raft::EntryKind>(kind);
     entry.bytes = std::make_shared<const std::string>(std::move(*bytes));
     if (!entries.empty() && entry.index != entries.back().index.next()) {
-      return corrupt(where + " follows entry " + std::to_string(entries.back().index.value));
+      return corrupt(fmt::format("{} follows entry {}", where, entries.back().index.value));
     }
     entries.push_back(std::move(entry));
   }

@@ -115,7 +115,7 @@ Result<std::string> SnapshotReader::read(uint64_t offset) {
   const uint64_t last = made_.bytes == 0 ? 0 : (made_.bytes - 1) / kChunk;
   const uint64_t number = std::min(offset / kChunk, last);
   const uint64_t plain_size = number == last ? made_.bytes - last * kChunk : kChunk;
-  const std::string where = "chunk " + std::to_string(number) + " of the snapshot file " + path_;
+  const std::string where = fmt::format("chunk {} of the snapshot file {}", number, path_);
   SKEP_TRY_ASSIGN(const std::string sealed,
                   file_->read(number * kChunkOnDisk, plain_size + KeyFile::kOverhead));
   if (sealed.size() != plain_size + KeyFile::kOverhead) {

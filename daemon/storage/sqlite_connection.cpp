@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_connection.hpp"
 
+#include <fmt/core.h>
 #include <sqlite3.h>
 
 #include <fcntl.h>
@@ -125,9 +126,9 @@ Result<bool> Connection::needs_schema(uint64_t format) {
   const bool is_empty = row.number(0) == 0;
   if (is_empty || row.number(1) == format) return is_empty;
   return fail(ErrorKind::unimplemented,
-              "the file has format " + std::to_string(row.number(1)) +
-                  ", but this skep reads only format " + std::to_string(format) +
-                  "; run the version that wrote it, or start with an empty data folder");
+              fmt::format("the file has format {}, but this skep reads only format {}; run the "
+                          "version that wrote it, or start with an empty data folder",
+                          row.number(1), format));
 }
 
 bool Connection::in_transaction() const {

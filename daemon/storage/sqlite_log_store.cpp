@@ -10,6 +10,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/storage/sqlite_log_store.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "daemon/storage/log_tables.hpp"
@@ -248,16 +250,16 @@ Status SqliteLogStore::write_batch(const raft::Persist& batch, raft::Index* last
   }
   if (batch.truncate_from) {
     if (*batch.truncate_from <= snapshot_.at.index) {
-      return fail(ErrorKind::internal, "entry " + std::to_string(batch.truncate_from->value) +
-                                           " is in the snapshot and can't be cut");
+      return fail(ErrorKind::internal, fmt::format("entry {} is in the snapshot and can't be cut",
+                                                   batch.truncate_from->value));
     }
     SKEP_TRY(tables_->cut_from(*batch.truncate_from));
     *last = std::min(*last, batch.truncate_from->previous());
   }
   for (const raft::Entry& entry : batch.entries) {
     if (entry.index != last->next()) {
-      return fail(ErrorKind::internal, "entry " + std::to_string(entry.index.value) +
-                                           " does not follow entry " + std::to_string(last->value));
+      return fail(ErrorKind::internal,
+                  fmt::format("entry {} does not follow entry {}", entry.index.value, last->value));
     }
     SKEP_TRY(tables_->put_entry(entry, *keys_));
     *last = entry.index;
@@ -269,7 +271,7 @@ Status SqliteLogStore::write_install(const raft::SnapshotPointer& at) {
   const SnapshotFile* file = received(at);
   if (file == nullptr) {
     return fail(ErrorKind::internal,
-                "no snapshot up to entry " + std::to_string(at.index.value) + " was received");
+                fmt::format("no snapshot up to entry {} was received", at.index.value));
   }
   SKEP_TRY(tables_->put_snapshot(*file));
   return tables_->cut_all();
@@ -300,7 +302,7 @@ Result<bool> SqliteLogStore::compact(raft::Index through) {
   SKEP_TRY(ready());
   if (through > snapshot_.at.index) {
     return fail(ErrorKind::precondition,
-                "entry " + std::to_string(through.value) + " is in no snapshot yet");
+                fmt::format("entry {} is in no snapshot yet", through.value));
   }
   if (first_ > through) return true;
   raft::Index cut;
@@ -342,9 +344,9 @@ Status SqliteLogStore::finish_snapshot() {
   if (!made) return free_space_if_full(made.error());
   if (made->at.index < snapshot_.at.index || made->at.index > last_) {
     drop(*made);
-    return fail(ErrorKind::conflict, "a snapshot up to entry " +
-                                         std::to_string(made->at.index.value) +
-                                         " does not fit the log any more");
+    return fail(ErrorKind::conflict,
+                fmt::format("a snapshot up to entry {} does not fit the log any more",
+                            made->at.index.value));
   }
   SKEP_TRY(transaction([&] { return tables_->put_snapshot(*made); }));
   reader_.reset();
@@ -527,20 +529,21 @@ Status SqliteLogStore::check_ends(const Loaded& loaded, raft::Index durable) con
   const raft::Index snapshot = loaded.snapshot.at.index;
   const raft::Index last = loaded.entries.empty() ? snapshot : loaded.entries.back().index;
   if (last != durable) {
-    return corrupt("the log ends at entry " + std::to_string(last.value) + " but entry " +
-                   std::to_string(durable.value) + " was the last one made durable");
+    return corrupt(
+        fmt::format("the log ends at entry {} but entry {} was the last one made durable",
+                    last.value, durable.value));
   }
   if (!loaded.entries.empty() && loaded.entries.front().index > snapshot.next()) {
-    return corrupt("entry " + std::to_string(loaded.entries.front().index.value) +
-                   " follows the snapshot up to entry " + std::to_string(snapshot.value));
+    return corrupt(fmt::format("entry {} follows the snapshot up to entry {}",
+                               loaded.entries.front().index.value, snapshot.value));
   }
   if (last < snapshot) {
-    return corrupt("the log ends at entry " + std::to_string(last.value) +
-                   " but its snapshot goes up to entry " + std::to_string(snapshot.value));
+    return corrupt(fmt::format("the log ends at entry {} but its snapshot goes up to entry {}",
+                               last.value, snapshot.value));
   }
   if (loaded.hard_state.commit > last) {
-    return corrupt("entry " + std::to_string(loaded.hard_state.commit.value) +
-                   " was committed but the log ends at entry " + std::to_string(last.value));
+    return corrupt(fmt::format("entry {} was committed but the log ends at entry {}",
+                               loaded.hard_state.commit.value, last.value));
   }
   return {};
 }

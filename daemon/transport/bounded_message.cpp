@@ -3,6 +3,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/bounded_message.hpp"
 
+#include <fmt/core.h>
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/wire_format.h>
@@ -47,9 +48,9 @@ Status parse_bounded(std::string_view bytes, google::protobuf::Message& into) {
       into.ParseFromArray(bytes.data(), size))
     return {};
   if (parts <= kMessagePartsMax) return fail(ErrorKind::invalid, "the message can't be decoded");
-  return fail(ErrorKind::too_large, "the message has more than " +
-                                        std::to_string(kMessagePartsMax) +
-                                        " parts; send fewer at a time");
+  return fail(
+      ErrorKind::too_large,
+      fmt::format("the message has more than {} parts; send fewer at a time", kMessagePartsMax));
 }
 
 }  // namespace skep::transport

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/frame_reader.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/printable.hpp"
 #include "daemon/transport/bounded_message.hpp"
 
@@ -22,9 +24,8 @@ Result<std::optional<rpc::Frame>> FrameReader::next() {
     length = (length << 8) | static_cast<uint8_t>(buffer_[consumed_ + i]);
   }
   if (length > frame_bytes_max_) {
-    broken_ = Error{ErrorKind::too_large, "a frame of " + std::to_string(length) +
-                                              " bytes is over the limit of " +
-                                              std::to_string(frame_bytes_max_)};
+    broken_ = Error{ErrorKind::too_large, fmt::format("a frame of {} bytes is over the limit of {}",
+                                                      length, frame_bytes_max_)};
     return fail(*broken_);
   }
   if (available - kFrameLengthBytes < length) return std::optional<rpc::Frame>();

@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/rpc_client.hpp"
 
+#include <fmt/core.h>
+
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/redirect_error.hpp>
 #include <boost/asio/this_coro.hpp>
@@ -184,9 +186,8 @@ asio::awaitable<Result<std::string>> RpcClient::State::ask(
     co_return fail(ErrorKind::precondition, "the manager's certificate hasn't been verified");
   }
   if (payload.size() > about.request_max) {
-    co_return fail(ErrorKind::too_large, std::string(about.name) + ": a request of " +
-                                             std::to_string(payload.size()) +
-                                             " bytes is over the limit");
+    co_return fail(ErrorKind::too_large, fmt::format("{}: a request of {} bytes is over the limit",
+                                                     about.name, payload.size()));
   }
   if (connection->closed()) co_return fail(connection->reason());
   const auto pending = std::make_shared<Pending>(loop_, method);
@@ -213,8 +214,8 @@ asio::awaitable<Result<std::string>> RpcClient::State::ask(
     co_await pending->wake.async_wait(asio::redirect_error(asio::use_awaitable, code));
     if (pending->outcome) break;
     if (!code) {
-      co_return fail(ErrorKind::deadline, std::string(about.name) + " got no answer in " +
-                                              std::to_string(deadline->count()) + " ms");
+      co_return fail(ErrorKind::deadline,
+                     fmt::format("{} got no answer in {} ms", about.name, deadline->count()));
     }
     const asio::cancellation_state cancelled = co_await asio::this_coro::cancellation_state;
     if (cancelled.cancelled() != asio::cancellation_type::none) {

@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/transport/server_peer.hpp"
 
+#include <fmt/core.h>
+
 #include <boost/asio/bind_cancellation_slot.hpp>
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/post.hpp>
@@ -70,9 +72,8 @@ class ServerPeer::StreamSink : public ItemSink {
     if (closed()) co_return fail(ErrorKind::cancelled, "the stream has ended");
     const identity::MethodInfo& method = identity::info(method_);
     if (payload.size() > method.response_max) {
-      co_return fail(ErrorKind::too_large, std::string(method.name) + ": an item of " +
-                                               std::to_string(payload.size()) +
-                                               " bytes is over the limit");
+      co_return fail(ErrorKind::too_large, fmt::format("{}: an item of {} bytes is over the limit",
+                                                       method.name, payload.size()));
     }
     rpc::Frame frame;
     frame.set_stream(stream_);
@@ -144,8 +145,7 @@ void ServerPeer::on_frame(const rpc::Frame& frame) {
 
 void ServerPeer::on_request(uint64_t stream, const rpc::Request& request) {
   if (stream == 0 || calls_.contains(stream)) {
-    close(
-        Error{ErrorKind::invalid, "stream number " + std::to_string(stream) + " can't be opened"});
+    close(Error{ErrorKind::invalid, fmt::format("stream number {} can't be opened", stream)});
     return;
   }
   const std::optional<PeerIdentity>& identity = caller_.identity;
@@ -180,8 +180,8 @@ void ServerPeer::run_prompt(PromptHandler& handler, uint64_t stream, const rpc::
 Status ServerPeer::admit(const rpc::Request& request) {
   if (!version_accepted(request.protocol_version())) {
     return fail(ErrorKind::precondition,
-                "protocol version " + std::to_string(request.protocol_version()) +
-                    " isn't spoken here, version " + std::to_string(kProtocolVersion) + " is");
+                fmt::format("protocol version {} isn't spoken here, version {} is",
+                            request.protocol_version(), kProtocolVersion));
   }
   const identity::MethodInfo* method =
       request.method() > UINT16_MAX
@@ -207,8 +207,8 @@ Status ServerPeer::admit(const rpc::Request& request) {
   }
   if (request.payload().size() > method->request_max) {
     return fail(ErrorKind::too_large,
-                name + ": a request of " + std::to_string(request.payload().size()) +
-                    " bytes is over the limit of " + std::to_string(method->request_max));
+                fmt::format("{}: a request of {} bytes is over the limit of {}", name,
+                            request.payload().size(), method->request_max));
   }
   size_t calls_max = kAnonymousCallsMax;
   if (role && !caller_.expired)

@@ -7,6 +7,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/peers.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <deque>
@@ -259,8 +261,8 @@ void Peers::Lane::note(Status outcome) {
   } else {
     answered_.reset();
     if (!std::exchange(complained_, true)) {
-      base::log_warning("manager", "raft member " + std::to_string(member_.value) + ": " +
-                                       outcome.error().message);
+      base::log_warning("manager",
+                        fmt::format("raft member {}: {}", member_.value, outcome.error().message));
     }
   }
   if (before != reachable() && shared_->changed) {

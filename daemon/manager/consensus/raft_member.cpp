@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/raft_member.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <boost/asio/async_result.hpp>
 #include <boost/asio/post.hpp>
@@ -258,13 +260,13 @@ void RaftMember::log_role(const raft::RoleChange& change) {
     what = change.leader ? "follows member " + std::to_string(change.leader.value)
                          : "is a follower with no known leader";
   }
-  base::log_info("raft", "term " + std::to_string(change.term.value) + ": this manager " + what +
-                             ": " + change.reason);
+  base::log_info(
+      "raft", fmt::format("term {}: this manager {}: {}", change.term.value, what, change.reason));
 }
 
 void RaftMember::log_refusal(const raft::RefusedMessage& refused) {
-  refusal_log_.write("a message of member " + std::to_string(refused.from.value) +
-                     " is refused: " + refused.why.message);
+  refusal_log_.write(fmt::format("a message of member {} is refused: {}", refused.from.value,
+                                 refused.why.message));
 }
 
 void RaftMember::persist(raft::Persist persist) {

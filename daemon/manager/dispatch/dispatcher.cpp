@@ -6,6 +6,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/dispatcher.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
@@ -168,9 +170,10 @@ Result<model::NodeDescription> read_description(proto::NodeDescription sent) {
     escape(driver.mutable_name());
   const size_t bytes = sent.ByteSizeLong();
   if (bytes <= kDescriptionBytesMax) return codec::decode(sent);
-  return fail(ErrorKind::too_large, "this node's description (engine labels, drivers) has " +
-                                        std::to_string(bytes) + " bytes; the limit is " +
-                                        std::to_string(kDescriptionBytesMax));
+  return fail(
+      ErrorKind::too_large,
+      fmt::format("this node's description (engine labels, drivers) has {} bytes; the limit is {}",
+                  bytes, kDescriptionBytesMax));
 }
 
 // Skips malformed updates, so that they don't block the node's other tasks. Logs only the first.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes/queue.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <boost/asio/async_result.hpp>
@@ -28,15 +30,15 @@ Status acceptable(const std::vector<store::Part>& parts) {
   for (const auto& [transaction, bytes] : parts) {
     total += bytes.size();
     if (bytes.size() > raft::kEntryBytesMax) {
-      return fail(ErrorKind::exhausted, "a change of " + std::to_string(bytes.size()) +
-                                            " bytes can't be stored: the limit is " +
-                                            std::to_string(raft::kEntryBytesMax));
+      return fail(ErrorKind::exhausted,
+                  fmt::format("a change of {} bytes can't be stored: the limit is {}", bytes.size(),
+                              raft::kEntryBytesMax));
     }
   }
   if (total <= raft::kUncommittedBytesMax) return {};
-  return fail(ErrorKind::exhausted, "the resulting changes take " + std::to_string(total) +
-                                        " bytes: the limit of one change is " +
-                                        std::to_string(raft::kUncommittedBytesMax));
+  return fail(ErrorKind::exhausted,
+              fmt::format("the resulting changes take {} bytes: the limit of one change is {}",
+                          total, raft::kUncommittedBytesMax));
 }
 
 // The managers' clocks may differ by this much, and elections still move no stored time.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/writes/writes.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/model/modes.hpp"
@@ -38,9 +40,9 @@ Status may_lose(const model::Node& node, const GroupFacts& facts) {
   const size_t left = voters.size() - 1;
   if (answering >= left / 2 + 1) return {};
   return fail(ErrorKind::precondition,
-              "node " + node.id.str() + " can't be removed from the managers: of the " +
-                  std::to_string(left) + " that would be left, only " + std::to_string(answering) +
-                  " can be reached, which is not a quorum");
+              fmt::format("node {} can't be removed from the managers: of the {} that would be "
+                          "left, only {} can be reached, which is not a quorum",
+                          node.id.str(), left, answering));
 }
 
 bool adds_replicas(const model::ServiceSpec& spec, const store::Row<model::Service>& present,
