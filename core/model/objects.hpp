@@ -565,6 +565,15 @@ struct ContainerStatus {
   bool operator==(const ContainerStatus&) const = default;
 };
 
+// What a task's error is about. `skep status` adds the settings that matter for these causes.
+struct ErrorCauses {
+  bool exit_code = false;      // the program ended with a code other than 0
+  bool out_of_memory = false;  // the kernel killed the program
+  bool resources = false;      // a node can't cover the task's reservations
+  bool constraints = false;    // a node doesn't meet the task's constraints
+  bool operator==(const ErrorCauses&) const = default;
+};
+
 struct TaskStatus {
   TaskState state = TaskState::fresh;
   WallTime timestamp;   // the reporter's
@@ -593,11 +602,13 @@ struct TaskStatus {
   std::vector<std::string> anonymous_volumes = {};
   // The error says that no node passes the filters, not that the task waits for something.
   bool fits_no_node = false;
+  ErrorCauses causes{};
   bool operator==(const TaskStatus&) const = default;
 
   // Sets why the task has no node, or clears that.
   void set_pending_error(std::string text = {}) {
     error = std::move(text);
+    causes = {};
     fits_no_node = false;
   }
 };

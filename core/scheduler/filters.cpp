@@ -232,6 +232,15 @@ std::string Refusals::reasons() const {
   return reasons;
 }
 
+model::ErrorCauses Refusals::causes() const {
+  model::ErrorCauses found;
+  for (const auto& [row, count] : nodes_) {
+    found.resources |= kFilters[row].passes == &has_resources;
+    found.constraints |= kFilters[row].passes == &meets_constraints;
+  }
+  return found;
+}
+
 std::string Refusals::explain() const {
   return nodes_.empty() ? "no suitable node" : "no suitable node (" + reasons() + ")";
 }

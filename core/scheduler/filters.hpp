@@ -64,6 +64,8 @@ class Refusals {
   std::string reasons() const;
   // "no suitable node (REASONS)".
   std::string explain() const;
+  // Whether any node was refused for its resources, or for the constraints.
+  model::ErrorCauses causes() const;
 
  private:
   std::map<size_t, size_t> nodes_;  // by row of the table

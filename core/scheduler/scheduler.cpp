@@ -133,7 +133,7 @@ class GroupPass {
       }
       Result<VolumeFit> fit = chooser.fit(*task);
       if (!fit) {
-        settle(task, {}, fit.error().message);
+        leave_pending(task, fit.error().message);
         continue;
       }
       budget_.charge(fit->users / kNodesPerRead);
@@ -189,7 +189,7 @@ class GroupPass {
     if (load == loads_.all().end() ||
         !refused.passes(demand_, offer_of(draft_, loads_, demand_, load->second)))
       return false;
-    settle(task, node, "", std::move(expected));
+    assign(task, node, std::move(expected));
     return true;
   }
 
@@ -199,13 +199,13 @@ class GroupPass {
     if (home.node && !home.is_split()) {
       const store::Row<Task> former = removed_sharer(draft_, *task, home.node->id);
       if (former && !store::is_silent(draft_, former->node)) {
-        settle(task, {},
-               "waiting for a task of the removed service " + former->service_name + " to stop");
+        leave_pending(
+            task, "waiting for a task of the removed service " + former->service_name + " to stop");
         return true;
       }
       if (try_node(task, home.node->id, refused, volumes_at(home, *task, sharers))) return true;
       if (fits_soon(draft_, demand_, *task, home.node)) {
-        settle(task, {}, "waiting for a task on " + home.claim->hostname + " to stop");
+        leave_pending(task, "waiting for a task on " + home.claim->hostname + " to stop");
         return true;
       }
     }
@@ -218,7 +218,7 @@ class GroupPass {
     // of that node can.
     const bool is_away = !home.claim->service.empty() && !(home.node && takes_tasks(*home.node));
     const bool wanted_room = placed_.wants_room;
-    settle(task, {}, wait_reason(draft_, home, refused.reasons()));
+    leave_pending(task, wait_reason(draft_, home, refused.reasons()), refused);
     placed_.wants_room = wanted_room || !is_away;
     return true;
   }
@@ -226,12 +226,12 @@ class GroupPass {
   // Chooses the node for all services that share the task's volumes. Returns whether the task got
   // one.
   bool place_first_sharer(const store::Row<Task>& task, const VolumeGroup& sharers) {
-    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_);
+    if (!to_avoid_) to_avoid_ = nodes_to_avoid(draft_, sharers, loads_, demand_, unsuitable_);
     const Result<std::set<model::NodeId>>& nodes = *to_avoid_;
     if (const std::optional<Home> home = home_of(draft_, *task)) {  // of a volume that isn't shared
       keep_at_home(task, *home, sharers);
     } else if (!nodes) {
-      settle(task, {}, nodes.error().message, {}, /*fits_no_node=*/true);
+      leave_pending(task, nodes.error().message, unsuitable_, /*fits_no_node=*/true);
     } else {
       demand_.volumes.barred.insert(nodes->begin(), nodes->end());
       spread({task});
@@ -244,53 +244,65 @@ class GroupPass {
     const std::string& tied = demand_.volumes.why_only;
     const std::string prefix = tied.empty() ? "" : tied + ": ";
     std::optional<Candidates> candidates;
+    Refusals by_all;
     std::string reason;
     for (const store::Row<Task>& task : tasks) {
       if (Refusals refused; task->slot.node) {
         if (!try_node(task, task->slot.node, refused))
-          settle(task, {}, prefix + refused.explain(), {}, /*fits_no_node=*/tied.empty());
+          leave_pending(task, prefix + refused.explain(), refused, /*fits_no_node=*/tied.empty());
         continue;
       }
       if (!candidates)
         candidates.emplace(draft_, loads_, pools_.pool_for(demand_, loads_, budget_), demand_,
                            now_);
       const model::NodeId node = reason.empty() ? candidates->best() : model::NodeId();
-      if (!node && reason.empty()) reason = prefix + explain_all_nodes();
-      settle(task, node, reason, {}, /*fits_no_node=*/!node && tied.empty());
-      if (node) candidates->placed();
+      if (node) {
+        assign(task, node, {});
+        candidates->placed();
+        continue;
+      }
+      if (reason.empty()) reason = prefix + explain_all_nodes(by_all);
+      leave_pending(task, reason, by_all, /*fits_no_node=*/tied.empty());
     }
     if (candidates) budget_.charge(candidates->looked_at() / kNodesPerRead);
     return reason.empty();
   }
 
-  std::string explain_all_nodes() {
-    Refusals refused;
+  std::string explain_all_nodes(Refusals& refused) {
     for (const auto& [id, load] : loads_.all())
       refused.passes(demand_, offer_of(draft_, loads_, demand_, load));
     budget_.charge(loads_.all().size() / kNodesPerRead);
     return refused.explain();
   }
 
-  // Gives the task a node, or else the reason why it has none.
-  void settle(const store::Row<Task>& before, model::NodeId node, std::string_view reason,
-              ExpectedVolumes expected = {}, bool fits_no_node = false) {
+  // Gives the task the reason why it has no node. `refused` has the nodes that were tried.
+  void leave_pending(const store::Row<Task>& before, std::string_view reason,
+                     const Refusals& refused = {}, bool fits_no_node = false) {
     // A reason may quote the spec, and each task has a copy.
     constexpr size_t kReasonBytesMax = 1024;
     const std::string error = model::printable(reason.substr(0, kReasonBytesMax));
-    placed_.wants_room |= !node;
-    if (!node && before->status.error == error) return;
-    Task task = at_node(*before, node, now_);
+    placed_.wants_room = true;
+    if (before->status.error == error) return;
+    Task task = at_node(*before, {}, now_);
     task.status.error = error;
     task.status.fits_no_node = fits_no_node;
-    if (node) {
-      task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
-      task.volumes = demand_.volumes.volumes;
-      budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
-      task.expected_volumes = std::move(expected.names);
-      task.awaits_expected_volumes = expected.are_awaited;
-      hold_back_for_volumes(draft_, task, now_);
-      enroll(draft_, task);
-    }
+    task.status.causes = refused.causes();
+    put(before, std::move(task));
+  }
+
+  void assign(const store::Row<Task>& before, model::NodeId node, ExpectedVolumes expected) {
+    Task task = at_node(*before, node, now_);
+    task.generic_resources = *loads_.all().at(node).generic_share(demand_.reserved);
+    task.volumes = demand_.volumes.volumes;
+    budget_.charge(expected.names.size() / kNamesPerWrite * store::kReadsPerWrite);
+    task.expected_volumes = std::move(expected.names);
+    task.awaits_expected_volumes = expected.are_awaited;
+    hold_back_for_volumes(draft_, task, now_);
+    enroll(draft_, task);
+    put(before, std::move(task));
+  }
+
+  void put(const store::Row<Task>& before, Task task) {
     draft_.put(std::move(task));
     placed_.changed.push_back(draft_.task(before->id));
     loads_.on_task(draft_, {before, placed_.changed.back()});
@@ -304,6 +316,7 @@ class GroupPass {
   model::WallTime now_;
   store::Budget& budget_;
   Placed placed_;
+  Refusals unsuitable_;  // from nodes_to_avoid()
   // For the first task of services that share volumes.
   std::optional<Result<std::set<model::NodeId>>> to_avoid_;
 };
@@ -417,6 +430,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
     task.status.state = TaskState::rejected;
     task.status.message = "task rejected by constraint enforcer";
     task.status.error = "assigned node no longer meets constraints";
+    task.status.causes = {.constraints = true};
     task.status.timestamp = now;
     task.status.applied_at = now;
     draft.put(task);

@@ -219,12 +219,13 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
 
 // Free room is preferred but not required: the group's own tasks of an older spec may be using it.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
-                                               const NodeLoads& loads, Demand own) {
+                                               const NodeLoads& loads, Demand own,
+                                               Refusals& refused) {
   const std::vector<Demand> demands = demands_of(view, group);
   for (const auto kind : {&model::Resources::nano_cpus, &model::Resources::memory_bytes})
     own.reserved.*kind = std::max(own.reserved.*kind, total_reserved(demands, kind));
   std::set<model::NodeId> unsuitable, full;
-  Refusals refused, ignored;
+  Refusals ignored;
   for (const auto& [id, load] : loads.all()) {
     if (!passes_all(demands, {.node = load.node}, refused)) unsuitable.insert(id);
     if (!passes_all(demands, load, ignored) || !ignored.passes(own, {load})) full.insert(id);

@@ -94,7 +94,9 @@ bool suits_group(const store::View& view, const VolumeGroup& group,
 // The nodes that the first task of a group, which asks for `own`, must avoid: those that don't suit
 // the group. If some nodes have room for all its services, the nodes without room are avoided too.
 // Errors: why the task must wait.
+// Counts the unsuitable nodes in `refused`.
 Result<std::set<model::NodeId>> nodes_to_avoid(const store::View& view, const VolumeGroup& group,
-                                               const NodeLoads& loads, Demand own);
+                                               const NodeLoads& loads, Demand own,
+                                               Refusals& refused);
 
 }  // namespace skep::scheduler

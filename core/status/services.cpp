@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/services.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/modes.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
@@ -99,28 +101,42 @@ std::vector<std::string> amounts_in(const model::Resources& resources) {
   return amounts;
 }
 
-// A cause names only a kind of setting, so this adds the value. Agents and the scheduler report
-// causes as text, which is why their wording is matched.
-std::string with_settings(const std::string& cause, const model::TaskSpec& spec) {
-  std::string text = cause;
-  const auto says = [&](const char* words) { return cause.find(words) != std::string::npos; };
-  const auto add = [&](const std::string& words, std::string value) {
-    if (value.size() > kSettingBytesMax) value.replace(kSettingBytesMax, value.npos, "...");
-    if (!value.empty()) text += "; " + words + " " + value;
-  };
-  if (says("unhealthy container") || says("its health check")) {
-    const auto& check = spec.container.health_check;
-    if (check && !check->test.empty())
-      add("the check is:", model::join({check->test.begin() + 1, check->test.end()}, " "));
-    return text;  // the cause quotes the check's output, which may say anything
-  }
-  if (says("lack of memory") && spec.limits && spec.limits->memory_bytes > 0)
-    add("the limit is", exact_size(spec.limits->memory_bytes));
-  if (says("insufficient resources") && spec.reservations)
-    add("each task reserves", model::join(amounts_in(*spec.reservations), ", "));
-  if (says(" constraints") && spec.placement)
-    add("it needs", model::join(spec.placement->constraints, ", "));
+// Appends "; INTRO VALUE" to `text`, unless the value is empty.
+std::string with_value(const std::string& text, const char* intro, std::string value) {
+  if (value.size() > kSettingBytesMax) value.replace(kSettingBytesMax, value.npos, "...");
+  return value.empty() ? text : text + "; " + intro + " " + value;
+}
+
+std::string with_health_check(const std::string& text, const model::TaskSpec& spec) {
+  const auto& check = spec.container.health_check;
+  if (!check || check->test.empty()) return text;
+  return with_value(
+      text, "the check is:", model::join({check->test.begin() + 1, check->test.end()}, " "));
+}
+
+// An error names only a kind of setting, so this adds the setting's value.
+std::string with_settings(std::string text, model::ErrorCauses causes,
+                          const model::TaskSpec& spec) {
+  if (causes.out_of_memory && spec.limits && spec.limits->memory_bytes > 0)
+    text = with_value(text, "the limit is", exact_size(spec.limits->memory_bytes));
+  if (causes.resources && spec.reservations)
+    text =
+        with_value(text, "each task reserves", model::join(amounts_in(*spec.reservations), ", "));
+  if (causes.constraints && spec.placement)
+    text = with_value(text, "it needs", model::join(spec.placement->constraints, ", "));
   return text;
+}
+
+std::string explain_error(const store::View& view, const Task& task) {
+  const model::TaskStatus& seen = task.status;
+  std::string text = seen.error.empty() ? "a task has failed" : seen.error;
+  if (seen.unhealthy) return with_health_check(text, view.spec_of(task)->task);
+  // The task's own error keeps Docker's wording, which scripts match.
+  if (seen.causes.exit_code && seen.container) {
+    text = fmt::format("its program ended with exit code {}{}", seen.container->exit_code,
+                       seen.causes.out_of_memory ? ": killed for lack of memory" : "");
+  }
+  return with_settings(text, seen.causes, view.spec_of(task)->task);
 }
 
 // Explains why the task ended, with the task's own settings: its service may have been rolled back
@@ -128,14 +144,7 @@ std::string with_settings(const std::string& cause, const model::TaskSpec& spec)
 Reason failure_of(const store::View& view, const Task& task) {
   if (task.status.state == TaskState::complete)
     return {"its program ends with exit code 0 instead of staying in the foreground", task.id};
-  // The task's own error keeps Docker's wording, which scripts match.
-  const std::string code =
-      std::to_string(task.status.container.value_or(model::ContainerStatus()).exit_code);
-  const std::string exit = "task: non-zero exit (" + code + ")";
-  std::string text = task.status.error.empty() ? "a task has failed" : task.status.error;
-  if (text.starts_with(exit))
-    text.replace(0, exit.size(), "its program ended with exit code " + code);
-  return {with_settings(text, view.spec_of(task)->task),
+  return {explain_error(view, task),
           task.status.state == TaskState::failed ? task.id : model::TaskId()};
 }
 
@@ -157,8 +166,7 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
       model::has_addresses_for(*task, view.spec_of(*task)->task) &&
       is_brief_wait(service, task->meta.created_at, now))
     return std::nullopt;
-  if (task && !task->status.error.empty())
-    return Reason{with_settings(task->status.error, view.spec_of(*task)->task)};
+  if (task && !task->status.error.empty()) return Reason{explain_error(view, *task)};
   // A failure from long before the task was made explains nothing.
   if (story.failed && (!task || task->meta.created_at - changed_at(*story.failed) < kStepPatience))
     return failure_of(view, *story.failed);
@@ -171,8 +179,9 @@ std::optional<Reason> reason_of(const store::View& view, const model::Service& s
     return std::nullopt;
   if (task->status.state == TaskState::ready) return std::nullopt;  // it waits to be released
   if (task->status.state == TaskState::starting && task->status.health_checked)
-    return Reason{with_settings("its health check hasn't passed yet", view.spec_of(*task)->task),
-                  task->id};
+    return Reason{
+        with_health_check("its health check hasn't passed yet", view.spec_of(*task)->task),
+        task->id};
   return Reason{"a task is still " + std::string(model::task_state_name(task->status.state)) +
                 " on " + node->description.hostname};
 }
@@ -325,7 +334,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
   } else if (model::is_global(spec->mode) && counts == TaskCounts() &&
              !fits_any_node(view, *spec)) {
     add(Level::critical, Check::services, service.name + " runs nowhere",
-        {with_settings("no node that is up and active meets its constraints", spec->task)});
+        {with_settings("no node that is up and active meets its constraints", {.constraints = true},
+                       spec->task)});
   }
   if (service.job) return problems;
   const model::Rollout update = service.rollout.value_or(model::Rollout());

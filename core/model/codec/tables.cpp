@@ -555,6 +555,10 @@ void fields(auto& visit, Is<model::TaskStatus> auto& value) {
   SKEP_FIELD(health_checked);
   SKEP_FIELD(unhealthy);
   SKEP_FIELD(fits_no_node);
+  SKEP_FIELD_AS(causes.exit_code, caused_by_exit_code);
+  SKEP_FIELD_AS(causes.out_of_memory, caused_by_out_of_memory);
+  SKEP_FIELD_AS(causes.resources, caused_by_resources);
+  SKEP_FIELD_AS(causes.constraints, caused_by_constraints);
   SKEP_FIELD(host_ports);
 }
 

@@ -501,6 +501,9 @@ void TaskController::end_by_exit() {
   if (error.empty()) {
     advance(TaskState::complete, "finished", "");
   } else {
+    const ProcessExit ended = *container_.exit();
+    if (!ended.vanished && ended.failure.empty() && ended.lost.empty())
+      stored_.status.causes = {.exit_code = true, .out_of_memory = ended.oom_killed};
     advance(TaskState::failed, stored_.status.message, error);
   }
 }

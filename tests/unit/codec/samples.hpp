@@ -228,6 +228,7 @@ inline model::Task task() {
   t.generic_resources = {{"gpu", 1, "a"}};
   t.status.binds_files_only = true;
   t.status.fits_no_node = true;
+  t.status.causes = {true, true, true, true};
   t.status.nonlocal_volumes = {"share"};
   t.status.anonymous_volumes = {"web.1.anon-data-1a2b3c4d"};
   t.status.health_checked = true;
