@@ -36,7 +36,7 @@ bool lacks_overlay_driver(const model::NodeDescription& node) {
 
 // The address at which a node's tasks are reachable; none if they are unreachable.
 model::Ipv4 live_address(const store::Row<model::Node>& node) {
-  if (!node || node->status.state == model::NodeState::down) return {};
+  if (!node || node->is_down()) return {};
   return tunnel_address(*node);
 }
 
@@ -360,7 +360,7 @@ Index::Entries Index::entries_of(const model::Node& node) const {
   if (const auto cluster = view_.cluster())
     entry.key_generation = cluster->spec.network_key_generation;
   const auto probed = [&node](model::TunnelState state) {
-    return state != model::TunnelState::unprobed && node.status.state != model::NodeState::down;
+    return state != model::TunnelState::unprobed && !node.is_down();
   };
   entry.probed_clear = probed(node.description.clear_tunnel);
   entry.probed_encrypted = probed(node.description.encrypted_tunnel) && !node.public_key.empty();

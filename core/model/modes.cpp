@@ -23,13 +23,12 @@ std::string_view mode_name(const Mode& mode) {
 }
 
 NodeFit node_fit(const ServiceSpec& spec, const Node& node) {
-  if (node.spec.availability == NodeAvailability::drain) return NodeFit::stop;
+  if (node.is_drained()) return NodeFit::stop;
   if (spec.task.placement) {
     const auto constraints = parse_constraints(spec.task.placement->constraints);
     if (!constraints || !matches_all(*constraints, node)) return NodeFit::stop;
   }
-  const bool open =
-      node.spec.availability == NodeAvailability::active && node.status.state == NodeState::ready;
+  const bool open = node.spec.availability == NodeAvailability::active && node.is_ready();
   return open ? NodeFit::run : NodeFit::hold;
 }
 

@@ -328,6 +328,12 @@ struct Node {
   // has stored that certificate.
   std::string issued_key_digest{};
   bool operator==(const Node&) const = default;
+
+  bool is_ready() const { return status.state == NodeState::ready; }
+  bool is_down() const { return status.state == NodeState::down; }
+  // Whether the node has left the cluster by itself, as opposed to falling silent.
+  bool has_left() const { return is_down() && !status.down_since; }
+  bool is_drained() const { return spec.availability == NodeAvailability::drain; }
 };
 
 // A node that was removed. Its certificate is rejected until it would have expired anyway.

@@ -7,6 +7,7 @@
 #include "core/model/modes.hpp"
 #include "core/model/spec_parts.hpp"
 #include "core/orchestrator/versions.hpp"
+#include "core/store/volumes.hpp"
 
 namespace skep::orchestrator {
 namespace {
@@ -37,9 +38,7 @@ bool completes_slot(const store::View& view, const Task& task) {
 }
 
 bool node_gone(const store::View& view, const Task& task) {
-  if (!task.node) return false;
-  const store::Row<model::Node> node = view.node(task.node);
-  return !node || node->status.state == model::NodeState::down;
+  return task.node && store::is_silent(view, task.node);
 }
 
 // Every task of this slot and spec except the first was a restart. With a window, counts only those
@@ -144,7 +143,7 @@ bool is_open(const store::View& view, const model::Service& service, model::Slot
 bool must_leave_node(const store::View& view, const Task& task) {
   const store::Row<model::Node> node = view.node(task.node);
   if (!node || node->spec.availability == model::NodeAvailability::pause) return false;
-  if (node->spec.availability == model::NodeAvailability::drain) return true;
+  if (node->is_drained()) return true;
   return !task.slot.node && model::node_fit(*view.spec_of(task), *node) == model::NodeFit::stop;
 }
 

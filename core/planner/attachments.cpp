@@ -220,7 +220,7 @@ class VolumePass {
   // Lower is better; nullopt: the node can't be the controller. Managers go first, since the leader
   // has to trust the controller's report of a fence.
   std::optional<int> rank_as_controller(const store::Row<model::Node>& node) const {
-    if (!node || node->status.state != model::NodeState::ready || node->status.away_until ||
+    if (!node || !node->is_ready() || node->status.away_until ||
         !model::can_use_driver(*node, volume_.spec.driver)) {
       return std::nullopt;
     }

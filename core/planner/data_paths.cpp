@@ -23,9 +23,7 @@ struct AddressRights {
 };
 
 AddressRights rights_of(const store::Row<model::Node>& node) {
-  if (!node) return {};
-  const bool has_left = node->status.state == model::NodeState::down && !node->status.down_since;
-  if (has_left) return {};
+  if (!node || node->has_left()) return {};
   const model::Ipv4 claimed = node->description.data_path;
   return {{model::seen_address(*node), model::advertised_address(*node),
            node->manager ? claimed : model::Ipv4()},

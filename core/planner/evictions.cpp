@@ -40,14 +40,6 @@ using model::Task;
 using model::TaskState;
 using orchestrator::RestartCause;
 
-bool is_down(const model::Node& node) {
-  return node.status.state == model::NodeState::down;
-}
-
-bool is_drained(const model::Node& node) {
-  return node.spec.availability == model::NodeAvailability::drain;
-}
-
 // Only the node knows whether a bind is a folder. Until it has said otherwise, assume that it is.
 bool keeps_data(const Task& task, const model::ServiceSpec& spec) {
   if (!task.status.anonymous_volumes.empty()) return true;
@@ -172,15 +164,15 @@ class Evictions final : public Module {
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     const model::NodeId id = change.row().id;
-    if (!before || !after || is_down(*before) != is_down(*after) ||
-        is_drained(*before) != is_drained(*after) ||
+    if (!before || !after || before->is_down() != after->is_down() ||
+        before->is_drained() != after->is_drained() ||
         before->status.down_since != after->status.down_since) {
       view.each_task_of_node(id, [&](const store::Row<Task>& task) { due_.insert(task->id); });
     }
     // Constraints may have changed while the node was down and its tasks weren't wanted.
     const bool changed =
         after && (!before || before->description != after->description ||
-                  before->spec.availability != after->spec.availability || is_down(*before) ||
+                  before->spec.availability != after->spec.availability || before->is_down() ||
                   model::constraint_values_differ(*before, *after));
     if (changed) changed_.insert(id);
   }
@@ -261,7 +253,7 @@ class Evictions final : public Module {
       orphan(draft, task.id, now);
     } else if (task.stops_for.lost_node) {
       check_lost(draft, task, *node);
-    } else if (live && is_down(*node)) {
+    } else if (live && node->is_down()) {
       check_on_down_node(draft, task, *node, now);
     } else if (live && orchestrator::must_leave_node(draft, task)) {
       check_leaving(draft, task, now);
@@ -284,7 +276,7 @@ class Evictions final : public Module {
   void check_on_down_node(store::Draft& draft, const Task& task, const model::Node& node,
                           model::WallTime now) {
     // A node that left, or that the operator drained, isn't expected to go on with its tasks.
-    const bool may_return = node.status.down_since && !is_drained(node);
+    const bool may_return = node.status.down_since && !node.is_drained();
     const model::WallTime end = end_of_grace(draft, task, node.status);
     if (may_return && end > std::max(now, node.status.down_since)) return watch(task, end);
     Task lost = task;
@@ -302,8 +294,8 @@ class Evictions final : public Module {
         [&](const model::NetworkAddress& one) { return draft.network(one.network) != nullptr; });
     const bool can_run =
         has_networks && (task.status.state == TaskState::running || has_files(draft, task));
-    const bool may_stay = !replaced && can_run && !task.ended() && !is_drained(node);
-    if (may_stay && is_down(node)) return watch(task);
+    const bool may_stay = !replaced && can_run && !task.ended() && !node.is_drained();
+    if (may_stay && node.is_down()) return watch(task);
     Task settled = task;
     settled.stops_for.lost_node = false;
     if (may_stay) {

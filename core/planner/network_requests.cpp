@@ -168,8 +168,7 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
                   model::IdSource& ids) {
   const store::Row<model::Node> node = draft.node(id);
   if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
-  if (node->status.state == model::NodeState::down)
-    return fail(ErrorKind::precondition, described(*node) + " is down");
+  if (node->is_down()) return fail(ErrorKind::precondition, described(*node) + " is down");
   if (guests.size() > model::kGuestsMax) {
     return fail(ErrorKind::too_large, "a node's containers can have at most " +
                                           std::to_string(model::kGuestsMax) +

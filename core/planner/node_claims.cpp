@@ -39,17 +39,13 @@ bool drop_long_names(const model::Node& node, model::NodeDescription& claimed) {
   return true;
 }
 
-bool left_the_cluster(const model::Node& node) {
-  return node.status.state == model::NodeState::down && !node.status.down_since;
-}
-
 // Another node that a command would mean by this name; null if there is none.
 store::Row<model::Node> hostname_holder(const store::View& view, const model::Node& node,
                                         const std::string& name) {
   for (const store::Row<model::Node>& other : view.nodes_by_name(name)) {
     // The same machine has joined again.
     const bool is_former_self = other->status.address == node.status.address &&
-                                (left_the_cluster(*other) || node.role == model::NodeRole::manager);
+                                (other->has_left() || node.role == model::NodeRole::manager);
     if (other->id != node.id && !is_former_self) return other;
   }
   store::Row<model::Node> holder;
@@ -111,8 +107,8 @@ store::Row<model::Node> storage_name_holder(const store::View& view, const model
   const bool has_it = std::ranges::count(node.description.cluster_drivers, name,
                                          &model::ClusterDriver::storage_node) > 0;
   for (const auto& other : view.tagged<model::Node>(store::storage_name_tag(name))) {
-    if (other->id == node.id || left_the_cluster(*other)) continue;
-    const bool is_down = other->status.state == model::NodeState::down;
+    if (other->id == node.id || other->has_left()) continue;
+    const bool is_down = other->is_down();
     if (is_down && other->status.address == node.status.address) continue;  // it was reinstalled
     if (!has_it || (!is_down && other->status.address == name)) return other;
   }
@@ -123,7 +119,7 @@ store::Row<model::Node> storage_name_holder(const store::View& view, const model
 // description.
 void give_hostname(model::Node& node, const std::string& name) {
   node.description.hostname = name;
-  if (node.status.state == model::NodeState::ready) node.status.message = node.description.trouble;
+  if (node.is_ready()) node.status.message = node.description.trouble;
 }
 
 }  // namespace
@@ -151,8 +147,7 @@ void accept_description(const store::View& view, model::Node& node,
   for (int64_t* amount : {&claimed.resources.nano_cpus, &claimed.resources.memory_bytes})
     *amount = std::max<int64_t>(*amount, 0);
   node.description = std::move(claimed);
-  if (node.status.state == model::NodeState::ready)
-    node.status.message = model::join(messages, "; ");
+  if (node.is_ready()) node.status.message = model::join(messages, "; ");
 }
 
 Status accept_node_spec(const store::View& view, model::Node& node, model::NodeSpec spec) {
@@ -200,11 +195,10 @@ void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
   std::vector<store::Row<model::Node>> asking =
       draft.tagged<model::Node>(store::suffixed_tag(name));
   std::erase_if(asking, [](const store::Row<model::Node>& node) {
-    return left_the_cluster(*node) || node->spec.labels.contains(kHostnameLabel);
+    return node->has_left() || node->spec.labels.contains(kHostnameLabel);
   });
   const auto replaces = [&](const store::Row<model::Node>& node) {
-    const bool came_later =
-        removed.status.state == model::NodeState::down && node->meta.created_at >= gone_at;
+    const bool came_later = removed.is_down() && node->meta.created_at >= gone_at;
     return (came_later || node->status.address == removed.status.address ||
             node->role == model::NodeRole::manager) &&
            !is_in_a_constraint(draft, node->description.hostname) &&
@@ -219,7 +213,7 @@ void pass_on_hostname(store::Draft& draft, const model::Node& removed) {
         asking.size() > 1 ? "several nodes ask for it;" : hostname_refusal(draft, node, name);
     if (node.id == replacement || refusal.empty()) {
       give_hostname(node, name);
-    } else if (node.status.state == model::NodeState::ready) {
+    } else if (node.is_ready()) {
       const std::string& trouble = node.description.trouble;
       node.status.message =
           trouble + (trouble.empty() ? "" : "; ") + refusal_message(node, name, refusal);

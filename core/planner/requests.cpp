@@ -419,7 +419,7 @@ Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::Wal
                     " is a cluster manager and is a member of the raft cluster. "
                     "It must be demoted to worker before removal");
   }
-  if (node->status.state == NodeState::ready && !force) {
+  if (node->is_ready() && !force) {
     return fail(ErrorKind::invalid, "node " + id.str() + " is not down and can't be removed");
   }
   block_certificate(draft, *node, now);
@@ -534,7 +534,7 @@ void node_away(store::Draft& draft, model::NodeId id, model::WallTime until) {
 void node_silent(store::Draft& draft, model::NodeId id, model::WallTime now,
                  model::WallTime away_until) {
   const store::Row<model::Node> node = draft.node(id);
-  if (!node || node->status.state == NodeState::down) return;
+  if (!node || node->is_down()) return;
   model::Node updated = *node;
   updated.status = {NodeState::down, "heartbeat failure", node->status.address, away_until, now};
   updated.guests.clear();

@@ -37,7 +37,7 @@ class Restarts final : public Module {
 
   // Tasks that wait for a task to stop may start once its node is down.
   void on_node(const store::View& view, const Change<model::Node>& change) override {
-    if (change.after && change.after->status.state != model::NodeState::down) return;
+    if (change.after && !change.after->is_down()) return;
     const model::NodeId id = change.row().id;
     view.each_task_of_node(id, [&](const store::Row<Task>& task) {
       waiting_.over(task->id);

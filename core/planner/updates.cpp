@@ -54,9 +54,8 @@ class Updates final : public Module {
   void on_node(const store::View& view, const Change<model::Node>& change) override {
     const auto& [before, after] = change;
     if (!before || (after && !model::fit_may_differ(*before, *after))) return;
-    const bool is_up = after && after->status.state != model::NodeState::down;
-    const bool was_out = before->status.state == model::NodeState::down ||
-                         before->spec.availability == model::NodeAvailability::drain ||
+    const bool is_up = after && !after->is_down();
+    const bool was_out = before->is_down() || before->is_drained() ||
                          (is_up && (after->spec.availability == model::NodeAvailability::pause ||
                                     model::constraint_values_differ(*before, *after)));
     view.each_task_of_node(before->id, [&](const store::Row<Task>& task) {

@@ -56,8 +56,7 @@ Status place_hold(const store::View& view, VolumeHold& hold) {
   view.each_node([&](const store::Row<model::Node>& node) {
     const model::VolumeAttachment* one = attachment_of(*volume, node->id);
     const int rank = one ? (one->is_revoked() ? 0 : 3 + one->has_access()) : node->manager ? 2 : 1;
-    if (rank <= best || node->status.state != model::NodeState::ready ||
-        !model::can_use_driver(*node, volume->spec.driver)) {
+    if (rank <= best || !node->is_ready() || !model::can_use_driver(*node, volume->spec.driver)) {
       return;
     }
     best = rank;

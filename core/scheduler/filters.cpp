@@ -179,7 +179,7 @@ constexpr Filter kFilters[] = {
 }  // namespace
 
 bool takes_tasks(const model::Node& node) {
-  return node.status.state == model::NodeState::ready && !node.description.takes_no_tasks &&
+  return node.is_ready() && !node.description.takes_no_tasks &&
          node.spec.availability == model::NodeAvailability::active;
 }
 

@@ -14,29 +14,27 @@ namespace skep::scheduler {
 namespace {
 
 bool has_left(const store::Row<model::Node>& node) {
-  return !node || (node->status.state == model::NodeState::down && !node->status.down_since);
+  return !node || node->has_left();
 }
 
 std::string obstacle_of(const Home& home, const std::string& refusal) {
   if (home.is_split()) return "volume " + home.apart->volume + " is on " + home.apart->hostname;
   if (has_left(home.node)) return "it has left the cluster";
-  if (home.node->status.state == model::NodeState::down) return "it is down";
-  if (home.node->spec.availability == model::NodeAvailability::drain) return "it is drained";
+  if (home.node->is_down()) return "it is down";
+  if (home.node->is_drained()) return "it is drained";
   if (home.node->spec.availability == model::NodeAvailability::pause) return "it is paused";
   return refusal;
 }
 
 // How to replace a volume node that is down by a ready node that has its host name, or asks for it.
 std::string namesake_advice(const store::View& view, const Home& home) {
-  if (!home.node || home.node->status.state != model::NodeState::down) return {};
+  if (!home.node || !home.node->is_down()) return {};
   const std::string& name = home.claim->hostname;
   const std::string old = home.node->id.str();
   for (const auto& nodes :
        {view.nodes_by_name(name), view.tagged<model::Node>(store::suffixed_tag(name))}) {
     for (const store::Row<model::Node>& node : nodes) {
-      if (node->status.state != model::NodeState::ready ||
-          node->meta.created_at <= home.claim->meta.updated_at)
-        continue;
+      if (!node->is_ready() || node->meta.created_at <= home.claim->meta.updated_at) continue;
       return "; if the ready node " + node->description.hostname + " is that machine: " +
              (home.node->manager ? "docker node demote " + old + ", then " : "") +
              "docker node rm " + old;
@@ -127,7 +125,7 @@ std::string wait_reason(const store::View& view, const Home& home, const std::st
            "; to run elsewhere, copy the bind's files there and add the service label "
            "skep.volumes=move";
   }
-  if (home.node && home.node->status.state == model::NodeState::ready) {
+  if (home.node && home.node->is_ready()) {
     text += "; to take the data along: skep volume move " + home.claim->volume + " NODE";
   } else {
     text += "; to start from a backup: skep volume restore, then move --no-copy";

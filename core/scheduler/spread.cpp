@@ -117,8 +117,7 @@ Result<std::vector<model::TaskId>> tasks_to_move(const store::View& view,
     for (path.push_back(id.str()); !path.empty(); path.pop_back())
       site.fullness.insert(site.fullness.begin(), &counts[path]);
     site.count(active[id]);
-    if (node->status.state == model::NodeState::ready &&
-        node->spec.availability == model::NodeAvailability::active)
+    if (node->is_ready() && node->spec.availability == model::NodeAvailability::active)
       site.movable = std::move(running[id]);
   });
   std::vector<model::TaskId> moves = play_moves(view, demand, sites);

@@ -15,8 +15,7 @@ namespace {
 // A node that is down or rebooting has no vote, so the other nodes aren't blamed for its silence.
 void add_blamed(const store::View& view, bool encrypted, std::set<model::NodeId>& blamed) {
   const auto vote_of = [encrypted](const model::Node& node) {
-    if (node.status.state != model::NodeState::ready || node.status.away_until ||
-        (encrypted && node.public_key.empty()))
+    if (!node.is_ready() || node.status.away_until || (encrypted && node.public_key.empty()))
       return model::TunnelState::unprobed;
     return encrypted ? node.description.encrypted_tunnel : node.description.clear_tunnel;
   };

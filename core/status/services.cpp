@@ -266,7 +266,7 @@ std::map<model::ServiceId, TaskCounts> count_tasks(
   constexpr uint64_t kLookupCost = 4;  // of one lookup by index, in rows of a table scan
   std::set<model::NodeId> down;
   view.each_node([&](const store::Row<model::Node>& node) {
-    if (node->status.state == model::NodeState::down) down.insert(node->id);
+    if (node->is_down()) down.insert(node->id);
   });
   std::map<model::ServiceId, Tally> tallies;
   store::Totals asked{.nodes = view.totals().nodes};

@@ -43,10 +43,8 @@ class Assessment {
  public:
   Assessment(const store::View& view, const Facts& facts) : view_(view), facts_(facts) {
     view.each_node([&](const store::Row<model::Node>& node) {
-      const bool has_left =
-          node->status.state == model::NodeState::down && !node->status.down_since;
-      if (!has_left || node->manager) members_.push_back(node);
-      if (node->status.state == model::NodeState::ready) ready_.push_back(node);
+      if (!node->has_left() || node->manager) members_.push_back(node);
+      if (node->is_ready()) ready_.push_back(node);
     });
   }
 
@@ -113,9 +111,9 @@ class Assessment {
   std::string nodes() {
     size_t drained = 0;
     for (const store::Row<model::Node>& node : members_) {
-      if (node->spec.availability == model::NodeAvailability::drain) {
+      if (node->is_drained()) {
         ++drained;
-      } else if (node->status.state == model::NodeState::down) {
+      } else if (node->is_down()) {
         add(Check::nodes, *node, "is down", why_down(node->status, facts_.now));
       } else if (!node->status.message.empty()) {
         add(Check::nodes, *node,

@@ -31,7 +31,7 @@ std::optional<model::ClusterDriver> cluster_driver(const View& view, std::string
 
 bool is_silent(const View& view, model::NodeId id) {
   const Row<model::Node> node = view.node(id);
-  return !node || node->status.state == model::NodeState::down;
+  return !node || node->is_down();
 }
 
 Row<model::Task> live_task(const View& view, const model::VolumeUser& user) {

@@ -152,7 +152,7 @@ Swap SlotUpdate::judge_swap(const Task& old, const Task& next, bool may_go_down)
   if (next.status.state >= TaskState::ready) {
     if (!starts_after(next, old)) return Swap::keep;
     // A silent node can't stop the old task, so the new one would run beside it.
-    if (draft_.node(old.node)->status.state == model::NodeState::down) return Swap::keep;
+    if (draft_.node(old.node)->is_down()) return Swap::keep;
     return may_go_down ? Swap::stop : Swap::queued;
   }
   return lacks_a_node(draft_, next) ? Swap::no_room : Swap::keep;
