@@ -18,11 +18,9 @@ using model::TaskState;
 // Removes a slot's tasks of a job's earlier runs, or all of them if `service` is null.
 void remove_stale_tasks(store::Draft& draft, model::ServiceId id, model::Slot slot,
                         const model::Service* service) {
-  std::vector<store::Row<Task>> stale;
-  draft.each_task_of_slot(id, slot, [&](const store::Row<Task>& task) {
-    if (service == nullptr || !model::of_current_run(*service, *task)) stale.push_back(task);
-  });
-  for (const store::Row<Task>& task : stale) remove_task(draft, *task);
+  for (const store::Row<Task>& task : draft.tasks_of_slot(id, slot)) {
+    if (service == nullptr || !model::of_current_run(*service, *task)) remove_task(draft, *task);
+  }
 }
 
 SlotRows fill_slot(store::Draft& draft, const model::Service& service, model::Slot slot,

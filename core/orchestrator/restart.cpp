@@ -22,14 +22,6 @@ RestartPolicy policy_of(const store::View& view, const Task& task) {
   return spec && spec->task.restart ? *spec->task.restart : RestartPolicy{};
 }
 
-std::vector<store::Row<Task>> tasks_of_slot(const store::View& view, model::ServiceId service,
-                                            model::Slot slot) {
-  std::vector<store::Row<Task>> tasks;
-  view.each_task_of_slot(service, slot,
-                         [&](const store::Row<Task>& task) { tasks.push_back(task); });
-  return tasks;
-}
-
 // Whether this task has done the work of a slot of a job's current run.
 bool completes_slot(const store::View& view, const Task& task) {
   if (task.status.state != TaskState::complete) return false;
@@ -48,7 +40,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
   uint64_t made = 0;
   uint64_t young = 0;
   const model::WallTime end = newest.ended() ? newest.status.applied_at : now;
-  for (const store::Row<Task>& task : tasks_of_slot(view, newest.service, newest.slot)) {
+  for (const store::Row<Task>& task : view.tasks_of_slot(newest.service, newest.slot)) {
     if (task->spec_version != newest.spec_version) continue;
     if (task->id != newest.id && (was_interrupted(*task) || task->stops_for.rebalance)) continue;
     ++made;
@@ -61,7 +53,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
 
 // A rolling update or a drain may have created the successor before this task terminated.
 bool has_successor(const store::View& view, const Task& task) {
-  const std::vector<store::Row<Task>> tasks = tasks_of_slot(view, task.service, task.slot);
+  const std::vector<store::Row<Task>> tasks = view.tasks_of_slot(task.service, task.slot);
   return std::any_of(tasks.begin(), tasks.end(), [&](const store::Row<Task>& other) {
     return other->id != task.id && other->wanted() && !other->ended() &&
            other->spec_version >= task.spec_version;
@@ -72,7 +64,7 @@ bool has_successor(const store::View& view, const Task& task) {
 bool needs_successor(const store::View& view, const model::Service& service, const Task& task) {
   if (!is_open(view, service, task.slot) || !model::of_current_run(service, task)) return false;
   const auto done = [&](const store::Row<Task>& other) { return completes_slot(view, *other); };
-  if (service.job && std::ranges::any_of(tasks_of_slot(view, task.service, task.slot), done)) {
+  if (service.job && std::ranges::any_of(view.tasks_of_slot(task.service, task.slot), done)) {
     return false;
   }
   return !has_successor(view, task);
@@ -181,7 +173,7 @@ void stop(store::Draft& draft, const Task& task, model::WallTime now) {
   stopped.start_at = {};
   stopped.start_after = {};
   draft.put(std::move(stopped));
-  for (const store::Row<Task>& other : tasks_of_slot(draft, task.service, task.slot)) {
+  for (const store::Row<Task>& other : draft.tasks_of_slot(task.service, task.slot)) {
     const bool waits = other->start_after == task.id && other->start_at < now;
     // An update has given the slot another task since it gave up.
     const bool is_superseded = other->gave_up && !task.stops_for.successor;
@@ -258,7 +250,7 @@ void trim_history(store::Draft& draft, model::ServiceId service, model::Slot slo
   int64_t keep = cluster ? cluster->spec.task_history_limit : 5;
   std::vector<store::Row<Task>> over;
   uint64_t wanted_version = 0;
-  for (const store::Row<Task>& task : tasks_of_slot(draft, service, slot)) {
+  for (const store::Row<Task>& task : draft.tasks_of_slot(service, slot)) {
     if (task->wanted()) {
       wanted_version = std::max(wanted_version, task->spec_version);
     } else if (presumed_stopped(draft, *task) && !task->stops_for.lost_node) {

@@ -102,11 +102,9 @@ std::unique_ptr<Module> make_data_paths() {
 }
 
 Status data_path_is_free(const store::View& view, model::Ipv4 claimed) {
-  store::Row<model::Node> holder;
-  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
-    if (node->data_path == claimed || std::ranges::count(rights_of(node).own, claimed) > 0)
-      holder = node;
-    return !holder;
+  const auto holder = view.first<model::Node>([&](const model::Node& node) {
+    return node.data_path == claimed ||
+           std::ranges::count(rights_of(view.node(node.id)).own, claimed) > 0;
   });
   if (!holder) return {};
   return fail(ErrorKind::conflict, "the data path address " + claimed.str() + " belongs to " +

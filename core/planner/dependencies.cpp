@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "core/model/modes.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/module.hpp"
 #include "core/update/conditions.hpp"
 
@@ -60,7 +61,7 @@ class Dependencies final : public Module {
       if (!update::recheck_wait(draft, service, awaited_, now, budget)) return false;
       if (service.wait) {
         for (const model::Dependency& dependency : draft.spec_of(service)->settings.dependencies)
-          waiting_[store::lower_case(dependency.service)].insert(id);
+          waiting_[model::lower_case(dependency.service)].insert(id);
       }
       draft.put(std::move(service));
       return true;
@@ -77,7 +78,7 @@ class Dependencies final : public Module {
 
   void wake(std::string_view dependency) {
     if (waiting_.empty()) return;
-    if (const auto entry = waiting_.extract(store::lower_case(dependency))) {
+    if (const auto entry = waiting_.extract(model::lower_case(dependency))) {
       for (const model::ServiceId id : entry.mapped()) due_.insert(id);
     }
   }

@@ -62,10 +62,9 @@ model::WallTime end_of_grace(const store::View& view, const Task& task,
 }
 
 std::vector<store::Row<Task>> others_wanted(const store::View& view, const Task& task) {
-  std::vector<store::Row<Task>> others;
-  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
-    if (other->id != task.id && other->wanted()) others.push_back(other);
-  });
+  std::vector<store::Row<Task>> others = view.tasks_of_slot(task.service, task.slot);
+  std::erase_if(others,
+                [&](const auto& other) { return other->id == task.id || !other->wanted(); });
   return others;
 }
 

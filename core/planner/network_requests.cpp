@@ -8,6 +8,7 @@
 #include "core/model/encryption.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/feature_level.hpp"
 #include "core/planner/requests.hpp"
 #include "core/store/transaction_codec.hpp"
@@ -20,10 +21,6 @@ constexpr size_t kNetworkRowBytesMax = 64 * 1024;
 // Every node has all networks, and each new network is compared with them.
 constexpr uint64_t kClusterSubnetsMax = 16'384;
 constexpr size_t kContainerIdBytes = 64;
-
-bool is_node_local(std::string_view name) {
-  return name == "bridge" || name == "host" || name == "none";
-}
 
 tl::unexpected<Error> no_network(const std::string& name) {
   return fail(ErrorKind::not_found, "network " + name + " not found");
@@ -88,11 +85,7 @@ Status settle_encryption(const store::View& view, model::ClusterSpec& spec) {
   spec.network_key_generation =
       std::max(spec.network_key_generation, present.network_key_generation);
   if (!spec.encrypt_networks.value_or(false) || present.encrypt_networks.value_or(false)) return {};
-  store::Row<model::Node> unable;
-  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
-    if (!model::can_encrypt(*node)) unable = node;
-    return !unable;
-  });
+  const auto unable = view.first<model::Node>(std::not_fn(&model::can_encrypt));
   if (!unable) return {};
   return fail(
       ErrorKind::precondition,
@@ -104,8 +97,8 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
   SKEP_TRY(model::validate_network_spec(spec));
   const bool ingress = role == NetworkRole::ingress;
   if (ingress) SKEP_TRY(may_be_ingress(draft, spec));
-  if (const std::string name = store::lower_case(spec.name);
-      is_node_local(name) || (name == "ingress" && !ingress)) {
+  if (const std::string name = model::lower_case(spec.name);
+      model::is_among(name, "bridge host none") || (name == "ingress" && !ingress)) {
     return fail(ErrorKind::denied, name + " is a pre-defined network and cannot be created");
   }
   if (spec.driver != "overlay") {
@@ -141,20 +134,15 @@ Result<model::NetworkId> create_network(store::Draft& draft, model::NetworkSpec 
 Status remove_network(store::Draft& draft, model::NetworkId id) {
   const store::Row<model::Network> network = draft.network(id);
   if (!network) return no_network(id.str());
-  store::Row<model::Service> user;
-  draft.walk_services({}, [&](const store::Row<model::Service>& service) {
-    if (network->ingress ? !service->ports.empty() : uses_network(draft, *service, id))
-      user = service;
-    return !user;
+  const auto user = draft.first<model::Service>([&](const model::Service& service) {
+    return network->ingress ? !service.ports.empty() : uses_network(draft, service, id);
   });
   if (user) {
     return fail(ErrorKind::conflict,
                 "network " + network->spec.name + " is in use by service " + user->name);
   }
-  store::Row<model::Node> host;
-  draft.walk_nodes({}, [&](const store::Row<model::Node>& node) {
-    if (std::ranges::count(node->guests, id, &model::OverlayGuest::network) > 0) host = node;
-    return !host;
+  const auto host = draft.first<model::Node>([&](const model::Node& node) {
+    return std::ranges::count(node.guests, id, &model::OverlayGuest::network) > 0;
   });
   if (host) {
     return fail(ErrorKind::conflict, "network " + network->spec.name +

@@ -49,7 +49,7 @@ store::Row<model::Node> hostname_holder(const store::View& view, const model::No
     if (other->id != node.id && !is_former_self) return other;
   }
   store::Row<model::Node> holder;
-  const std::string prefix = store::lower_case(name);
+  const std::string prefix = model::lower_case(name);
   const std::optional<model::IdBits> first = model::first_with_prefix(prefix);
   if (!first || prefix.size() < kProtectedIdPrefixMin) return holder;
   view.walk_nodes({*first}, [&](const store::Row<model::Node>& other) {

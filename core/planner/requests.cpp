@@ -108,24 +108,16 @@ void take_trust(model::Node& node, model::NodeTrust trust) {
   node.trust = std::move(trust);
 }
 
-tl::unexpected<Error> no_node(model::NodeId id) {
+Result<model::Node> copy_of_node(const store::View& view, model::NodeId id) {
+  if (const store::Row<model::Node> node = view.node(id)) return *node;
   return fail(ErrorKind::not_found, "node " + id.str() + " not found");
 }
 
-bool wants_managers_beside(const store::Draft& draft, model::NodeId id) {
-  bool found = false;
-  draft.each_node([&](const store::Row<model::Node>& seen) {
-    if (found || seen->id == id) return;
-    // A draft may show both the base's row and its own row for the same node. Its own takes
-    // precedence.
-    const store::Row<model::Node> node = draft.node(seen->id);
-    found = node && node->spec.role == NodeRole::manager;
-  });
-  return found;
-}
-
 Status may_be_worker(const store::Draft& draft, const model::Node& node) {
-  if (node.spec.role == NodeRole::worker || wants_managers_beside(draft, node.id)) return {};
+  const auto stays_manager = [&](const model::Node& other) {
+    return other.id != node.id && other.spec.role == NodeRole::manager;
+  };
+  if (node.spec.role == NodeRole::worker || draft.first<model::Node>(stays_manager)) return {};
   return fail(ErrorKind::invalid, "attempting to demote the last manager of the swarm");
 }
 
@@ -385,46 +377,41 @@ Status remove_service(store::Draft& draft, model::ServiceId id) {
 }
 
 Status update_node(store::Draft& draft, model::NodeId id, uint64_t version, model::NodeSpec spec) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
-  if (!node->meta.has_spec_of(version)) return out_of_sequence();
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  if (!node.meta.has_spec_of(version)) return out_of_sequence();
   const NodeRole wanted = spec.role;
-  if (wanted == NodeRole::worker) SKEP_TRY(may_be_worker(draft, *node));
-  model::Node updated = *node;
-  SKEP_TRY(accept_node_spec(draft, updated, std::move(spec)));
+  if (wanted == NodeRole::worker) SKEP_TRY(may_be_worker(draft, node));
+  SKEP_TRY(accept_node_spec(draft, node, std::move(spec)));
   // Promotion changes the certificate before the group membership; demotion does the reverse.
-  if (wanted == NodeRole::manager || !updated.manager) updated.role = wanted;
-  SKEP_TRY(fits_an_entry(store::upsert(updated), "a node"));
-  draft.put(updated);
+  if (wanted == NodeRole::manager || !node.manager) node.role = wanted;
+  SKEP_TRY(fits_an_entry(store::upsert(node), "a node"));
+  draft.put(node);
   return {};
 }
 
 Status demote_node(store::Draft& draft, model::NodeId id) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
-  SKEP_TRY(may_be_worker(draft, *node));
-  model::Node updated = *node;
-  updated.spec.role = NodeRole::worker;
-  if (!updated.manager) updated.role = NodeRole::worker;
-  draft.put(std::move(updated));
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  SKEP_TRY(may_be_worker(draft, node));
+  node.spec.role = NodeRole::worker;
+  if (!node.manager) node.role = NodeRole::worker;
+  draft.put(std::move(node));
   return {};
 }
 
 Status remove_node(store::Draft& draft, model::NodeId id, bool force, model::WallTime now) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
-  if (node->role == NodeRole::manager || node->manager) {
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  if (node.role == NodeRole::manager || node.manager) {
     return fail(ErrorKind::invalid,
                 "node " + id.str() +
                     " is a cluster manager and is a member of the raft cluster. "
                     "It must be demoted to worker before removal");
   }
-  if (node->is_ready() && !force) {
+  if (node.is_ready() && !force) {
     return fail(ErrorKind::invalid, "node " + id.str() + " is not down and can't be removed");
   }
-  block_certificate(draft, *node, now);
+  block_certificate(draft, node, now);
   draft.erase(id);
-  pass_on_hostname(draft, *node);
+  pass_on_hostname(draft, node);
   return {};
 }
 
@@ -471,55 +458,47 @@ void admit_node(store::Draft& draft, model::NodeId id, NodeRole role,
 
 Status node_ready(store::Draft& draft, model::NodeId id, const model::NodeDescription& description,
                   std::string address, const model::NodeTrust& trust) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
   SKEP_TRY(check_reported_trust(trust));
-  model::Node updated = *node;
-  updated.status = {NodeState::ready, "", std::move(address), {}};
-  if (const auto former = replaced_by_restore(draft, updated, description.hostname)) {
-    updated.spec = former->spec;
-    updated.spec.role = NodeRole::manager;
-    updated.description.hostname = former->description.hostname;
-    block_certificate(draft, *former, node->meta.created_at);
+  node.status = {NodeState::ready, "", std::move(address), {}};
+  if (const auto former = replaced_by_restore(draft, node, description.hostname)) {
+    node.spec = former->spec;
+    node.spec.role = NodeRole::manager;
+    node.description.hostname = former->description.hostname;
+    block_certificate(draft, *former, node.meta.created_at);
     draft.erase(former->id);
   }
-  accept_description(draft, updated, description);
-  if (!trust.roots_pem.empty()) take_trust(updated, trust);
-  SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
-  draft.put(updated);
+  accept_description(draft, node, description);
+  if (!trust.roots_pem.empty()) take_trust(node, trust);
+  SKEP_TRY(fits_an_entry(store::upsert(node), "a node's description"));
+  draft.put(node);
   return {};
 }
 
 Status node_describes(store::Draft& draft, model::NodeId id,
                       const model::NodeDescription& description) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
-  model::Node updated = *node;
-  accept_description(draft, updated, description);
-  SKEP_TRY(fits_an_entry(store::upsert(updated), "a node's description"));
-  draft.put(updated);
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  accept_description(draft, node, description);
+  SKEP_TRY(fits_an_entry(store::upsert(node), "a node's description"));
+  draft.put(node);
   return {};
 }
 
 Status node_trusts(store::Draft& draft, model::NodeId id, const model::NodeTrust& trust) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
   SKEP_TRY(check_reported_trust(trust));
-  model::Node updated = *node;
-  take_trust(updated, trust);
-  draft.put(updated);
+  take_trust(node, trust);
+  draft.put(node);
   return {};
 }
 
 Status node_renewed(store::Draft& draft, model::NodeId id, model::WallTime certificate_expires_at,
                     std::string key_digest) {
-  const store::Row<model::Node> node = draft.node(id);
-  if (!node) return no_node(id);
-  model::Node updated = *node;
-  updated.issued_key_digest = std::move(key_digest);
+  SKEP_TRY_ASSIGN(model::Node node, copy_of_node(draft, id));
+  node.issued_key_digest = std::move(key_digest);
   // The previous certificate may expire later if the configured lifetime was shortened.
-  updated.certificate_expires_at = std::max(node->certificate_expires_at, certificate_expires_at);
-  draft.put(updated);
+  node.certificate_expires_at = std::max(node.certificate_expires_at, certificate_expires_at);
+  draft.put(node);
   return {};
 }
 

@@ -22,7 +22,7 @@ Status adopt(std::vector<Spec>& specs, const std::string& noun, const std::strin
   std::set<std::string> names;
   for (Spec& spec : specs) {
     if (spec.name.empty()) return fail(ErrorKind::invalid, "a stack's " + noun + " needs a name");
-    if (!names.insert(store::lower_case(spec.name)).second)
+    if (!names.insert(model::lower_case(spec.name)).second)
       return fail(ErrorKind::invalid, noun + " " + spec.name + " is given twice");
     spec.labels[model::kStackLabel] = stack;
   }

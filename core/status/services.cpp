@@ -201,12 +201,10 @@ Reason failure_of_update(const store::View& view, const model::Service& service)
 }
 
 bool fits_any_node(const store::View& view, const model::ServiceSpec& spec) {
-  bool fits = false;
-  view.walk_nodes({}, [&](const store::Row<model::Node>& node) {
-    fits = model::node_fit(spec, *node) == model::NodeFit::run;
-    return !fits;
-  });
-  return fits;
+  const auto fits = [&](const model::Node& node) {
+    return model::node_fit(spec, node) == model::NodeFit::run;
+  };
+  return view.first<model::Node>(fits) != nullptr;
 }
 
 // Counts the tasks of one service, in any order.

@@ -14,7 +14,7 @@ namespace {
 struct Touched {
   template <class T>
   std::pair<Kind, model::IdBits> operator()(const Replaced<T>& change) const {
-    return {Noun<T>::kKind, (change.after ? change.after : change.before)->id.bits};
+    return {Noun<T>::kKind, change.row().id.bits};
   }
 };
 
@@ -126,7 +126,7 @@ std::vector<Change> Draft::changes() const {
 }
 
 Row<model::Cluster> Draft::cluster() const {
-  if (!touched_cluster()) return base_.cluster();
+  if (own<model::Cluster>().empty()) return base_.cluster();
   for (const auto& [id, row] : own<model::Cluster>()) {
     if (row) return row;
   }

@@ -130,7 +130,6 @@ class Draft final : public View, private DraftOfNouns {
   bool touched(Id id) const {
     return own<NounOf<Id>>().count(id) != 0;
   }
-  bool touched_cluster() const { return !own<model::Cluster>().empty(); }
   // The rows of type T that this draft has changed. A null row was erased.
   template <class T>
   const std::map<IdOf<T>, Row<T>>& own() const {

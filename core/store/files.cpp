@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/files.hpp"
 
+#include "core/model/words.hpp"
+
 namespace skep::store {
 
 Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
@@ -13,7 +15,7 @@ Row<model::FileSpec> file_of(const View& view, const model::FileKind& kind,
     const Row<File> file = view.get(IdOf<File>::parse(reference.id).value_or(IdOf<File>()));
     if (file) spec = Row<model::FileSpec>(file, &file->spec);
   });
-  if (!spec || lower_case(spec->name) != lower_case(reference.name)) return nullptr;
+  if (!spec || model::lower_case(spec->name) != model::lower_case(reference.name)) return nullptr;
   return spec;
 }
 

@@ -39,12 +39,10 @@ void count_bytes(uint64_t& total, const Row<T>& before, const Row<T>& after) {
 
 }  // namespace
 
-std::string lower_case(std::string_view text) {
-  std::string lower(text);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return lower;
+std::vector<Row<model::Task>> View::tasks_of_slot(model::ServiceId id, model::Slot slot) const {
+  std::vector<Row<model::Task>> tasks;
+  each_task_of_slot(id, slot, [&](const Row<model::Task>& row) { tasks.push_back(row); });
+  return tasks;
 }
 
 void Totals::count(const model::ServiceSpec* spec, int by) {

@@ -5,13 +5,14 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 #include "core/store/node_tags.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {
 
 std::string name_tag(std::string_view name) {
-  return "name " + lower_case(name);
+  return "name " + model::lower_case(name);
 }
 
 std::string stack_tag(std::string_view stack) {
@@ -27,15 +28,15 @@ std::string hostname_suffix(model::NodeId id) {
 }
 
 std::string suffixed_tag(std::string_view hostname) {
-  return "suffixed " + lower_case(hostname);
+  return "suffixed " + model::lower_case(hostname);
 }
 
 std::string constrained_host_tag(std::string_view hostname) {
-  return "host " + lower_case(hostname);
+  return "host " + model::lower_case(hostname);
 }
 
 std::string storage_name_tag(std::string_view name) {
-  return "storage " + lower_case(name);
+  return "storage " + model::lower_case(name);
 }
 
 Tags tags_of(const View& view, const model::Service& service) {

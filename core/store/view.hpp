@@ -31,9 +31,6 @@ using Row = std::shared_ptr<const T>;  // null: no such object
 // Tasks of one service, in order of slot.
 using TasksBySlot = std::set<std::pair<model::Slot, model::TaskId>>;
 
-// ASCII lower case: names are DNS labels.
-std::string lower_case(std::string_view text);
-
 // The size of a cluster. Each slot counts by its weight.
 struct Totals {
   uint64_t nodes = 0;
@@ -84,7 +81,7 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   Row<NounOf<Id>> get(Id id) const {
     return rows<NounOf<Id>>().find(id);
   }
-  // Names are case-insensitive, as in Docker. Null if there is no match.
+  // Names are DNS labels, and case-insensitive as in Docker. Null if there is no match.
   template <Named T>
   Row<T> by_name(std::string_view name) const {
     // Between the parts of a decision, a row that is about to be erased may share its name with a
@@ -121,6 +118,17 @@ class View : public OfEachNoun<AllTables, RowsOf> {
     });
   }
 
+  // The first row in id order that passes `test`; null if there is none.
+  template <class T>
+  Row<T> first(const std::function<bool(const T&)>& test) const {
+    Row<T> found;
+    walk(IdOf<T>(), [&](const Row<T>& row) {
+      if (test(*row)) found = row;
+      return !found;
+    });
+    return found;
+  }
+
   // The one cluster object; null before `swarm init` has committed it.
   virtual Row<model::Cluster> cluster() const = 0;
   // One version of a service's spec.
@@ -148,6 +156,8 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   // Linear in the slot's tasks, not the service's.
   virtual void each_task_of_slot(model::ServiceId id, model::Slot slot,
                                  const Visit<model::Task>& visit) const = 0;
+  // The same tasks as a list, which stays valid while a draft is changed.
+  std::vector<Row<model::Task>> tasks_of_slot(model::ServiceId id, model::Slot slot) const;
   virtual void each_task_of_node(model::NodeId id, const Visit<model::Task>& visit) const = 0;
 
   Row<model::Node> node(model::NodeId id) const { return get(id); }
@@ -161,9 +171,6 @@ class View : public OfEachNoun<AllTables, RowsOf> {
   }
   Row<model::Network> network_by_name(std::string_view name) const {
     return by_name<model::Network>(name);
-  }
-  Row<model::Config> config_by_name(std::string_view name) const {
-    return by_name<model::Config>(name);
   }
 
   void walk_nodes(model::NodeId from, const Walk<model::Node>& visit) const { walk(from, visit); }

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "core/model/modes.hpp"
+#include "core/model/words.hpp"
 #include "core/orchestrator/modes.hpp"
 #include "core/orchestrator/restart.hpp"
 #include "core/scheduler/volume_fit.hpp"
@@ -65,14 +66,14 @@ bool fell_back_meanwhile(const model::Service& other, const model::Service& serv
 }  // namespace
 
 Status check_dependencies(const store::View& view, const model::ServiceSpec& spec) {
-  const std::string own = store::lower_case(spec.name);
+  const std::string own = model::lower_case(spec.name);
   std::map<std::string, std::string> reached_from;
   constexpr size_t kLinksMax = 1024;  // a deploy makes this search for each of its services
   size_t links = 0;
   for (std::deque<const model::ServiceSpec*> queue{&spec}; !queue.empty(); queue.pop_front()) {
-    const std::string from = store::lower_case(queue.front()->name);
+    const std::string from = model::lower_case(queue.front()->name);
     for (const model::Dependency& dependency : queue.front()->settings.dependencies) {
-      const std::string name = store::lower_case(dependency.service);
+      const std::string name = model::lower_case(dependency.service);
       if (++links > kLinksMax) {
         return fail(ErrorKind::invalid,
                     "service " + spec.name +

@@ -32,20 +32,16 @@ bool starts_after(const Task& next, const Task& old) {
 // being stopped keeps its reservation until it has ended.
 bool lacks_a_node(const store::View& view, const Task& next) {
   if (next.node || next.status.error.empty()) return false;
-  bool frees_room = false;
-  view.each_task_of_slot(next.service, next.slot, [&](const store::Row<Task>& task) {
-    frees_room |= !task->wanted() && !orchestrator::presumed_stopped(view, *task);
+  return std::ranges::all_of(view.tasks_of_slot(next.service, next.slot), [&](const auto& task) {
+    return task->wanted() || orchestrator::presumed_stopped(view, *task);
   });
-  return !frees_room;
 }
 
 // Whether no other task of its slot is wanted.
 bool is_alone_in_slot(const store::View& view, const Task& task) {
-  bool alone = true;
-  view.each_task_of_slot(task.service, task.slot, [&](const store::Row<Task>& other) {
-    alone = alone && (other->id == task.id || !other->wanted());
+  return std::ranges::all_of(view.tasks_of_slot(task.service, task.slot), [&](const auto& other) {
+    return other->id == task.id || !other->wanted();
   });
-  return alone;
 }
 
 }  // namespace

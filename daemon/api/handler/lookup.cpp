@@ -9,6 +9,7 @@
 
 #include "core/model/files.hpp"
 #include "core/model/roles.hpp"
+#include "core/model/words.hpp"
 #include "core/store/store.hpp"
 
 namespace skep::api {
@@ -52,12 +53,12 @@ Rows<T> one_or_none(store::Row<T> row) {
 
 // Finds a task by its case-insensitive name, "web.1.ID".
 store::Row<model::Task> task_by_name(const store::View& store, std::string_view name) {
-  const std::string wanted = store::lower_case(name);
+  const std::string wanted = model::lower_case(name);
   const size_t dot = wanted.rfind('.');
   if (dot == std::string::npos) return nullptr;
   const auto id = model::TaskId::parse(std::string_view(wanted).substr(dot + 1));
   const store::Row<model::Task> task = id ? store.task(*id) : nullptr;
-  return task && store::lower_case(model::task_name(*task)) == wanted ? task : nullptr;
+  return task && model::lower_case(model::task_name(*task)) == wanted ? task : nullptr;
 }
 
 }  // namespace

@@ -37,13 +37,13 @@ TEST_CASE("a config is created, found by name, and removed") {
   REQUIRE(id);
   CHECK(world.store().config(*id)->spec == spec("site.conf"));
   CHECK(world.store().config(*id)->meta.version == world.entries());
-  CHECK(world.store().config_by_name("SITE.CONF")->id == *id);
+  CHECK(world.store().by_name<model::Config>("SITE.CONF")->id == *id);
   const auto remove = [&] {
     return world.ask(
         [&](store::Draft& draft) { return planner::remove_file<model::Config>(draft, *id); });
   };
   REQUIRE(remove());
-  CHECK(world.store().config_by_name("site.conf") == nullptr);
+  CHECK(world.store().by_name<model::Config>("site.conf") == nullptr);
   CHECK(remove().error().kind == ErrorKind::not_found);
 }
 
@@ -101,7 +101,7 @@ TEST_CASE("a config is part of the snapshot") {
   store::Store loaded;
   loaded.load(world.entries(), std::move(*state));
   CHECK(*loaded.config(id) == *world.store().config(id));
-  CHECK(loaded.config_by_name("a")->id == id);
+  CHECK(loaded.by_name<model::Config>("a")->id == id);
 }
 
 namespace {

@@ -51,17 +51,17 @@ TEST_CASE("nodes are found by name and by hostname, and two may share one") {
 TEST_CASE("a config is found by name, and by the new name once it has one") {
   store::Store store;
   apply(store, at(0), [](auto& draft) { draft.put(config(1, "site.conf")); });
-  CHECK(store.config_by_name("SITE.conf")->id.bits.low == 1);
+  CHECK(store.by_name<model::Config>("SITE.conf")->id.bits.low == 1);
   apply(store, at(0), [](auto& draft) {
     draft.put(config(1, "other.conf"));
-    CHECK(draft.config_by_name("site.conf") == nullptr);
+    CHECK(draft.by_name<model::Config>("site.conf") == nullptr);
     draft.put(config(2, "site.conf"));
-    CHECK(draft.config_by_name("site.conf")->id.bits.low == 2);
+    CHECK(draft.by_name<model::Config>("site.conf")->id.bits.low == 2);
   });
-  CHECK(store.config_by_name("site.conf")->id.bits.low == 2);
-  CHECK(store.config_by_name("other.conf")->id.bits.low == 1);
+  CHECK(store.by_name<model::Config>("site.conf")->id.bits.low == 2);
+  CHECK(store.by_name<model::Config>("other.conf")->id.bits.low == 1);
   apply(store, at(0), [](auto& draft) { draft.erase(model::ConfigId{{2, 2}}); });
-  CHECK(store.config_by_name("site.conf") == nullptr);
+  CHECK(store.by_name<model::Config>("site.conf") == nullptr);
 }
 
 TEST_CASE("a draft merges its own rows and the base's in id order") {

@@ -46,7 +46,7 @@ TEST_CASE("any state round-trips through bytes") {
   CHECK(*loaded.cluster() == *store.cluster());
   CHECK(*loaded.config(samples::config().id) == *store.config(samples::config().id));
   CHECK(*loaded.spec({samples::service().id, 4}) == samples::service_spec());
-  CHECK(loaded.config_by_name("site.conf"));
+  CHECK(loaded.by_name<model::Config>("site.conf"));
   size_t of_node = 0;
   loaded.each_task_of_node(samples::task().node, [&](const auto&) { ++of_node; });
   CHECK(of_node == 1);
