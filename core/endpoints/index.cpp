@@ -120,7 +120,7 @@ bool adds_or_removes_ingress(const store::RowChange& change) {
     return !cluster->before;  // a new cluster may need the placeholder
   const auto* network = std::get_if<store::Replaced<model::Network>>(&change);
   if (!network || (network->before && network->after)) return false;
-  return (network->after ? network->after : network->before)->ingress;
+  return network->row().ingress;
 }
 
 bool affects_tasks(const store::Replaced<model::Node>& change) {
@@ -141,11 +141,6 @@ bool affects_tasks(const store::Replaced<model::Service>& change, const store::V
   return !former || std::ranges::any_of(view.specs_of(after->id), [&](const auto& spec) {
     return ports_of(*spec) != ports_of(*former) || spec->task.networks != former->task.networks;
   });
-}
-
-template <class T>
-auto changed_id(const store::Replaced<T>& row) {
-  return row.after ? row.after->id : row.before->id;
 }
 
 }  // namespace
@@ -172,20 +167,8 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes, 
     view_.each_service([this](const auto& service) { walks_[service->id].reset(); });
   }
   if (std::ranges::any_of(changes, changes_encryption)) refresh_directory();
-  for (const store::RowChange& change : changes) {
-    if (const auto* task = std::get_if<store::Replaced<model::Task>>(&change)) {
-      follow_task(*task);
-    } else if (const auto* service = std::get_if<store::Replaced<model::Service>>(&change)) {
-      due_services_.insert(changed_id(*service));
-      if (affects_tasks(*service, view_)) walks_[changed_id(*service)].reset();
-    } else if (const auto* node = std::get_if<store::Replaced<model::Node>>(&change)) {
-      refresh(changed_id(*node));
-      refresh_guests(node->before, view_.node(changed_id(*node)));
-      if (affects_tasks(*node)) due_nodes_[changed_id(*node)] = true;
-    } else if (const auto* network = std::get_if<store::Replaced<model::Network>>(&change)) {
-      refresh(changed_id(*network));
-    }
-  }
+  for (const store::RowChange& change : changes)
+    std::visit([this](const auto& typed) { this->on(typed); }, change);
   refresh_tasks();
   for (size_t rows = 0; rows < step_rows && busy();) rows += std::max<size_t>(advance(), 1);
   loaded_ = loaded_ || !busy();
@@ -208,9 +191,25 @@ std::vector<Change> Index::follow(const std::vector<store::RowChange>& changes, 
   return differences;
 }
 
-void Index::follow_task(const store::Replaced<model::Task>& change) {
+void Index::on(const store::Replaced<model::Network>& change) {
+  refresh(change.row().id);
+}
+
+void Index::on(const store::Replaced<model::Service>& change) {
+  due_services_.insert(change.row().id);
+  if (affects_tasks(change, view_)) walks_[change.row().id].reset();
+}
+
+void Index::on(const store::Replaced<model::Node>& change) {
+  const model::NodeId id = change.row().id;
+  refresh(id);
+  refresh_guests(change.before, view_.node(id));
+  if (affects_tasks(change)) due_nodes_[id] = true;
+}
+
+void Index::on(const store::Replaced<model::Task>& change) {
   const auto& [before, after] = change;
-  const model::Task& task = after ? *after : *before;
+  const model::Task& task = change.row();
   Tally& tally = tallies_[task.service];
   touched_.insert(task.service);
   if (!unread_ || task.id < *unread_) {
@@ -382,26 +381,24 @@ Index::Entries Index::entries_of(const model::Network& network) const {
 Index::Entries Index::entries_of(const model::Service& service) const {
   const store::Row<model::ServiceSpec> spec = view_.spec_of(service);
   Entries entries;
-  const auto on = [&](Topic topic) -> ServiceEntry& {
-    ServiceEntry blank{service.id, {service.name}};
-    const auto stack = spec->labels.find(model::kStackLabel);
-    if (stack != spec->labels.end()) blank.stack = stack->second;
+  const auto entry_in = [&](Topic topic) -> ServiceEntry& {
+    ServiceEntry blank{service.id, {service.name}, model::stack_name(spec->labels)};
     return std::get<ServiceEntry>(entries.try_emplace(topic, std::move(blank)).first->second);
   };
   for (const model::NetworkAttachment& attachment : spec->task.networks) {
     const std::optional<Topic> topic = Topic::parse(attachment.target);
     if (!topic) continue;
-    std::vector<std::string>& names = on(*topic).names;
+    std::vector<std::string>& names = entry_in(*topic).names;
     names.insert(names.end(), attachment.aliases.begin(), attachment.aliases.end());
   }
   for (const model::NetworkAddress& vip : service.virtual_ips) {
-    on(vip.network).virtual_ip = vip.address.address;
+    entry_in(vip.network).virtual_ip = vip.address.address;
   }
   const auto tally = tallies_.find(service.id);
   if (!service.ports.empty() ||
       (tally != tallies_.end() && !tally->second.with_own_ports.empty())) {
-    on(ingress_).ports = service.ports;
-    on(ingress_).allowed_clients = model::stored_allowed_clients(spec->labels);
+    entry_in(ingress_).ports = service.ports;
+    entry_in(ingress_).allowed_clients = model::stored_allowed_clients(spec->labels);
   }
   return entries;
 }

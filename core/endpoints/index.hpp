@@ -56,7 +56,11 @@ class Index {
   Entries entries_of(const model::Network& network) const;
   Entries entries_of(const model::Service& service) const;
   Entries entries_of(const model::Task& task) const;
-  void follow_task(const store::Replaced<model::Task>& change);
+  void on(const store::Replaced<model::Network>& change);
+  void on(const store::Replaced<model::Service>& change);
+  void on(const store::Replaced<model::Node>& change);
+  void on(const store::Replaced<model::Task>& change);
+  void on(const auto&) {}  // other rows have no entries
   void find_ingress();
   void refresh_directory();
   template <class Id>
