@@ -56,9 +56,8 @@ const std::vector<MethodInfo>& all_methods() {
 
 const MethodInfo* find_method(uint16_t number) {
   const std::vector<MethodInfo>& methods = all_methods();
-  const auto found = std::find_if(methods.begin(), methods.end(), [&](const MethodInfo& m) {
-    return static_cast<uint16_t>(m.method) == number;
-  });
+  const auto found = std::ranges::find_if(
+      methods, [&](const MethodInfo& m) { return static_cast<uint16_t>(m.method) == number; });
   return found == methods.end() ? nullptr : &*found;
 }
 
@@ -70,13 +69,7 @@ const MethodInfo& info(Method method) {
 
 Access access_of(std::optional<model::NodeRole> role) {
   if (!role) return Access::anyone;
-  switch (*role) {
-    case model::NodeRole::worker:
-      return Access::worker;
-    case model::NodeRole::manager:
-      return Access::manager;
-  }
-  return Access::anyone;
+  return *role == model::NodeRole::manager ? Access::manager : Access::worker;
 }
 
 bool may_call(Access caller, Method method) {
@@ -84,15 +77,7 @@ bool may_call(Access caller, Method method) {
 }
 
 std::string_view access_name(Access access) {
-  switch (access) {
-    case Access::anyone:
-      return "anyone";
-    case Access::worker:
-      return "worker";
-    case Access::manager:
-      return "manager";
-  }
-  return "anyone";
+  return access == Access::manager ? "manager" : access == Access::worker ? "worker" : "anyone";
 }
 
 }  // namespace skep::identity

@@ -66,11 +66,8 @@ tl::unexpected<Error> malformed(std::string_view why) {
 std::string JoinToken::str() const {
   Digest digest = root_digest;
   Secret rest = secret;
-  std::string text(kVersion);
-  text += to_base36(digest, kDigestLength);
-  text += '-';
-  text += to_base36(rest, kSecretLength);
-  return text;
+  return std::string(kVersion) + to_base36(digest, kDigestLength) + "-" +
+         to_base36(rest, kSecretLength);
 }
 
 Result<JoinToken> parse_join_token(std::string_view text) {

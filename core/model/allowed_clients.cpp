@@ -8,6 +8,7 @@
 
 #include "core/model/constraint.hpp"
 #include "core/model/networks.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -44,18 +45,14 @@ Result<std::string> allowed_range(const std::string& text) {
 Result<std::vector<std::string>> allowed_clients(const Labels& labels) {
   const auto label = labels.find(std::string(kAllowLabel));
   if (label == labels.end()) return std::vector<std::string>();
-  const std::string& list = label->second;
   std::set<std::string> ranges;
-  for (size_t at = 0; at <= list.size();) {
-    const size_t end = std::min(list.find(',', at), list.size());
-    std::string text = list.substr(at, end - at);
+  for (std::string& text : split(label->second, ',')) {
     text.erase(0, text.find_first_not_of(" \n"));
     text.erase(text.find_last_not_of(" \n") + 1);
     SKEP_TRY_ASSIGN(std::string range, allowed_range(text));
     ranges.insert(std::move(range));
     if (ranges.size() > kAllowedRangesMax)
       return wrong_allow_label("has more than 256 ranges; use wider ones");
-    at = end + 1;
   }
   return std::vector<std::string>(ranges.begin(), ranges.end());
 }

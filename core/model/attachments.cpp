@@ -14,15 +14,13 @@ namespace {
 
 constexpr size_t kInterfaceNameBytesMax = 15;  // the kernel's limit
 constexpr size_t kLinksBytesMax = 16 << 10;    // the resolver gets them in one message
-constexpr std::string_view kPlainCharacters =
-    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
 
 tl::unexpected<Error> wrong_attachment_option(const std::string& why) {
   return fail(ErrorKind::invalid, "TaskTemplate.Networks.DriverOpts: " + why);
 }
 
 bool is_plain_word(std::string_view text) {
-  return !text.empty() && text.find_first_not_of(kPlainCharacters) == std::string_view::npos;
+  return !text.empty() && is_alphanumeric(text, "_-");
 }
 
 // Adds "net.ipv4.conf.IFNAME.forwarding=1". Docker's client sends the placeholder in lower case.
@@ -59,8 +57,7 @@ Status add_interface_sysctls(const NetworkAttachment& network, TaskInterface& in
 
 // The interface name in the network attachment's options; empty if they have none.
 std::string chosen_interface_name(const NetworkAttachment& network) {
-  const auto name = network.options.find(kInterfaceNameOption);
-  return name == network.options.end() ? "" : name->second;
+  return label_value(network.options, kInterfaceNameOption);
 }
 
 Status validate_chosen_mac(const std::string& mac) {
@@ -90,7 +87,7 @@ Status validate_attachment_options(const std::vector<NetworkAttachment>& network
       return wrong_attachment_option("'" + key.substr(0, 200) + "' is unknown; the options are " +
                                      kInterfaceNameOption + " and " + kInterfaceSysctlsOption);
     }
-    TaskInterface interface { chosen_interface_name(network) };
+    TaskInterface interface = {chosen_interface_name(network)};
     const std::string& name = interface.name;
     SKEP_TRY(add_interface_sysctls(network, interface));
     if (name.empty()) continue;

@@ -18,13 +18,8 @@ namespace {
 constexpr std::string_view kNodeLabels = "node.labels.";
 constexpr std::string_view kEngineLabels = "engine.labels.";
 
-char lower(char c) {
-  return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-}
-
 bool equal_ignoring_case(std::string_view a, std::string_view b) {
-  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
-                    [](char x, char y) { return lower(x) == lower(y); });
+  return a.size() == b.size() && lower_case(a) == lower_case(b);
 }
 
 std::string_view trimmed(std::string_view text) {
@@ -123,11 +118,6 @@ std::string_view host_of(std::string_view address) {
   return one_colon ? address.substr(0, colon) : address;
 }
 
-std::string_view label(const Labels& labels, std::string_view key) {
-  const auto found = labels.find(std::string(key));
-  return found == labels.end() ? std::string_view{} : std::string_view(found->second);
-}
-
 // The keys other than labels. A new key needs a line here, one in docs/semantics.md and a case in
 // constraint_test.cpp. Values are compared as text; for an exception, see node.ip in same().
 struct ConstraintKey {
@@ -151,10 +141,7 @@ std::string property(const Constraint& constraint, const Node& node) {
   for (const ConstraintKey& plain : kPlainKeys) {
     if (key == plain.name) return plain.read(node);
   }
-  if (key.starts_with(kNodeLabels)) {
-    return std::string(label(node.spec.labels, key.substr(kNodeLabels.size())));
-  }
-  return std::string(label(node.description.engine_labels, key.substr(kEngineLabels.size())));
+  return node_label(node, key);
 }
 
 bool same(const Constraint& constraint, const Node& node) {
@@ -218,13 +205,19 @@ Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>
   return constraints;
 }
 
+std::string node_label(const Node& node, std::string_view key) {
+  if (key.starts_with(kNodeLabels))
+    return label_value(node.spec.labels, key.substr(kNodeLabels.size()));
+  if (!key.starts_with(kEngineLabels)) return {};
+  return label_value(node.description.engine_labels, key.substr(kEngineLabels.size()));
+}
+
 bool matches(const Constraint& constraint, const Node& node) {
   return same(constraint, node) == constraint.equal;
 }
 
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node) {
-  return std::all_of(constraints.begin(), constraints.end(),
-                     [&](const Constraint& c) { return matches(c, node); });
+  return std::ranges::all_of(constraints, [&](const Constraint& c) { return matches(c, node); });
 }
 
 bool constraint_values_differ(const Node& before, const Node& after) {

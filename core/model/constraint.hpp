@@ -32,6 +32,9 @@ Result<Constraint> parse_constraint(std::string_view text);
 // Returns the first error, which names the constraint: "constraint 'x'...".
 Result<std::vector<Constraint>> parse_constraints(const std::vector<std::string>& texts);
 
+// The node's value for the key "node.labels.NAME" or "engine.labels.NAME"; empty for other keys.
+std::string node_label(const Node& node, std::string_view key);
+
 bool matches(const Constraint& constraint, const Node& node);
 bool matches_all(const std::vector<Constraint>& constraints, const Node& node);
 

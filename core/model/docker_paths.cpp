@@ -43,15 +43,10 @@ const Counterpart* counterpart_of(const std::string& path) {
   return nullptr;
 }
 
-std::string api_label(const ServiceSpec& spec) {
-  const auto found = spec.labels.find(std::string(kApiLabel));
-  return found == spec.labels.end() ? "" : found->second;
-}
-
 }  // namespace
 
 bool wants_host_paths(const ServiceSpec& spec) {
-  return api_label(spec) == "host" &&
+  return label_value(spec.labels, kApiLabel) == "host" &&
          std::ranges::any_of(spec.task.container.mounts, [](const Mount& mount) {
            const std::string path = bound_path(mount);
            return counterpart_of(path) || is_within(path, kDockerFolder);
@@ -59,7 +54,7 @@ bool wants_host_paths(const ServiceSpec& spec) {
 }
 
 bool wants_read_api(const ServiceSpec& spec) {
-  return api_label(spec) == "read";
+  return label_value(spec.labels, kApiLabel) == "read";
 }
 
 std::vector<Mount> node_mounts(const TaskSpec& task, const NodePaths& paths) {

@@ -22,9 +22,9 @@ bool is_resource_word(const std::string& text) {
 
 }  // namespace
 
-Result<GenericResources> parse_node_resources(const std::vector<std::string>& words) {
+Result<GenericResources> parse_node_resources(const std::vector<std::string>& entries) {
   GenericResources all;
-  for (const std::string& word : words) {
+  for (const std::string& word : entries) {
     const size_t equals = word.find('=');
     const GenericResource one{word.substr(0, equals), 1,
                               equals == word.npos ? "" : word.substr(equals + 1)};
@@ -71,9 +71,7 @@ Status validate_generic_reservations(const GenericResources& wanted) {
 std::vector<std::string> resource_variables(const GenericResources& given) {
   std::map<std::string, std::string> values;
   for (const GenericResource& one : given) {
-    std::string kind = one.kind;
-    for (char& c : kind) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
-    std::string& value = values[kind];
+    std::string& value = values[upper_case(one.kind)];
     append_item(value, ",", one.name.empty() ? std::to_string(one.count) : one.name);
   }
   std::vector<std::string> variables;

@@ -23,7 +23,7 @@ using GenericResources = std::vector<GenericResource>;
 
 // Reads a node's "KIND=VALUE" entries. As in Docker, a number is a count if it is its kind's only
 // value, and a name otherwise. Errors: invalid.
-Result<GenericResources> parse_node_resources(const std::vector<std::string>& words);
+Result<GenericResources> parse_node_resources(const std::vector<std::string>& entries);
 
 // Errors: invalid, unless each entry is a count of a different kind.
 Status validate_generic_reservations(const GenericResources& wanted);

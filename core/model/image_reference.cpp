@@ -7,6 +7,8 @@
 
 #include <algorithm>
 
+#include "core/model/words.hpp"
+
 namespace skep::model {
 namespace {
 
@@ -24,14 +26,8 @@ bool is_digit(char c) {
 bool is_lower(char c) {
   return c >= 'a' && c <= 'z';
 }
-bool is_alnum(char c) {
-  return is_digit(c) || is_lower(c) || (c >= 'A' && c <= 'Z');
-}
-bool is_hex(char c) {
-  return is_digit(c) || (c >= 'a' && c <= 'f');
-}
 bool all_hex(std::string_view text) {
-  return std::all_of(text.begin(), text.end(), is_hex);
+  return text.find_first_not_of("0123456789abcdef") == text.npos;
 }
 
 bool valid_component(std::string_view text) {
@@ -54,43 +50,23 @@ bool valid_component(std::string_view text) {
   return true;
 }
 
-bool valid_path(std::string_view path) {
-  while (true) {
-    const size_t slash = path.find('/');
-    if (!valid_component(path.substr(0, slash))) return false;
-    if (slash == std::string_view::npos) return true;
-    path.remove_prefix(slash + 1);
-  }
-}
-
 bool valid_domain(std::string_view domain) {
   const size_t colon = domain.rfind(':');
   std::string_view host = domain;
   if (colon != std::string_view::npos && domain.back() != ']') {
     const std::string_view port = domain.substr(colon + 1);
-    if (port.empty() || !std::all_of(port.begin(), port.end(), is_digit)) return false;
+    if (port.empty() || !std::ranges::all_of(port, is_digit)) return false;
     host = domain.substr(0, colon);
   }
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') {
-    const std::string_view address = host.substr(1, host.size() - 2);
-    return std::all_of(address.begin(), address.end(),
-                       [](char c) { return is_alnum(c) || c == ':'; });
-  }
-  if (host.empty() || !is_alnum(host.front()) || !is_alnum(host.back())) return false;
-  char before = 'a';
-  for (const char c : host) {
-    if (!is_alnum(c) && c != '-' && c != '.') return false;
-    if (c == '.' && before == '.') return false;
-    before = c;
-  }
-  return true;
+  if (host.size() > 2 && host.front() == '[' && host.back() == ']')
+    return is_alphanumeric(host.substr(1, host.size() - 2), ":");
+  return !host.empty() && is_alphanumeric(host, "-.") && host.find("..") == host.npos &&
+         is_alphanumeric(std::string{host.front(), host.back()});
 }
 
 bool valid_tag(std::string_view tag) {
   if (tag.empty() || tag.size() > kTagMax) return false;
-  if (!is_alnum(tag.front()) && tag.front() != '_') return false;
-  return std::all_of(tag.begin(), tag.end(),
-                     [](char c) { return is_alnum(c) || c == '_' || c == '.' || c == '-'; });
+  return is_alphanumeric(tag.substr(0, 1), "_") && is_alphanumeric(tag, "_.-");
 }
 
 bool valid_digest(std::string_view digest) {
@@ -128,9 +104,8 @@ Result<ImageReference> parse_image_reference(std::string_view text) {
   const size_t slash = text.find('/');
   const std::string_view first = text.substr(0, slash);
   const bool has_domain =
-      slash != std::string_view::npos &&
-      (first.find_first_of(".:") != std::string_view::npos || first == "localhost" ||
-       std::any_of(first.begin(), first.end(), [](char c) { return c >= 'A' && c <= 'Z'; }));
+      slash != std::string_view::npos && (first.find_first_of(".:") != std::string_view::npos ||
+                                          first == "localhost" || lower_case(first) != first);
   if (has_domain) {
     parts.registry = first == "index.docker.io" ? kDefaultDomain : first;
     parts.repository = text.substr(slash + 1);
@@ -139,11 +114,10 @@ Result<ImageReference> parse_image_reference(std::string_view text) {
     parts.registry = kDefaultDomain;
     parts.repository = text;
   }
-  if (std::any_of(parts.repository.begin(), parts.repository.end(),
-                  [](char c) { return c >= 'A' && c <= 'Z'; })) {
+  if (lower_case(parts.repository) != parts.repository) {
     return fail(ErrorKind::invalid, "invalid reference format: repository name must be lowercase");
   }
-  if (!valid_path(parts.repository)) return refused();
+  if (!std::ranges::all_of(split(parts.repository, '/'), valid_component)) return refused();
   if (parts.registry == kDefaultDomain && parts.repository.find('/') == std::string::npos) {
     parts.repository.insert(0, kOfficialPrefix);
   }

@@ -49,8 +49,7 @@ VolumePolicy volume_policy(const ServiceSpec& spec) {
 }
 
 bool shares_volumes(const ServiceSpec& spec) {
-  const auto label = spec.labels.find(std::string(kVolumesLabel));
-  return label != spec.labels.end() && label->second == "share";
+  return label_value(spec.labels, kVolumesLabel) == "share";
 }
 
 std::vector<std::string> shareable_volumes(const ServiceSpec& spec) {
@@ -82,8 +81,7 @@ std::vector<std::string> data_binds(const TaskSpec& task, const Labels& service_
   std::vector<std::string> paths;
   for (const Mount& mount : task.container.mounts) {
     if (mount.type != MountType::bind || mount.read_only) continue;
-    const auto label = service_labels.find(kWrittenForLabel);
-    if (label == service_labels.end() || label->second != "machine") break;
+    if (label_value(service_labels, kWrittenForLabel) != "machine") break;
     if (is_data_path(mount.source)) paths.push_back(mount.source);
   }
   return paths;

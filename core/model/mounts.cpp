@@ -6,6 +6,7 @@
 #include <set>
 
 #include "core/model/cluster_volume.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -41,10 +42,8 @@ Status validate_bind(const Mount& mount) {
         mount,
         "ReadOnlyForceRecursive excludes ReadOnlyNonRecursive and any propagation but rprivate");
   }
-  for (const std::string_view known :
-       {"", "private", "rprivate", "shared", "rshared", "slave", "rslave"}) {
-    if (propagation == known) return {};
-  }
+  if (propagation.empty() || is_among(propagation, "private rprivate shared rshared slave rslave"))
+    return {};
   return refuse_for(mount, "invalid propagation mode: " + propagation);
 }
 
@@ -118,17 +117,8 @@ Status validate_mount(const Mount& mount) {
 }  // namespace
 
 std::string_view mount_type_name(MountType type) {
-  switch (type) {
-    case MountType::bind:
-      return "bind";
-    case MountType::volume:
-      return "volume";
-    case MountType::tmpfs:
-      return "tmpfs";
-    case MountType::cluster:
-      return "cluster";
-  }
-  return "";
+  constexpr std::string_view kTypeNames[] = {"bind", "volume", "tmpfs", "cluster"};
+  return kTypeNames[static_cast<size_t>(type)];
 }
 
 std::string volume_driver_name(std::string_view name) {
@@ -143,14 +133,7 @@ Status validate_volume_name(std::string_view name) {
   if (name.size() > kVolumeNameLengthMax) {
     return refuse("volume name is too long, names should be at most 128 characters");
   }
-  const auto letter_or_digit = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-  };
-  const bool good =
-      letter_or_digit(name.front()) && std::all_of(name.begin(), name.end(), [&](char c) {
-        return letter_or_digit(c) || c == '_' || c == '.' || c == '-';
-      });
-  if (good) return {};
+  if (is_alphanumeric(name.substr(0, 1)) && is_alphanumeric(name, "_.-")) return {};
   return refuse("\"" + std::string(name) +
                 "\" includes invalid characters for a local volume name, only "
                 "\"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed. If you intended to pass a host "

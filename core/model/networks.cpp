@@ -87,15 +87,10 @@ Status validate_subnet(const Subnet& spec) {
 }
 
 bool is_alias(std::string_view text) {
-  size_t label = 0;
-  for (const char c : text) {
-    const bool good =
-        c == '.' ? label > 0
-                 : std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_';
-    label = c == '.' ? 0 : label + 1;
-    if (!good || label > kNameLengthMax) return false;
-  }
-  return label > 0 && text.size() <= kDomainLengthMax;
+  return text.size() <= kDomainLengthMax &&
+         std::ranges::all_of(split(text, '.'), [](const std::string& label) {
+           return !label.empty() && label.size() <= kNameLengthMax && is_alphanumeric(label, "-_");
+         });
 }
 
 }  // namespace

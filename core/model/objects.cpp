@@ -27,6 +27,11 @@ constexpr std::array<std::pair<TaskState, std::string_view>, 14> kTaskStates = {
 
 }  // namespace
 
+std::string label_value(const Labels& labels, std::string_view name) {
+  const auto found = labels.find(std::string(name));
+  return found == labels.end() ? std::string() : found->second;
+}
+
 std::string_view task_state_name(TaskState state) {
   for (const auto& [value, name] : kTaskStates) {
     if (value == state) return name;

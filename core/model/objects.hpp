@@ -36,6 +36,9 @@ namespace skep::model {
 
 using Labels = std::map<std::string, std::string>;
 
+// The value of a label or an option; empty if it isn't set.
+std::string label_value(const Labels& labels, std::string_view name);
+
 struct Meta {
   uint64_t version = 0;  // raft index of the last change
   // The version that set the current spec; later versions changed only status. 0: same as

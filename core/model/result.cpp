@@ -54,10 +54,7 @@ ErrorKind error_kind_from_http(int http_status) {
 }
 
 Error Error::within(std::string_view where) const& {
-  Error outer{kind, std::string(where)};
-  outer.message += ": ";
-  outer.message += message;
-  return outer;
+  return {kind, std::string(where) + ": " + message};
 }
 
 void assertion_failed(const char* condition, const char* reason, const char* file, int line) {

@@ -14,6 +14,7 @@
 #include "core/model/networks.hpp"
 #include "core/model/stack.hpp"
 #include "core/model/validate.hpp"
+#include "core/model/words.hpp"
 
 namespace skep::model {
 namespace {
@@ -67,7 +68,7 @@ std::string_view access_of_kernel_settings(const ContainerSpec& container) {
   }
   // These limits do what CAP_SYS_NICE does. The runtime also takes the spelling RLIMIT_NICE.
   for (Ulimit limit : container.ulimits) {
-    for (char& c : limit.name) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    limit.name = lower_case(limit.name);
     if (limit.hard != 0 && (limit.name.ends_with("rtprio") || limit.name.ends_with("nice")))
       return "the ulimit rtprio or nice";
   }
@@ -155,12 +156,9 @@ Status admin_only(const Principal& principal, std::string_view what) {
 }
 
 Status validate_user_name(std::string_view name) {
-  constexpr std::string_view kAllowed =
-      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
-  if (!name.empty() && name.size() <= kUserNameMax && name.front() != '.' && name.front() != '-' &&
-      name.find_first_not_of(kAllowed) == std::string_view::npos) {
+  if (!name.empty() && name.size() <= kUserNameMax && is_alphanumeric(name.substr(0, 1), "_") &&
+      is_alphanumeric(name, "_.-"))
     return {};
-  }
   return fail(ErrorKind::invalid,
               "a user's name has 1 to 64 letters, digits, '_', '.' or '-', and doesn't begin with "
               "'.' or '-'");

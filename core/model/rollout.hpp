@@ -1,7 +1,7 @@
 // The state of a service's rollout: the replacement of its tasks, a few slots at a time.
 //
 //   rolling --> completed
-//      |------> paused             too many new tasks failed; changing the service starts a new rollout
+//      |------> paused             too many new tasks failed; a change of the service starts anew
 //      |------> abandoned          the same for a rebalance
 //      '<-----> awaits_promotion   its canaries have been watched for the monitoring period
 //

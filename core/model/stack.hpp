@@ -29,8 +29,7 @@ inline constexpr const char* kImportName = "swarm-import";
 
 // The stack that an object with these labels belongs to; empty if it has none.
 inline std::string stack_name(const Labels& labels) {
-  const auto found = labels.find(kStackLabel);
-  return found == labels.end() ? std::string() : found->second;
+  return label_value(labels, kStackLabel);
 }
 
 using StackRevisionId = Id<struct StackRevisionTag>;

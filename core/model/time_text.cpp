@@ -5,6 +5,8 @@
 #include <charconv>
 #include <chrono>
 
+#include "core/model/words.hpp"
+
 namespace skep::model {
 namespace {
 
@@ -41,11 +43,7 @@ std::string print(WallTime time, bool trim) {
 // Consumes exactly `width` leading digits.
 std::optional<int> take_digits(std::string_view& text, size_t width) {
   if (text.size() < width) return std::nullopt;
-  int value = 0;
-  for (size_t i = 0; i < width; ++i) {
-    if (text[i] < '0' || text[i] > '9') return std::nullopt;
-    value = value * 10 + (text[i] - '0');
-  }
+  const std::optional<uint16_t> value = parse_number<uint16_t>(text.substr(0, width));
   text.remove_prefix(width);
   return value;
 }
@@ -75,9 +73,8 @@ std::optional<int64_t> take_fraction(std::string_view& text) {
 // Seconds east of UTC.
 std::optional<int64_t> take_zone(std::string_view& text) {
   if (take(text, 'Z')) return 0;
-  const bool east = !text.empty() && text.front() == '+';
-  if (!east && (text.empty() || text.front() != '-')) return std::nullopt;
-  text.remove_prefix(1);
+  const bool east = take(text, '+');
+  if (!east && !take(text, '-')) return std::nullopt;
   const std::optional<int> hours = take_digits(text, 2);
   if (!hours || !take(text, ':')) return std::nullopt;
   const std::optional<int> minutes = take_digits(text, 2);

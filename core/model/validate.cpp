@@ -70,8 +70,14 @@ Status validate_duration(std::string_view field, Nanoseconds length) {
   return {};
 }
 
-bool is_letter_or_digit(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+// Whether `name` has only letters and digits, with '-', '_' and '.' inside.
+bool has_name_characters(std::string_view name) {
+  return !name.empty() && is_alphanumeric(name, "-_.") &&
+         is_alphanumeric(std::string{name.front(), name.back()});
+}
+
+tl::unexpected<Error> refuse_label(const Labels::value_type& label, const std::string& why) {
+  return refuse("Labels", "label '" + label.first + "' is '" + label.second + "'; " + why);
 }
 
 Status validate_labels(std::string_view field, const Labels& labels, bool reserved_known) {
@@ -176,11 +182,8 @@ Status validate_privileges(const Privileges& privileges) {
   if (profile.size() > kProfileBytesMax) return refuse(kField, "must be at most 64 KiB");
   // The level also becomes part of a mount option.
   const SelinuxContext& label = privileges.selinux;
-  const auto is_word = [](const std::string& text, std::string_view marks) {
-    return std::ranges::all_of(
-        text, [&](char c) { return is_letter_or_digit(c) || marks.find(c) != marks.npos; });
-  };
-  if (!is_word(label.user + label.role + label.type, "_.-") || !is_word(label.level, "_.-:,")) {
+  if (!is_alphanumeric(label.user + label.role + label.type, "_.-") ||
+      !is_alphanumeric(label.level, "_.-:,")) {
     return refuse("TaskTemplate.ContainerSpec.Privileges.SELinuxContext",
                   "has a character that no label can have");
   }
@@ -246,39 +249,6 @@ Status validate_health_check(const HealthCheck& check) {
   return {};
 }
 
-Status validate_container(const ContainerSpec& container) {
-  constexpr std::string_view kField = "TaskTemplate.ContainerSpec";
-  SKEP_TRY(validate_image_reference(std::string(kField) + ".Image", container.image));
-  SKEP_TRY(validate_env(container));
-  SKEP_TRY(validate_privileges(container.privileges));
-  SKEP_TRY(validate_labels(std::string(kField) + ".Labels", container.labels, false));
-  if (!container.stop_signal.empty() && !is_signal(container.stop_signal)) {
-    return refuse(std::string(kField) + ".StopSignal",
-                  "'" + container.stop_signal + "' is not a signal; examples: SIGTERM, 15");
-  }
-  if (container.stop_grace_period) {
-    SKEP_TRY(
-        validate_duration(std::string(kField) + ".StopGracePeriod", *container.stop_grace_period));
-  }
-  if (container.health_check) SKEP_TRY(validate_health_check(*container.health_check));
-  SKEP_TRY(validate_names(container));
-  if (!container.isolation.empty() && container.isolation != "default") {
-    return refuse(std::string(kField) + ".Isolation", "only \"default\" exists on Linux");
-  }
-  if (container.oom_score_adj < -1000 || container.oom_score_adj > 1000) {
-    return refuse(std::string(kField) + ".OomScoreAdj", "must be between -1000 and 1000");
-  }
-  for (const Ulimit& limit : container.ulimits) {
-    if (limit.name.empty()) return refuse(std::string(kField) + ".Ulimits", "one has no name");
-    if (limit.hard >= 0 && limit.soft > limit.hard) {
-      return refuse(std::string(kField) + ".Ulimits", limit.name + ": soft is above hard");
-    }
-  }
-  const Status mounts = validate_mounts(container.mounts);
-  if (!mounts) return fail(mounts.error().within(std::string(kField) + ".Mounts"));
-  return validate_file_references(container);
-}
-
 Status validate_log_driver(const LogDriver& driver) {
   const Result<LogSettings> settings = log_settings(driver);
   if (settings) return {};
@@ -334,13 +304,9 @@ Status validate_task(const TaskSpec& task) {
 }  // namespace
 
 Status validate_name(std::string_view field, std::string_view name) {
-  const bool inner_good = std::all_of(name.begin(), name.end(), [](char c) {
-    return is_letter_or_digit(c) || c == '-' || c == '_' || c == '.';
-  });
   if (name.empty()) return refuse(field, "must not be empty");
   if (name.size() > kNameLengthMax) return refuse(field, "must be at most 63 characters");
-  if (!inner_good || name.find("..") != name.npos || !is_letter_or_digit(name.front()) ||
-      !is_letter_or_digit(name.back())) {
+  if (!has_name_characters(name) || name.find("..") != name.npos) {
     return refuse(field,
                   "'" + std::string(name) +
                       "' is not a valid name: letters and digits, with '-', '_' and '.' inside");
@@ -368,8 +334,7 @@ Result<std::optional<Nanoseconds>> duration_label(const Labels& labels, std::str
   if (label == labels.end()) return std::nullopt;
   const Result<Nanoseconds> length = parse_duration(label->second);
   if (length && validate_duration("Labels", *length)) return *length;
-  return refuse("Labels", "label '" + label->first + "' is '" + label->second +
-                              "'; expected a duration from 0s to 87600h, such as 2s");
+  return refuse_label(*label, "expected a duration from 0s to 87600h, such as 2s");
 }
 
 Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
@@ -377,8 +342,7 @@ Result<Nanoseconds> progress_deadline(const Labels& service_labels) {
   if (label == service_labels.end()) return kProgressDeadlineDefault;
   const Result<Nanoseconds> length = parse_duration(label->second);
   if (length && length->count() > 0 && *length <= kLongestDuration) return *length;
-  return refuse("Labels", "label '" + label->first + "' is '" + label->second +
-                              "'; expected a duration above zero, at most 87600h, such as 15m");
+  return refuse_label(*label, "expected a duration above zero, at most 87600h, such as 15m");
 }
 
 Result<std::optional<VolumePolicy>> parse_volume_policy(const ServiceSpec& spec) {
@@ -389,7 +353,7 @@ Result<std::optional<VolumePolicy>> parse_volume_policy(const ServiceSpec& spec)
   if (label->second == "move" && !is_global(spec.mode)) return VolumePolicy::move;
   const char* const why =
       is_global(spec.mode) ? "a global service's tasks never move" : "expected pin, share or move";
-  return refuse("Labels", "label '" + label->first + "' is '" + label->second + "'; " + why);
+  return refuse_label(*label, why);
 }
 
 Result<std::vector<Dependency>> parse_dependencies(const Labels& labels) {
@@ -437,8 +401,7 @@ Status validate_mode(const ServiceSpec& spec) {
 bool traefik_routes_to_tasks(const Labels& service_labels) {
   bool labelled = false;
   for (const auto& [name, value] : service_labels) {
-    std::string key = name;  // Traefik ignores its case
-    for (char& c : key) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    const std::string key = lower_case(name);  // Traefik ignores its case
     if (!key.starts_with("traefik.")) continue;
     const bool on = value == "1" || value.starts_with('t') || value.starts_with('T');
     if (key == "traefik.enable" && !on) return false;
@@ -469,7 +432,35 @@ Result<LabelSettings> parse_label_settings(const ServiceSpec& spec) {
 }
 
 Status validate_container_spec(const ContainerSpec& container) {
-  return validate_container(container);
+  const std::string field = "TaskTemplate.ContainerSpec";
+  SKEP_TRY(validate_image_reference(field + ".Image", container.image));
+  SKEP_TRY(validate_env(container));
+  SKEP_TRY(validate_privileges(container.privileges));
+  SKEP_TRY(validate_labels(field + ".Labels", container.labels, false));
+  if (!container.stop_signal.empty() && !is_signal(container.stop_signal)) {
+    return refuse(field + ".StopSignal",
+                  "'" + container.stop_signal + "' is not a signal; examples: SIGTERM, 15");
+  }
+  if (container.stop_grace_period) {
+    SKEP_TRY(validate_duration(field + ".StopGracePeriod", *container.stop_grace_period));
+  }
+  if (container.health_check) SKEP_TRY(validate_health_check(*container.health_check));
+  SKEP_TRY(validate_names(container));
+  if (!container.isolation.empty() && container.isolation != "default") {
+    return refuse(field + ".Isolation", "only \"default\" exists on Linux");
+  }
+  if (container.oom_score_adj < -1000 || container.oom_score_adj > 1000) {
+    return refuse(field + ".OomScoreAdj", "must be between -1000 and 1000");
+  }
+  for (const Ulimit& limit : container.ulimits) {
+    if (limit.name.empty()) return refuse(field + ".Ulimits", "one has no name");
+    if (limit.hard >= 0 && limit.soft > limit.hard) {
+      return refuse(field + ".Ulimits", limit.name + ": soft is above hard");
+    }
+  }
+  const Status mounts = validate_mounts(container.mounts);
+  if (!mounts) return fail(mounts.error().within(field + ".Mounts"));
+  return validate_file_references(container);
 }
 
 Status validate_plain_task(const TaskSpec& task) {
@@ -480,7 +471,7 @@ Status validate_plain_task(const TaskSpec& task) {
   for (const std::string_view own : {kRouterLabel, kAllowLabel})
     as_service.container.labels.erase(std::string(own));
   SKEP_TRY(validate_allowed_clients(container.labels, task));
-  Status valid = validate_container(as_service.container);
+  Status valid = validate_container_spec(as_service.container);
   for (NetworkAttachment& network : as_service.networks) {
     network.options.erase(kLinksOption);
     network.options.erase(kMacOption);
@@ -526,11 +517,10 @@ Status validate_service_spec(const ServiceSpec& spec) {
   for (const auto& [name, one, other] : kChoiceLabels) {
     const auto label = spec.labels.find(std::string(name));
     if (label == spec.labels.end() || label->second == one || label->second == other) continue;
-    return refuse("Labels", "label '" + label->first + "' is '" + label->second + "'; expected " +
-                                std::string(one) + " or " + std::string(other));
+    return refuse_label(*label, "expected " + std::string(one) + " or " + std::string(other));
   }
   const ContainerSpec& container = spec.task.container;
-  SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container(container));
+  SKEP_TRY(has_templates(container) ? try_templates(spec) : validate_container_spec(container));
   SKEP_TRY(validate_task(spec.task));
   SKEP_TRY(validate_mode(spec));
   if (spec.update) SKEP_TRY(validate_update("UpdateConfig", *spec.update));
@@ -587,12 +577,7 @@ Status validate_cluster_spec(const ClusterSpec& spec) {
 
 Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {
   const std::string& name = spec.name;
-  const bool good = !name.empty() && name.size() <= kFileNameLengthMax &&
-                    is_letter_or_digit(name.front()) && is_letter_or_digit(name.back()) &&
-                    std::all_of(name.begin(), name.end(), [](char c) {
-                      return is_letter_or_digit(c) || c == '.' || c == '-' || c == '_';
-                    });
-  if (!good) {
+  if (name.size() > kFileNameLengthMax || !has_name_characters(name)) {
     return refuse("Name",
                   "'" + name.substr(0, 200) +
                       "' is not a valid name: 1 to 64 letters, digits, '.', '-' and '_', with a "
@@ -634,10 +619,7 @@ bool is_realtime(std::string_view name) {
 bool is_signal(std::string_view text) {
   if (const std::optional<int> number = parse_number<int>(text))
     return *number >= 1 && *number <= kSignalMax;
-  std::string name(text);
-  std::ranges::transform(name, name.begin(), [](char c) {
-    return c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c;
-  });
+  std::string name = upper_case(text);
   if (name.starts_with("SIG")) name.erase(0, 3);
   return std::ranges::find(kSignalNames, name) != kSignalNames.end() || is_realtime(name);
 }

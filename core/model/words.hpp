@@ -38,8 +38,11 @@ void append_item(std::string& list, std::string_view separator, std::string_view
 std::vector<std::string> split(std::string_view text, char separator);
 std::string join(const std::vector<std::string>& parts, std::string_view separator);
 std::string replace_all(std::string_view text, std::string_view from, std::string_view to);
-// Changes only ASCII letters.
+// These functions know only ASCII letters and digits, whatever the locale.
 std::string lower_case(std::string_view text);
+std::string upper_case(std::string_view text);
+// Whether `text` has only letters, digits and characters of `others`.
+bool is_alphanumeric(std::string_view text, std::string_view others = {});
 // Two lower-case digits for each byte.
 std::string to_hex(const void* bytes, size_t count);
 // Whether `word` is one of `words`, which are separated by spaces.

@@ -54,7 +54,7 @@ uint64_t restarts_so_far(const store::View& view, const Task& newest, const Rest
 // A rolling update or a drain may have created the successor before this task terminated.
 bool has_successor(const store::View& view, const Task& task) {
   const std::vector<store::Row<Task>> tasks = view.tasks_of_slot(task.service, task.slot);
-  return std::any_of(tasks.begin(), tasks.end(), [&](const store::Row<Task>& other) {
+  return std::ranges::any_of(tasks, [&](const store::Row<Task>& other) {
     return other->id != task.id && other->wanted() && !other->ended() &&
            other->spec_version >= task.spec_version;
   });

@@ -1,22 +1,14 @@
-// Each entry is indexed by task, by time and by the task it waits for.
+// Keeps the deadlines of tasks, indexed by task, by time and by the task it waits for.
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/deadlines.hpp"
 
 namespace skep::planner {
 
-void Deadlines::set(model::TaskId task, model::WallTime when, model::TaskId other) {
-  set(task, Entry{when, other});
-}
-
-void Deadlines::set_after(model::TaskId task, model::TaskId other) {
-  set(task, Entry{std::nullopt, other});
-}
-
-void Deadlines::set(model::TaskId task, const Entry& entry) {
+void Deadlines::set(model::TaskId task, std::optional<model::WallTime> when, model::TaskId other) {
   erase(task);
-  entries_[task] = entry;
-  if (entry.when) by_time_.emplace(*entry.when, task);
-  if (entry.other) by_other_.emplace(entry.other, task);
+  entries_[task] = {when, other};
+  if (when) by_time_.emplace(*when, task);
+  if (other) by_other_.emplace(other, task);
 }
 
 void Deadlines::erase(model::TaskId task) {

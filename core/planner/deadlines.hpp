@@ -19,9 +19,7 @@ class Deadlines {
  public:
   // Makes `task` due at `when`, or when `other` (if set) terminates. Replaces any earlier entry for
   // `task`.
-  void set(model::TaskId task, model::WallTime when, model::TaskId other = {});
-  // The same without a time.
-  void set_after(model::TaskId task, model::TaskId other);
+  void set(model::TaskId task, std::optional<model::WallTime> when, model::TaskId other = {});
   void erase(model::TaskId task);
 
   // Marks the tasks waiting for `other` as due, because it has terminated or is about to.
@@ -38,7 +36,6 @@ class Deadlines {
     std::optional<model::WallTime> when;
     model::TaskId other;
   };
-  void set(model::TaskId task, const Entry& entry);
   std::map<model::TaskId, Entry> entries_;
   std::set<std::pair<model::WallTime, model::TaskId>> by_time_;
   std::set<std::pair<model::TaskId, model::TaskId>> by_other_;  // other, task

@@ -12,6 +12,7 @@
 
 #include "core/allocator/number_pool.hpp"
 #include "core/model/encryption.hpp"
+#include "core/model/words.hpp"
 #include "core/planner/module.hpp"
 
 namespace skep::planner {
@@ -20,12 +21,7 @@ namespace {
 constexpr size_t kPublicKeyBytesMax = 128;  // see key in skep/network.h
 
 bool is_public_key(const std::string& text) {
-  const auto is_allowed = [](char c) {
-    return (c >= '/' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '+' ||
-           c == '=';
-  };
-  return !text.empty() && text.size() <= kPublicKeyBytesMax &&
-         std::ranges::all_of(text, is_allowed);
+  return !text.empty() && text.size() <= kPublicKeyBytesMax && model::is_alphanumeric(text, "/+=");
 }
 
 class NodeKeys final : public Module {

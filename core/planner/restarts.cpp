@@ -95,11 +95,7 @@ class Restarts final : public Module {
       if (task->ended()) {
         stopped_.insert(id);
       } else if (const auto wait = orchestrator::release_if_due(draft, *task, now)) {
-        if (wait->until) {
-          waiting_.set(id, *wait->until, wait->after);
-        } else {
-          waiting_.set_after(id, wait->after);
-        }
+        waiting_.set(id, wait->until, wait->after);
       }
     }
   }

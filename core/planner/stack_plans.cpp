@@ -164,11 +164,8 @@ Stack read_stack(const store::View& view, const std::string& name) {
 }
 
 Status check_stack_bounds(const model::StackChange& wanted) {
-  const auto is_plain = [](unsigned char c) {
-    return std::isalnum(c) || c == '-' || c == '_' || c == '.';
-  };
   if (wanted.stack.empty() || wanted.stack.size() > kStackNameLengthMax ||
-      !std::ranges::all_of(wanted.stack, is_plain))
+      !model::is_alphanumeric(wanted.stack, "-_."))
     return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
   if (wanted.services.size() > model::kStackServicesMax) {
     return fail(ErrorKind::too_large, "a stack can have at most " +

@@ -173,9 +173,8 @@ const Configuration& ConfigurationHistory::at(Index index) const {
 
 bool ConfigurationHistory::is_voter_since(Index index, RaftId id) const {
   if (at(index).is_voter(id)) return true;
-  return std::any_of(steps_.begin(), steps_.end(), [&](const auto& step) {
-    return step.first > index && step.second.is_voter(id);
-  });
+  return std::ranges::any_of(
+      steps_, [&](const auto& step) { return step.first > index && step.second.is_voter(id); });
 }
 
 Incarnation ConfigurationHistory::disk_of(RaftId id) const {

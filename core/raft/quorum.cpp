@@ -8,7 +8,7 @@ namespace skep::raft {
 namespace {
 
 bool half_says_yes(const std::vector<RaftId>& half, const std::function<bool(RaftId)>& says_yes) {
-  const auto yes = std::count_if(half.begin(), half.end(), says_yes);
+  const auto yes = std::ranges::count_if(half, says_yes);
   return static_cast<size_t>(yes) > half.size() / 2;
 }
 
@@ -21,7 +21,7 @@ Index half_index(const std::vector<RaftId>& half, const std::map<RaftId, Index>&
     indices.push_back(found == match.end() ? Index{} : found->second);
   }
   // In descending order, take the third of 5 or of 4: size / 2 + 1 members have that index.
-  std::sort(indices.begin(), indices.end(), std::greater<>());
+  std::ranges::sort(indices, std::greater<>());
   return indices[half.size() / 2];
 }
 

@@ -50,8 +50,8 @@ void Raft::receive(const Sender& from, ReadIndexRequest& request, Tick, Output& 
     return read.from == from.id && read.read == request.read;
   };
   // A retry after a slow reply: the original request is still queued.
-  if (std::any_of(leader->reads.begin(), leader->reads.end(), same)) return;
-  if (std::any_of(leader->reads_to_start.begin(), leader->reads_to_start.end(), same)) return;
+  if (std::ranges::any_of(leader->reads, same)) return;
+  if (std::ranges::any_of(leader->reads_to_start, same)) return;
   leader->reads_to_start.push_back({from.id, request.read, {}, 0});
 }
 

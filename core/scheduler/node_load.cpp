@@ -33,8 +33,8 @@ void NodeLoad::count(const store::View& view, const Task& task, int64_t by) {
 size_t NodeLoad::recent_failures(const model::SpecKey& spec, model::WallTime now) const {
   const auto it = failures.find(spec);
   if (it == failures.end()) return 0;
-  return static_cast<size_t>(std::count_if(it->second.begin(), it->second.end(),
-                                           [&](auto when) { return now - when < kFailureWindow; }));
+  return static_cast<size_t>(
+      std::ranges::count_if(it->second, [&](auto when) { return now - when < kFailureWindow; }));
 }
 
 const Footprint& NodeLoads::footprint(model::ServiceId service) const {

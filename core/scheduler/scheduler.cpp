@@ -398,7 +398,7 @@ void enforce(store::Draft& draft, model::NodeId node_id, model::WallTime now,
   draft.each_task_of_node(node_id, [&](const store::Row<Task>& task) {
     if (task->wanted() && !task->ended()) tasks.push_back(task);
   });
-  std::sort(tasks.begin(), tasks.end(), [](const auto& a, const auto& b) { return a->id < b->id; });
+  std::ranges::sort(tasks, [](const auto& a, const auto& b) { return a->id < b->id; });
   model::Resources left = node.description.resources;
   model::GenericClaims kept;
   for (const store::Row<Task>& row : tasks) {

@@ -14,9 +14,8 @@ bool may_have_data_there(const model::Task& task, const model::Mount& mount) {
   if (mount.type == model::MountType::bind)
     return !mount.read_only && !task.status.binds_files_only;
   if (!mount.volume || !mount.volume->driver) return mount.is_volume();
-  const auto& options = mount.volume->driver->options;
-  const auto type = options.find("type");
-  return type == options.end() || !(type->second.starts_with("nfs") || type->second == "cifs");
+  const std::string type = model::label_value(mount.volume->driver->options, "type");
+  return !type.starts_with("nfs") && type != "cifs";
 }
 
 struct Site {
@@ -80,19 +79,8 @@ std::vector<model::TaskId> play_moves(const store::View& view, const Demand& dem
 std::vector<std::string> branch_of(const Demand& demand, const model::Node& node) {
   std::vector<std::string> branch;
   if (!demand.spec->task.placement) return branch;
-  for (const std::string& over : demand.spec->task.placement->spread_over) {
-    std::string_view key = over;
-    const model::Labels* labels = nullptr;
-    if (key.starts_with("node.labels.")) {
-      labels = &node.spec.labels;
-      key.remove_prefix(std::string_view("node.labels.").size());
-    } else if (key.starts_with("engine.labels.")) {
-      labels = &node.description.engine_labels;
-      key.remove_prefix(std::string_view("engine.labels.").size());
-    }
-    const auto it = labels ? labels->find(std::string(key)) : model::Labels::const_iterator{};
-    branch.push_back(labels && it != labels->end() ? it->second : std::string());
-  }
+  for (const std::string& key : demand.spec->task.placement->spread_over)
+    branch.push_back(model::node_label(node, key));
   return branch;
 }
 

@@ -70,8 +70,8 @@ std::vector<DueAnswer> due_answers(const Draft& draft, const std::vector<Unit>& 
     }
     due.push_back({after, answer.request});
   }
-  std::stable_sort(due.begin(), due.end(),
-                   [](const DueAnswer& a, const DueAnswer& b) { return a.after < b.after; });
+  std::ranges::stable_sort(
+      due, [](const DueAnswer& a, const DueAnswer& b) { return a.after < b.after; });
   return due;
 }
 

@@ -26,10 +26,8 @@ TaskSpec without_constraints_and_credentials(TaskSpec task) {
 bool meets_constraints(const store::View& view, const model::Task& task, const TaskSpec& spec) {
   const store::Row<model::Node> node = view.node(task.node);
   if (!node || !spec.placement) return true;
-  return std::ranges::all_of(spec.placement->constraints, [&](const std::string& text) {
-    const auto constraint = model::parse_constraint(text);
-    return constraint && model::matches_all({*constraint}, *node);
-  });
+  const auto constraints = model::parse_constraints(spec.placement->constraints);
+  return constraints && model::matches_all(*constraints, *node);
 }
 
 // A task that is tied to its node stays, because its replacement could run nowhere.

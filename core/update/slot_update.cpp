@@ -183,11 +183,10 @@ void SlotUpdate::keep_one() {
   };
   if (model::keeps_old_version(*pass_.service) && !next_ && std::ranges::any_of(old_, leaves))
     return;
-  const auto kept =
-      std::max_element(old_.begin(), old_.end(), [](const TaskRow& a, const TaskRow& b) {
-        return std::tuple(serves(*a), a->spec_version, a->id) <
-               std::tuple(serves(*b), b->spec_version, b->id);
-      });
+  const auto kept = std::ranges::max_element(old_, [](const TaskRow& a, const TaskRow& b) {
+    return std::tuple(serves(*a), a->spec_version, a->id) <
+           std::tuple(serves(*b), b->spec_version, b->id);
+  });
   std::iter_swap(old_.begin(), kept);
   for (size_t i = 1; i < old_.size(); ++i) dismiss(*old_[i]);
   old_.resize(1);

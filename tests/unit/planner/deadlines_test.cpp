@@ -24,8 +24,8 @@ static std::set<model::TaskId> all_due(planner::Deadlines& deadlines, model::Wal
 
 TEST_CASE("a wait becomes due at its time and stays until erased") {
   Deadlines waiting;
-  waiting.set(id(1), {100});
-  waiting.set(id(2), {50});
+  waiting.set(id(1), model::WallTime{100});
+  waiting.set(id(2), model::WallTime{50});
   CHECK(waiting.next() == model::WallTime{50});
   CHECK(all_due(waiting, {49}).empty());
   CHECK(all_due(waiting, {50}) == Tasks{id(2)});
@@ -36,9 +36,9 @@ TEST_CASE("a wait becomes due at its time and stays until erased") {
 
 TEST_CASE("a wait for another task is due once, when that task ends") {
   Deadlines waiting;
-  waiting.set(id(1), {100}, id(7));
-  waiting.set(id(2), {100}, id(7));
-  waiting.set(id(3), {100}, id(8));
+  waiting.set(id(1), model::WallTime{100}, id(7));
+  waiting.set(id(2), model::WallTime{100}, id(7));
+  waiting.set(id(3), model::WallTime{100}, id(8));
   waiting.over(id(7));
   waiting.over(id(9));
   CHECK(all_due(waiting, {0}) == Tasks{id(1), id(2)});
@@ -48,8 +48,8 @@ TEST_CASE("a wait for another task is due once, when that task ends") {
 
 TEST_CASE("a reset or erased wait is not due for its old reason") {
   Deadlines waiting;
-  waiting.set(id(1), {100}, id(7));
-  waiting.set(id(1), {200}, id(8));
+  waiting.set(id(1), model::WallTime{100}, id(7));
+  waiting.set(id(1), model::WallTime{200}, id(8));
   waiting.over(id(7));
   CHECK(all_due(waiting, {100}).empty());
   waiting.over(id(8));
