@@ -7,7 +7,7 @@
 
 #include "core/model/validate.hpp"
 #include "core/model/words.hpp"
-#include "core/store/node_tags.hpp"
+#include "core/store/tags.hpp"
 
 namespace skep::planner {
 namespace {

@@ -6,7 +6,6 @@
 #include "core/model/constraint.hpp"
 #include "core/model/networks.hpp"
 #include "core/model/words.hpp"
-#include "core/store/node_tags.hpp"
 #include "core/store/view.hpp"
 
 namespace skep::store {

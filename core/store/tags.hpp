@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/model/ids.hpp"
 #include "core/store/nouns.hpp"
 
 namespace skep::store {
@@ -30,6 +31,20 @@ std::string name_tag(std::string_view name);
 std::string stack_tag(std::string_view stack);
 // Services that publish this number, in either mode.
 std::string port_tag(model::Port port);
+
+// The next tags let the leader check the names that a node claims (core/planner/node_claims.hpp).
+// Case doesn't matter in any of them.
+
+// What is appended to the host name of a new node if another node has that name: "-" and the start
+// of its id.
+std::string hostname_suffix(model::NodeId id);
+// Nodes whose host name is `hostname` with their suffix.
+std::string suffixed_tag(std::string_view hostname);
+// Services with a constraint that compares node.hostname with this name.
+std::string constrained_host_tag(std::string_view hostname);
+// Nodes that a storage system may know by this name: it is their address, or one of their drivers
+// reports it.
+std::string storage_name_tag(std::string_view name);
 
 using Tags = std::vector<std::string>;
 

@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include <catch2/catch.hpp>
 
-#include "core/store/node_tags.hpp"
+#include "core/store/tags.hpp"
 #include "tests/unit/planner/network_world.hpp"
 
 namespace skep::test {
