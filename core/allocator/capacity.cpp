@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/capacity.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/codec/codec.hpp"
 #include "core/model/codec/spec_weight.hpp"
 
@@ -19,10 +21,10 @@ Status check_stored_bytes(const store::View& view, Storing storing) {
     if (bytes != 0) limit = std::clamp(bytes / kMemoryShare, kLimitMin, limit);
   }
   if (stored <= (storing == Storing::more ? limit : 2 * limit)) return {};
-  return fail(
-      ErrorKind::invalid,
-      "services, stacks, configs, secrets and cluster volumes take more than their limit of " +
-          std::to_string(limit >> 20) + " MiB of a manager's memory; remove some of them");
+  return fail(ErrorKind::invalid,
+              fmt::format("services, stacks, configs, secrets and cluster volumes take more than "
+                          "their limit of {} MiB of a manager's memory; remove some of them",
+                          limit >> 20));
 }
 
 Status check_stored_bytes(const store::View& view, const model::ServiceSpec& before,
@@ -64,16 +66,16 @@ Status check_capacity(const store::View& view, const model::ServiceSpec* before,
     const auto bytes = static_cast<uint64_t>(manager->description.resources.memory_bytes);
     if (bytes == 0 || bytes / kManagerBytesPerSlot >= limit) continue;
     limit = bytes / kManagerBytesPerSlot;
-    why = ", because the manager " + manager->description.hostname + " has " +
-          std::to_string(bytes >> 20) + " MiB of memory";
+    why = fmt::format(", because the manager {} has {} MiB of memory",
+                      manager->description.hostname, bytes >> 20);
   }
   if (asked.slots() <= limit) return {};
   if (weight > 1)
-    why += "; each task of this service counts as " + std::to_string(weight) +
-           ", so use fewer or a smaller spec";
-  return fail(ErrorKind::invalid, "with service " + after.name + " the cluster would have " +
-                                      std::to_string(asked.slots()) + " tasks; the limit is " +
-                                      std::to_string(limit) + why);
+    why += fmt::format("; each task of this service counts as {}, so use fewer or a smaller spec",
+                       weight);
+  return fail(ErrorKind::invalid,
+              fmt::format("with service {} the cluster would have {} tasks; the limit is {}{}",
+                          after.name, asked.slots(), limit, why));
 }
 
 }  // namespace skep::allocator

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/networks.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/model/networks.hpp"
@@ -117,7 +119,7 @@ Status allocate_vxlan_id(const store::View& view, model::Cluster& cluster,
   });
   if (user.empty()) return {};
   return fail(ErrorKind::invalid,
-              "VXLAN id " + std::to_string(network.vxlan_id) + " is in use by network " + user);
+              fmt::format("VXLAN id {} is in use by network {}", network.vxlan_id, user));
 }
 
 void add_hosts(const model::Subnet& one, NumberPool& hosts) {

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/allocator/ports.hpp"
 
+#include <fmt/core.h>
+
 #include <tuple>
 
 #include "core/allocator/networks.hpp"
@@ -89,10 +91,10 @@ class PortOwners {
 tl::unexpected<Error> port_taken(const store::View& view, Port port, PortOwner owner) {
   if (const store::Row<model::Service> service = view.service(owner.service)) {
     const bool of_host = owner.mode == model::PublishMode::host;
-    return fail(ErrorKind::invalid, "port '" + std::to_string(port.number) +
-                                        "' is already in use by service '" + service->name + "' (" +
-                                        service->id.str() + ") as " +
-                                        (of_host ? "a host-published port" : "an ingress port"));
+    return fail(ErrorKind::invalid,
+                fmt::format("port '{}' is already in use by service '{}' ({}) as {}", port.number,
+                            service->name, service->id.str(),
+                            of_host ? "a host-published port" : "an ingress port"));
   }
   return fail(ErrorKind::invalid,
               "port " + model::port_text(port) +

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/health/health.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -84,7 +86,7 @@ std::string last_failure(const State& state) {
   std::string_view output = probe.output;
   output = output.substr(0, output.find_last_not_of(" \t\r\n") + 1);
   if (probe.exit_code == kNoExitCode) return model::printable(output.substr(0, kShownBytesMax));
-  std::string text = std::string(kFailureBegins) + "exited with " + std::to_string(probe.exit_code);
+  std::string text = fmt::format("{}exited with {}", kFailureBegins, probe.exit_code);
   if (output.empty()) return text;
   const size_t skipped = output.size() - std::min(output.size(), kShownBytesMax);
   return text + (skipped > 0 ? ": ..." : ": ") + model::printable(output.substr(skipped));

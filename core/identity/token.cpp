@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/identity/token.hpp"
 
+#include <fmt/core.h>
+
 #include <span>
 
 namespace skep::identity {
@@ -82,12 +84,10 @@ Result<JoinToken> parse_join_token(std::string_view text) {
   const std::string_view digest = rest.substr(0, dash);
   const std::string_view secret = rest.substr(dash + 1);
   if (digest.size() != kDigestLength) {
-    return malformed("its digest has " + std::to_string(digest.size()) +
-                     " characters instead of 50");
+    return malformed(fmt::format("its digest has {} characters instead of 50", digest.size()));
   }
   if (secret.size() != kSecretLength) {
-    return malformed("its secret has " + std::to_string(secret.size()) +
-                     " characters instead of 25");
+    return malformed(fmt::format("its secret has {} characters instead of 25", secret.size()));
   }
   JoinToken token;
   if (!from_base36(digest, token.root_digest)) {

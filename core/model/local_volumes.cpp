@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/local_volumes.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cctype>
 #include <cstdio>
@@ -122,7 +124,7 @@ bool keeps_anonymous_volumes(const Labels& service_labels) {
 // Uses only the slot's number: a global service's slot is its node's id, which changes when the
 // machine joins again.
 std::string anonymous_volume_prefix(const Task& task) {
-  return task.service_name + "." + std::to_string(task.slot.number) + ".anon";
+  return fmt::format("{}.{}.anon", task.service_name, task.slot.number);
 }
 
 std::string anonymous_volume_name(const std::string& prefix, const std::string& target) {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/networks.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -125,8 +127,8 @@ Result<Cidr> parse_pool(const std::string& text, uint32_t subnet_size) {
   if (subnet_size > kPoolPrefixMax)
     return fail(ErrorKind::invalid, "SubnetSize: must be at most 29");
   if (subnet_size < pool->prefix) {
-    return fail(ErrorKind::invalid, "SubnetSize: a /" + std::to_string(subnet_size) +
-                                        " does not fit into the pool " + text);
+    return fail(ErrorKind::invalid,
+                fmt::format("SubnetSize: a /{} does not fit into the pool {}", subnet_size, text));
   }
   return *pool;
 }
@@ -252,8 +254,10 @@ Status validate_guest_names(const std::vector<std::string>& names) {
     bytes += name.size() + 1;
   }
   if (bytes > 0 && bytes <= kGuestNameBytesMax) return {};
-  return fail(ErrorKind::invalid, "Aliases: a container's names on one network must have 1 to " +
-                                      std::to_string(kGuestNameBytesMax) + " bytes in all");
+  return fail(
+      ErrorKind::invalid,
+      fmt::format("Aliases: a container's names on one network must have 1 to {} bytes in all",
+                  kGuestNameBytesMax));
 }
 
 bool is_node_network(std::string_view name) {

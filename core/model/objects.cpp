@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/objects.hpp"
 
+#include <fmt/core.h>
+
 #include <array>
 #include <utility>
 
@@ -51,7 +53,7 @@ std::string_view protocol_name(PortProtocol protocol) {
 }
 
 std::string port_text(Port port) {
-  return std::to_string(port.number) + "/" + std::string(protocol_name(port.protocol));
+  return fmt::format("{}/{}", port.number, protocol_name(port.protocol));
 }
 
 std::string task_name(const Task& task) {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/service_warnings.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/model/attachments.hpp"
@@ -51,8 +53,10 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec) {
         "than are updated at once, or shorten the gap with the label skep.drain=0s");
   }
   if (spec.task.restart && spec.task.restart->max_attempts > kCountedAttemptsMax) {
-    warnings.push_back("restarts are counted only up to " + std::to_string(kCountedAttemptsMax) +
-                       ", so this service never gives up: lower its max attempts if it should");
+    warnings.push_back(
+        fmt::format("restarts are counted only up to {}, so this service never gives up: lower its "
+                    "max attempts if it should",
+                    kCountedAttemptsMax));
   }
   const auto writes_locally = [](const Mount& mount) {
     return may_be_local(mount) && !mount.read_only;
@@ -67,9 +71,9 @@ std::vector<std::string> service_warnings(const ServiceSpec& spec) {
   if (spec.endpoint && joins(spec.task, kHostNetwork)) {
     for (const PortConfig& port : spec.endpoint->ports) {
       if (port.published == 0 || port.published == port.target) continue;
-      warnings.push_back("on the host network no port is translated: the tasks answer on " +
-                         std::to_string(port.target) + ", not on " +
-                         std::to_string(port.published));
+      warnings.push_back(fmt::format(
+          "on the host network no port is translated: the tasks answer on {}, not on {}",
+          port.target, port.published));
     }
   }
   if (const std::string option = waits_for_log_server(log_driver_of(spec.task)); !option.empty()) {

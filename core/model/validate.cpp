@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/model/validate.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -278,8 +280,7 @@ Status validate_scheduling_cost(const TaskSpec& task) {
       {"bytes of placement preferences", join(placement.spread_over, "").size(), 4096}};
   for (const auto& [noun, count, most] : lists) {
     if (count > most)
-      return refuse("TaskTemplate",
-                    "more than " + std::to_string(most) + " " + noun + "; use fewer");
+      return refuse("TaskTemplate", fmt::format("more than {} {}; use fewer", most, noun));
   }
   return {};
 }
@@ -585,7 +586,7 @@ Status validate_file_spec(const FileKind& kind, const FileSpec& spec) {
   }
   SKEP_TRY(validate_labels("Labels", spec.labels, false));
   if (spec.data.empty() || spec.data.size() > kind.data_bytes_max) {
-    return refuse("Data", "must be 1 to " + std::to_string(kind.data_bytes_max) + " bytes");
+    return refuse("Data", fmt::format("must be 1 to {} bytes", kind.data_bytes_max));
   }
   if (!spec.templating.empty() && spec.templating != "golang") {
     return refuse("Templating.Name", "the one known driver is \"golang\"");

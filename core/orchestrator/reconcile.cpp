@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/orchestrator/reconcile.hpp"
 
+#include <fmt/core.h>
+
 #include <string>
 
 #include "core/model/modes.hpp"
@@ -71,8 +73,8 @@ std::string job_failure(const store::View& view, const model::Service& job, cons
   std::string why = example->status.error;
   if (state != TaskState::failed && state != TaskState::rejected) why = "it had to leave its node";
   if (why.empty()) why = model::task_state_name(state);
-  return "job failed in " + std::to_string(failed) + " of " + std::to_string(slots.size()) +
-         " slots; " + model::task_name(*example) + ": " + why;
+  return fmt::format("job failed in {} of {} slots; {}: {}", failed, slots.size(),
+                     model::task_name(*example), why);
 }
 
 // A failed job is shown as a paused update, the only state for which Docker's clients stop waiting.

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/file_requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/allocator/capacity.hpp"
@@ -20,10 +22,9 @@ Status put_file(store::Draft& draft, File file) {
   SKEP_TRY(model::validate_file_spec(model::kKindOf<File>, file.spec));
   const size_t size = store::encoded_bytes(store::upsert(file));
   if (size > kFileRowBytesMax) {
-    return fail(ErrorKind::too_large, "a " + std::string(model::kKindOf<File>.noun) + " of " +
-                                          std::to_string(size) +
-                                          " bytes with its labels is over the limit of " +
-                                          std::to_string(kFileRowBytesMax));
+    return fail(ErrorKind::too_large,
+                fmt::format("a {} of {} bytes with its labels is over the limit of {}",
+                            model::kKindOf<File>.noun, size, kFileRowBytesMax));
   }
   const store::Row<File> before = draft.get(file.id);
   if (!before || codec::heap_bytes(file) > codec::heap_bytes(*before))
@@ -106,7 +107,7 @@ Status remove_file(store::Draft& draft, store::IdOf<File> id) {
     if (!uses_file(draft, *service, kind, id_text) || ++users > kUsersNamedMax) return;
     names += (users > 1 ? ", " : "") + service->name;
   });
-  if (users > kUsersNamedMax) names += " and " + std::to_string(users - kUsersNamedMax) + " more";
+  if (users > kUsersNamedMax) names += fmt::format(" and {} more", users - kUsersNamedMax);
   if (users > 0) {
     return fail(ErrorKind::invalid, std::string(kind.noun) + " '" + file.spec.name +
                                         "' is in use by the following service" +

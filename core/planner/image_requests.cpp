@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/image_requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -86,9 +88,11 @@ Status add_held_image(store::Draft& draft, const model::HeldImage& image) {
            (held.name == image.name && held.digest == image.digest);
   });
   if (cluster.images.size() >= kHeldImagesMax) {
-    return fail(ErrorKind::exhausted,
-                "the managers can hold " + std::to_string(kHeldImagesMax) +
-                    " images at most; remove some with `skep image rm --cluster`");
+    return fail(
+        ErrorKind::exhausted,
+        fmt::format(
+            "the managers can hold {} images at most; remove some with `skep image rm --cluster`",
+            kHeldImagesMax));
   }
   for (model::HeldImage& held : cluster.images) {
     if (held.name == image.name) held.replaced = true;

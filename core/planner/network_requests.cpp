@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/network_requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/allocator/networks.hpp"
@@ -158,9 +160,9 @@ Status set_guests(store::Draft& draft, model::NodeId id, std::vector<model::Over
   if (!node) return fail(ErrorKind::not_found, "node " + id.str() + " not found");
   if (node->is_down()) return fail(ErrorKind::precondition, described(*node) + " is down");
   if (guests.size() > model::kGuestsMax) {
-    return fail(ErrorKind::too_large, "a node's containers can have at most " +
-                                          std::to_string(model::kGuestsMax) +
-                                          " addresses on overlays");
+    return fail(ErrorKind::too_large,
+                fmt::format("a node's containers can have at most {} addresses on overlays",
+                            model::kGuestsMax));
   }
   model::Node updated = *node;
   updated.guests.clear();

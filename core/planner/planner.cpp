@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/planner.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <set>
 #include <string>
@@ -105,9 +107,10 @@ Status Planner::run(store::Draft& draft, model::WallTime now) {
   for (const std::string_view name : unsettled) {
     model::append_item(names, ", ", name);
   }
-  return fail(ErrorKind::internal, "the planner did not converge after " +
-                                       std::to_string(kRoundsMax) +
-                                       " rounds; still changing something: " + names);
+  return fail(
+      ErrorKind::internal,
+      fmt::format("the planner did not converge after {} rounds; still changing something: {}",
+                  kRoundsMax, names));
 }
 
 std::optional<model::WallTime> Planner::next_deadline() const {

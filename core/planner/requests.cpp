@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -63,9 +65,8 @@ tl::unexpected<Error> out_of_sequence() {
 Status fits_an_entry(store::Change change, std::string_view what) {
   const size_t size = store::encode({{}, {std::move(change)}, {}}).size();
   if (size <= kRowBytesMax) return {};
-  return fail(ErrorKind::too_large, std::string(what) + " of " + std::to_string(size) +
-                                        " bytes is over the limit of " +
-                                        std::to_string(kRowBytesMax));
+  return fail(ErrorKind::too_large,
+              fmt::format("{} of {} bytes is over the limit of {}", what, size, kRowBytesMax));
 }
 
 // Validates a client's spec, and fills in the members that follow from the others.

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/rollout_requests.hpp"
 
+#include <fmt/core.h>
+
 #include "core/planner/requests.hpp"
 #include "core/scheduler/spread.hpp"
 
@@ -44,8 +46,8 @@ Status begin_canary(store::Draft& draft, model::ServiceId id, uint64_t version,
     if (!scratch.service(id)->rollout)
       return not_now(service, "would keep all its tasks, so leave out --canary");
   } else if (slots < service.rollout->canary) {
-    return not_now(service, "has " + std::to_string(service.rollout->canary) +
-                                " canaries; to have fewer, abort the update first");
+    return not_now(service, fmt::format("has {} canaries; to have fewer, abort the update first",
+                                        service.rollout->canary));
   }
   const bool had_canary = model::has_canary(service);
   SKEP_TRY(update_service(draft, id, version, std::move(spec)));

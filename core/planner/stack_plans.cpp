@@ -1,5 +1,7 @@
 // Reads a stack, and works out what a deploy or a rollback has to change.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cctype>
 #include <set>
@@ -168,14 +170,14 @@ Status check_stack_bounds(const model::StackChange& wanted) {
       !model::is_alphanumeric(wanted.stack, "-_."))
     return fail(ErrorKind::invalid, "a stack's name has 1 to 61 letters, digits, '-', '_' or '.'");
   if (wanted.services.size() > model::kStackServicesMax) {
-    return fail(ErrorKind::too_large, "a stack can have at most " +
-                                          std::to_string(model::kStackServicesMax) + " services");
+    return fail(ErrorKind::too_large,
+                fmt::format("a stack can have at most {} services", model::kStackServicesMax));
   }
   if (wanted.services.empty()) return fail(ErrorKind::invalid, "a stack needs a service");
   if (wanted.networks.size() + wanted.configs.size() + wanted.secrets.size() > kStackObjectsMax) {
-    return fail(ErrorKind::too_large, "a stack can have at most " +
-                                          std::to_string(kStackObjectsMax) +
-                                          " networks, configs and secrets");
+    return fail(
+        ErrorKind::too_large,
+        fmt::format("a stack can have at most {} networks, configs and secrets", kStackObjectsMax));
   }
   return {};
 }
@@ -215,7 +217,7 @@ Result<model::StackChange> plan_rollback(const store::View& view, const std::str
   if (to == 0) return fail(ErrorKind::precondition, "stack " + name + " has no earlier revision");
   const auto found = std::ranges::find(stack.revisions, to, &model::StackRevision::number);
   if (found == stack.revisions.end())
-    return fail(ErrorKind::not_found, "stack " + name + " has no revision " + std::to_string(to));
+    return fail(ErrorKind::not_found, fmt::format("stack {} has no revision {}", name, to));
   model::StackChange change{.stack = name,
                             .base = stack.fingerprint,
                             .rollback_to = to,

@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/stack_requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <set>
 
@@ -224,9 +226,9 @@ class StackSwitch {
     for (const auto& [name, spec] : last) next.changed.push_back(name);
     if (next.changed.empty() || next.services.empty()) return {};
     if (store::encoded_bytes(store::upsert(next)) > kStackBytesMax) {
-      return fail(ErrorKind::too_large, "the services of stack " + change_.stack + " are over " +
-                                            std::to_string(kStackBytesMax / 1024) +
-                                            " KiB together; split the stack");
+      return fail(ErrorKind::too_large,
+                  fmt::format("the services of stack {} are over {} KiB together; split the stack",
+                              change_.stack, kStackBytesMax / 1024));
     }
     SKEP_TRY(allocator::check_stored_bytes(draft_, allocator::Storing::replacement));
     draft_.put(std::move(next));

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/user_requests.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/model/roles.hpp"
@@ -18,7 +20,7 @@ Status add_user(store::Draft& draft, const NewUser& added) {
   }
   if (cluster.users.size() >= kUsersMax) {
     return fail(ErrorKind::exhausted,
-                "a cluster can have " + std::to_string(kUsersMax) + " users at most");
+                fmt::format("a cluster can have {} users at most", kUsersMax));
   }
   if (cluster.users.empty()) {
     cluster.user_root_pem = added.root_pem;

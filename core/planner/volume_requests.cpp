@@ -3,6 +3,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/planner/volume_requests.hpp"
 
+#include <fmt/core.h>
+
 #include "core/allocator/capacity.hpp"
 #include "core/model/local_volumes.hpp"
 #include "core/model/mounts.hpp"
@@ -63,8 +65,8 @@ Status update_volume(ClusterVolume& volume, const model::VolumeChange& change) {
   SKEP_TRY(check_sizes(change.spec));
   if (change.spec.required_bytes != volume.spec.required_bytes) {
     if (change.spec.required_bytes < volume.capacity_bytes) {
-      return fail(ErrorKind::invalid, "it has " + std::to_string(volume.capacity_bytes) +
-                                          " bytes, and a volume can't shrink");
+      return fail(ErrorKind::invalid,
+                  fmt::format("it has {} bytes, and a volume can't shrink", volume.capacity_bytes));
     }
     volume.trouble = {};
   }

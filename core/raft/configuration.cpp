@@ -4,6 +4,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/configuration.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace skep::raft {
@@ -27,7 +29,7 @@ Result<uint64_t> take_count(std::string_view* from) {
   SKEP_TRY_ASSIGN(const uint64_t count, take(from));
   if (count <= kMembersMax) return count;
   return fail(ErrorKind::invalid,
-              "raft configuration: " + std::to_string(count) + " members are too many");
+              fmt::format("raft configuration: {} members are too many", count));
 }
 
 Result<std::vector<RaftId>> take_members(std::string_view* from) {
@@ -59,7 +61,7 @@ Result<Configuration> parse(std::string_view bytes) {
   SKEP_TRY_ASSIGN(const uint64_t version, take(&bytes));
   if (version != kVersion) {
     return fail(ErrorKind::unimplemented,
-                "raft configuration: version " + std::to_string(version) + " is not known here");
+                fmt::format("raft configuration: version {} is not known here", version));
   }
   Configuration configuration;
   SKEP_TRY_ASSIGN(configuration.voters, take_members(&bytes));
@@ -108,7 +110,7 @@ Status check(const Configuration& configuration) {
   // same limit.
   if (const size_t count = configuration.members().size(); count > kMembersMax) {
     return fail(ErrorKind::invalid,
-                "raft configuration: " + std::to_string(count) + " members are too many");
+                fmt::format("raft configuration: {} members are too many", count));
   }
   for (const auto* half :
        {&configuration.voters, &configuration.learners, &configuration.outgoing}) {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/log.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 namespace skep::raft {
@@ -18,26 +20,25 @@ Result<Log> Log::restore(SnapshotPointer snapshot, std::vector<Entry> entries) {
   const Index base = entries.empty() ? snapshot.index : entries.front().index.previous();
   if (base > snapshot.index) {
     return fail(ErrorKind::internal,
-                "raft log: it begins at entry " + std::to_string(entries.front().index.value) +
-                    " but the snapshot ends at " + std::to_string(snapshot.index.value));
+                fmt::format("raft log: it begins at entry {} but the snapshot ends at {}",
+                            entries.front().index.value, snapshot.index.value));
   }
   Index expected = base;
   Term term;
   for (const Entry& entry : entries) {
     expected = expected.next();
     if (entry.index != expected || entry.term < term) {
-      return fail(ErrorKind::internal, "raft log: entry " + std::to_string(entry.index.value) +
-                                           " of term " + std::to_string(entry.term.value) +
-                                           " was found where entry " +
-                                           std::to_string(expected.value) + " of term " +
-                                           std::to_string(term.value) + " or later was expected");
+      return fail(ErrorKind::internal,
+                  fmt::format("raft log: entry {} of term {} was found where entry {} of term {} "
+                              "or later was expected",
+                              entry.index.value, entry.term.value, expected.value, term.value));
     }
     term = entry.term;
   }
   if (expected < snapshot.index) {
-    return fail(ErrorKind::internal, "raft log: it ends at entry " +
-                                         std::to_string(expected.value) +
-                                         ", before the snapshot does");
+    return fail(
+        ErrorKind::internal,
+        fmt::format("raft log: it ends at entry {}, before the snapshot does", expected.value));
   }
   Log log(std::move(snapshot), base, {entries.begin(), entries.end()});
   for (const Entry& entry : entries) {

@@ -8,6 +8,8 @@
 // final entry commits; before that, no other member may know of the change. It then transfers
 // leadership and steps down.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/raft/raft.hpp"
@@ -19,7 +21,7 @@ namespace {
 constexpr uint64_t kRemovalNoticeTicks = 2 * kElectionTicksMax;
 
 Status not_yet(RaftId id, const std::string& why) {
-  return fail(ErrorKind::precondition, "raft member " + std::to_string(id.value) + " " + why);
+  return fail(ErrorKind::precondition, fmt::format("raft member {} {}", id.value, why));
 }
 
 }  // namespace
@@ -74,9 +76,9 @@ Status Raft::may_change_to(const Configuration& wanted, Tick now) const {
     // With a short log every member looks caught up, so require an acknowledgement too.
     if (!member.active(now) || !member.match()) return not_yet(id, "is not responding");
     if (member.match().value + kCaughtUpEntries < log_.last_index().value) {
-      return not_yet(id, "lacks " + std::to_string(log_.last_index().value - member.match().value) +
-                             " entries; it can vote once it lacks no more than " +
-                             std::to_string(kCaughtUpEntries));
+      return not_yet(id,
+                     fmt::format("lacks {} entries; it can vote once it lacks no more than {}",
+                                 log_.last_index().value - member.match().value, kCaughtUpEntries));
     }
   }
   return {};

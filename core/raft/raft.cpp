@@ -4,6 +4,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/raft/raft.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/raft/forced_group.hpp"
@@ -35,15 +37,16 @@ Result<Raft> Raft::start(Options options, Restored restored, Tick now) {
   }
   SKEP_TRY_ASSIGN(Log log, Log::restore(std::move(restored.snapshot), std::move(restored.entries)));
   if (restored.hard_state.commit > log.last_index()) {
-    return fail(ErrorKind::internal,
-                "raft log: entries up to " + std::to_string(restored.hard_state.commit.value) +
-                    " were committed but the log ends at " +
-                    std::to_string(log.last_index().value) + ": the disk lost data");
+    return fail(
+        ErrorKind::internal,
+        fmt::format(
+            "raft log: entries up to {} were committed but the log ends at {}: the disk lost data",
+            restored.hard_state.commit.value, log.last_index().value));
   }
   if (restored.hard_state.term < log.last_term()) {
     return fail(ErrorKind::internal,
-                "raft log: its last entry is of term " + std::to_string(log.last_term().value) +
-                    " but the stored term is " + std::to_string(restored.hard_state.term.value));
+                fmt::format("raft log: its last entry is of term {} but the stored term is {}",
+                            log.last_term().value, restored.hard_state.term.value));
   }
   return Raft(std::move(options), std::move(log), restored.hard_state, now);
 }
@@ -136,8 +139,8 @@ void Raft::on(Propose proposal, Tick now, Output& out) {
   if (leader->handover)
     return drop(ErrorKind::unavailable, "this manager is handing over leadership");
   if (proposal.bytes.size() > kEntryBytesMax) {
-    return drop(ErrorKind::too_large, "a change of " + std::to_string(proposal.bytes.size()) +
-                                          " bytes: the limit is " + std::to_string(kEntryBytesMax));
+    return drop(ErrorKind::too_large, fmt::format("a change of {} bytes: the limit is {}",
+                                                  proposal.bytes.size(), kEntryBytesMax));
   }
   if (leader->uncommitted_bytes + proposal.bytes.size() > kUncommittedBytesMax) {
     return drop(ErrorKind::exhausted, "too many changes wait for the disk");
@@ -227,8 +230,8 @@ Status Raft::check_term(const Message& message) const {
   }
   if (!only_leaders_send(message.body) || message.term != hard_state_.term) return {};
   if (!leader() || leader() == message.from) return {};
-  return fail(ErrorKind::denied, "it claims to lead term " + std::to_string(message.term.value) +
-                                     ", which " + member(leader()) + " leads");
+  return fail(ErrorKind::denied, fmt::format("it claims to lead term {}, which {} leads",
+                                             message.term.value, member(leader())));
 }
 
 // Applies the term rules. Returns false if the message needs no further handling.

@@ -5,6 +5,8 @@
 // heartbeats carry the last index sent, so a member that missed entries rejects them, and sending
 // resumes from the known match.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 
 #include "core/raft/quorum.hpp"
@@ -150,8 +152,9 @@ void Raft::receive(const Sender& from, AppendReply& reply, Tick now, Output& out
   const Index had = member.match();
   member.give_up();
   refuse(from.id, ErrorKind::denied,
-         "it has lost entries up to " + std::to_string(had.value) +
-             " that it had acknowledged; it has to join again, under an id of its own",
+         fmt::format("it has lost entries up to {} that it had acknowledged; it has to join again, "
+                     "under an id of its own",
+                     had.value),
          out);
 }
 

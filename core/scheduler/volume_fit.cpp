@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/scheduler/volume_fit.hpp"
 
+#include <fmt/core.h>
+
 #include <tuple>
 
 #include "core/model/constraint.hpp"
@@ -65,7 +67,7 @@ Status check_user_limit(const store::View& view, const Task& task, const Cluster
   });
   if (allowed) return {};
   return wait_because(volume.spec.name,
-                      "has reached its limit of " + std::to_string(kVolumeUsersMax) + " tasks");
+                      fmt::format("has reached its limit of {} tasks", kVolumeUsersMax));
 }
 
 // Takes into account the users of one attachment.
@@ -124,7 +126,7 @@ std::string owner_text(const store::View& view, const Task& task, uint32_t mount
   constexpr size_t kTargetBytesMax = 256;
   std::string target = view.spec_of(task)->task.container.mounts[mount].target;
   if (target.size() > kTargetBytesMax)
-    target = target.substr(0, kTargetBytesMax) + "#" + std::to_string(mount);
+    target = fmt::format("{}#{}", target.substr(0, kTargetBytesMax), mount);
   return task.service_name + "." + task.slot.str() + ":" + target;
 }
 

@@ -324,8 +324,8 @@ std::vector<Problem> problems_of(const store::View& view, const model::Service& 
     // A global service doesn't count a slot that has given up.
     const uint64_t desired = std::max(counts.desired, counts.running + 1);
     add(counts.running == 0 ? Level::critical : Level::warning, Check::services,
-        service.name + " runs " + std::to_string(counts.running) + " of " +
-            std::to_string(desired) + (desired == 1 ? " task" : " tasks"),
+        fmt::format("{} runs {} of {}{}", service.name, counts.running, desired,
+                    desired == 1 ? " task" : " tasks"),
         *missing);
   } else if (failure && !stuck) {
     add(Level::warning, Check::services, service.name + " keeps failing", *failure);

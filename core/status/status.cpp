@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/status/status.hpp"
 
+#include <fmt/core.h>
+
 #include <tuple>
 
 #include "core/identity/expiry.hpp"
@@ -23,7 +25,7 @@ constexpr int kCertificateLastPart = 10;
 constexpr model::Nanoseconds kCertificateNoticeMax = std::chrono::days(9);
 
 std::string share(size_t some, size_t all, const std::string& what) {
-  return std::to_string(some) + " of " + std::to_string(all) + " " + what;
+  return fmt::format("{} of {} {}", some, all, what);
 }
 
 std::string name_of(const model::Node& node) {
@@ -34,8 +36,10 @@ std::string why_down(const model::NodeStatus& status, model::WallTime now) {
   if (!status.down_since) return status.message;
   if (status.away_until <= now) return "the managers no longer hear from it";
   const auto left = std::chrono::ceil<std::chrono::minutes>(status.away_until - now);
-  return "most nodes went down together, so its tasks wait up to " + std::to_string(left.count()) +
-         " min for it; drain it to move them now";
+  return fmt::format(
+      "most nodes went down together, so its tasks wait up to {} min for it; drain it to move them "
+      "now",
+      left.count());
 }
 
 // The references must outlive this object.
@@ -55,8 +59,9 @@ class Assessment {
                          {Check::disks, disks()},       {Check::networks, networks()}};
     if (asks_only_managers(view_)) {
       for (const Check check : {Check::disks, Check::networks})
-        report_.summaries[check] += "; above " + std::to_string(model::kNodesAskedMax) +
-                                    " nodes only managers are asked, so see the workers' metrics";
+        report_.summaries[check] +=
+            fmt::format("; above {} nodes only managers are asked, so see the workers' metrics",
+                        model::kNodesAskedMax);
     }
     std::ranges::stable_sort(report_.problems, [](const Problem& a, const Problem& b) {
       return std::tie(b.level, a.check, a.subject.name) <
@@ -125,7 +130,7 @@ class Assessment {
       }
     }
     return share(ready_.size(), members_.size(), "ready") +
-           (drained ? ", " + std::to_string(drained) + " drained" : "");
+           (drained ? fmt::format(", {} drained", drained) : "");
   }
 
   std::string services() {
@@ -151,7 +156,7 @@ class Assessment {
     });
     const auto troubled = std::ranges::count(report_.problems, Check::updates, &Problem::check);
     return (rolling ? std::to_string(rolling) : "none") + " in progress" +
-           (troubled ? "; " + std::to_string(troubled) + " in trouble" : "");
+           (troubled ? fmt::format("; {} in trouble", troubled) : "");
   }
 
   std::string volumes() {
@@ -203,11 +208,11 @@ class Assessment {
       if (!fullest || percent > fullest->first) fullest.emplace(percent, name_of(*node));
       const bool is_critical = percent >= kDiskCriticalPercent || !vitals->disk_trouble.empty();
       if (!is_critical && percent < kDiskWarningPercent) continue;
-      add(Check::disks, *node, "has a disk that is " + std::to_string(percent) + " % full",
+      add(Check::disks, *node, fmt::format("has a disk that is {} % full", percent),
           vitals->disk_trouble, is_critical ? Level::critical : Level::warning);
     }
     if (!fullest) return "not known";
-    return "the fullest is at " + std::to_string(fullest->first) + " %, on " + fullest->second;
+    return fmt::format("the fullest is at {} %, on {}", fullest->first, fullest->second);
   }
 
   std::string networks() {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/state_codec.hpp"
 
+#include <fmt/core.h>
+
 #include "core/model/codec/codec.hpp"
 #include "core/store/transaction_codec.hpp"
 
@@ -129,9 +131,11 @@ Result<State> decode_state(std::string_view bytes) {
   }
   const uint32_t format = get_number(bytes.substr(kMark.size()));
   if (format != kStateFormat) {
-    return fail(ErrorKind::unimplemented,
-                "state: format " + std::to_string(format) +
-                    " is not known to this version; use the version of skep that wrote it");
+    return fail(
+        ErrorKind::unimplemented,
+        fmt::format(
+            "state: format {} is not known to this version; use the version of skep that wrote it",
+            format));
   }
   bytes.remove_prefix(kHeadBytes);
   State state;

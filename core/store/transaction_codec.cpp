@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "core/store/transaction_codec.hpp"
 
+#include <fmt/core.h>
+
 #include <limits>
 #include <optional>
 
@@ -185,8 +187,9 @@ Result<Transaction> decode_transaction(std::string_view bytes) {
   proto::Entry& entry = *google::protobuf::Arena::CreateMessage<proto::Entry>(&arena);
   if (bytes.size() > static_cast<size_t>(std::numeric_limits<int>::max()) ||
       !entry.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return fail(ErrorKind::invalid, "transaction: " + std::to_string(bytes.size()) +
-                                        " bytes that are cut short or not a transaction");
+    return fail(
+        ErrorKind::invalid,
+        fmt::format("transaction: {} bytes that are cut short or not a transaction", bytes.size()));
   }
   Transaction transaction;
   transaction.time = {entry.wall_time_ns()};
