@@ -49,10 +49,7 @@ TEST_CASE("a backlog is applied in turns, and its manager leads only afterwards"
   Queue& second = managers.queue(2);
   managers.queue(1).member().transfer({2});
   managers.run_until([&] { return second.member().raft().leader_is_ready(); });
-  {
-    const std::lock_guard lock(managers.disk(2).mutex);
-    managers.disk(2).withholds = false;
-  }
+  managers.disk(2).withholds = false;
   std::set<uint64_t> seen;  // between two handlers
   managers.run_until([&] {
     if (second.store().applied_index() > first) seen.insert(second.store().applied_index());

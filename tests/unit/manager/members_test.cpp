@@ -236,10 +236,7 @@ TEST_CASE("a manager elected while loading a snapshot does not lead until it has
   managers.queue(1).member().transfer({2});
   managers.run_until([&] { return second.member().raft().leader_is_ready(); });
   CHECK_FALSE(managers.reaches([&] { return second.leading(); }, kAWhile));
-  {
-    const std::lock_guard lock(managers.disk(2).mutex);
-    managers.disk(2).withholds = false;
-  }
+  managers.disk(2).withholds = false;
   managers.run_until([&] { return second.leading(); });
   CHECK(second.store().node(Managers::node_id(2)) != nullptr);
 }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <mutex>
 
 #include "daemon/storage/log_store.hpp"
@@ -19,8 +20,8 @@ struct Disk {
   size_t persists = 0;
   size_t snapshots = 0;      // made here
   size_t largest_piece = 0;  // of a locally taken snapshot
-  bool fails = false;
-  bool withholds = false;  // snapshot reads get no bytes
+  std::atomic<bool> fails = false;
+  std::atomic<bool> withholds = false;  // snapshot reads get no bytes
 
   size_t normal_entries() {
     const std::lock_guard lock(mutex);
