@@ -8,7 +8,7 @@ using namespace skep;
 
 namespace {
 
-std::string complaint(std::string_view text) {
+std::string config_error(std::string_view text) {
   const auto config = base::parse_config(text, "skepd.toml");
   REQUIRE_FALSE(config);
   CHECK(config.error().kind == ErrorKind::invalid);
@@ -33,47 +33,47 @@ TEST_CASE("the printed default configuration is the default configuration") {
 }
 
 TEST_CASE("an unknown key is refused with file, line and name") {
-  CHECK(complaint("\n\ndatadir = \"/x\"\n") == "skepd.toml:3: unknown key 'datadir'");
-  CHECK(complaint("[api]\nsockte = \"/x\"\n") == "skepd.toml:2: unknown key 'api.sockte'");
-  CHECK(complaint("[plugins.x]\npath = \"x.so\"\nisolate = \"none\"\n") ==
+  CHECK(config_error("\n\ndatadir = \"/x\"\n") == "skepd.toml:3: unknown key 'datadir'");
+  CHECK(config_error("[api]\nsockte = \"/x\"\n") == "skepd.toml:2: unknown key 'api.sockte'");
+  CHECK(config_error("[plugins.x]\npath = \"x.so\"\nisolate = \"none\"\n") ==
         "skepd.toml:3: unknown key 'plugins.x.isolate'");
 }
 
 TEST_CASE("a value of the wrong type is refused with its key") {
-  CHECK(complaint("data_dir = 7\n") == "skepd.toml:1: 'data_dir' must be a string");
-  CHECK(complaint("api = \"x\"\n") == "skepd.toml:1: 'api' must be a table");
-  CHECK(complaint("[log]\nlevel = \"loud\"\n").find("not 'loud'") != std::string::npos);
+  CHECK(config_error("data_dir = 7\n") == "skepd.toml:1: 'data_dir' must be a string");
+  CHECK(config_error("api = \"x\"\n") == "skepd.toml:1: 'api' must be a table");
+  CHECK_THAT(config_error("[log]\nlevel = \"loud\"\n"), Catch::Contains("not 'loud'"));
 }
 
 TEST_CASE("an error in a Docker volume plugin's section is reported before the plugin appears") {
-  CHECK(complaint("[volume_drivers.x]\nopts = 1\n") ==
+  CHECK(config_error("[volume_drivers.x]\nopts = 1\n") ==
         "skepd.toml:2: unknown key 'volume_drivers.x.opts'");
-  CHECK(complaint("[volume_drivers.x]\noptions = { size = 1 }\n") ==
+  CHECK(config_error("[volume_drivers.x]\noptions = { size = 1 }\n") ==
         "skepd.toml:2: the values of 'volume_drivers.x.options' must be strings");
-  CHECK(complaint("[volume_drivers.x]\npreempt = true\n") ==
+  CHECK(config_error("[volume_drivers.x]\npreempt = true\n") ==
         "skepd.toml:1: 'volume_drivers.x.preempt' needs single_node = true");
 }
 
 TEST_CASE("the marks for removing images must be in order") {
-  CHECK(complaint("[images]\nremove_above_percent = 70\n").find("to 100") != std::string::npos);
-  CHECK(complaint("[images]\nremove_above_percent = 101\n").find("to 100") != std::string::npos);
+  CHECK_THAT(config_error("[images]\nremove_above_percent = 70\n"), Catch::Contains("to 100"));
+  CHECK_THAT(config_error("[images]\nremove_above_percent = 101\n"), Catch::Contains("to 100"));
   const auto parsed = base::parse_config("[images]\nfull_below = \"2g\"\n", "skepd.toml");
   CHECK(parsed.value().disk_limits.full_below_bytes == int64_t{2} << 30);
 }
 
 TEST_CASE("a plugin without a path is refused") {
-  CHECK(complaint("[plugins.x]\n").find("'plugins.x.path' is missing") != std::string::npos);
+  CHECK_THAT(config_error("[plugins.x]\n"), Catch::Contains("'plugins.x.path' is missing"));
 }
 
 // The name is used for a folder and in API paths.
 TEST_CASE("a plugin's name is short and plain") {
   const std::string long_name(64, 'a');
   for (const std::string name : {"..", "../x", "a/b", "", "A", "a b", "a.b", "-a", "ä"}) {
-    CHECK(complaint("[plugins.\"" + name + "\"]\npath = \"x.so\"\n").find("a plugin's name") !=
-          std::string::npos);
+    CHECK_THAT(config_error("[plugins.\"" + name + "\"]\npath = \"x.so\"\n"),
+               Catch::Contains("a plugin's name"));
   }
-  CHECK(complaint("[plugins." + long_name + "]\npath = \"x.so\"\n").find("a plugin's name") !=
-        std::string::npos);
+  CHECK_THAT(config_error("[plugins." + long_name + "]\npath = \"x.so\"\n"),
+             Catch::Contains("a plugin's name"));
   CHECK(base::parse_config("[plugins.a-2]\npath = \"x.so\"\n", "skepd.toml"));
 }
 
@@ -95,24 +95,24 @@ TEST_CASE("a plugin's isolation is parsed and validated") {
   CHECK(config->plugins.at("c").address_space_bytes == 0);
 
   const std::string plugin = "[plugins.x]\npath = \"x.so\"\n";
-  CHECK(complaint(plugin + "isolation = \"none\"\n") ==
+  CHECK(config_error(plugin + "isolation = \"none\"\n") ==
         "skepd.toml:3: 'plugins.x.isolation' must be process or in-process, not 'none'");
-  CHECK(complaint(plugin + "debug = 1\n").find("must be true or false") != std::string::npos);
+  CHECK_THAT(config_error(plugin + "debug = 1\n"), Catch::Contains("must be true or false"));
   const std::string limits = plugin + "[plugins.x.limits]\n";
   for (const char* size : {"512", "m", "0m", "5t", "-1g", "9999999999g"}) {
-    CHECK(complaint(limits + "address_space = \"" + size + "\"\n").find("must be a size") !=
-          std::string::npos);
+    CHECK_THAT(config_error(limits + "address_space = \"" + size + "\"\n"),
+               Catch::Contains("must be a size"));
   }
   for (const char* size : {"1k", "16m", "31m"}) {
-    CHECK(complaint(limits + "address_space = \"" + size + "\"\n") ==
+    CHECK(config_error(limits + "address_space = \"" + size + "\"\n") ==
           "skepd.toml:4: 'plugins.x.limits.address_space' must be \"32m\" at least, or a driver's "
           "process can't start; got \"" +
               std::string(size) + "\"");
   }
   CHECK(base::parse_config(limits + "address_space = \"32m\"\n", "skepd.toml").has_value());
-  CHECK(complaint(limits + "open_files = 2\n").find("from 16 on") != std::string::npos);
-  CHECK(complaint(limits + "open_files = \"2\"\n").find("from 16 on") != std::string::npos);
-  CHECK(complaint(limits + "cpus = 2\n").find("unknown key") != std::string::npos);
+  CHECK_THAT(config_error(limits + "open_files = 2\n"), Catch::Contains("from 16 on"));
+  CHECK_THAT(config_error(limits + "open_files = \"2\"\n"), Catch::Contains("from 16 on"));
+  CHECK_THAT(config_error(limits + "cpus = 2\n"), Catch::Contains("unknown key"));
 }
 
 TEST_CASE("the shipped balancers need no section, and are loaded even when they aren't listed") {
@@ -125,14 +125,16 @@ TEST_CASE("the shipped balancers need no section, and are loaded even when they 
 }
 
 TEST_CASE("a bad list of balancers is refused with its line") {
-  CHECK(complaint("balancers = 'a'") == "skepd.toml:1: 'balancers' must be a list of strings");
-  CHECK(complaint("balancers = [1]") == "skepd.toml:1: 'balancers' must be a list of strings");
-  CHECK(complaint("balancers = []") == "skepd.toml:1: 'balancers' must name at least one balancer");
-  CHECK(complaint("balancers = ['z']").starts_with("skepd.toml:1: 'balancers' names 'z', which"));
+  CHECK(config_error("balancers = 'a'") == "skepd.toml:1: 'balancers' must be a list of strings");
+  CHECK(config_error("balancers = [1]") == "skepd.toml:1: 'balancers' must be a list of strings");
+  CHECK(config_error("balancers = []") ==
+        "skepd.toml:1: 'balancers' must name at least one balancer");
+  CHECK(
+      config_error("balancers = ['z']").starts_with("skepd.toml:1: 'balancers' names 'z', which"));
 }
 
 TEST_CASE("invalid TOML is rejected with its line") {
-  CHECK(complaint("a = 1\nb = = 2\n").find("skepd.toml:2:") == 0);
+  CHECK(config_error("a = 1\nb = = 2\n").find("skepd.toml:2:") == 0);
 }
 
 TEST_CASE("naming plugins replaces the default ones, and their section arrives as JSON") {
@@ -145,7 +147,7 @@ TEST_CASE("naming plugins replaces the default ones, and their section arrives a
   const base::PluginSection& mine = config->plugins.at("mine");
   CHECK(mine.path == "/opt/mine.so");
   CHECK(mine.sha256 == "ab");
-  CHECK(mine.config_json.find("\"size\" : 3") != std::string::npos);
+  CHECK_THAT(mine.config_json, Catch::Contains("\"size\" : 3"));
 }
 
 TEST_CASE("an explicitly named configuration file must exist") {

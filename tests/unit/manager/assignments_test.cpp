@@ -83,9 +83,8 @@ TEST_CASE("a full state that is larger than a frame arrives in several items") {
   CHECK(state.set().tasks.size() == 120);
 }
 
-TEST_CASE("an idle node gets one complete item") {
-  FeedWorld world;
-  manager::AssignmentFeed feed(world.sources, 1, world.node);
+TEST_CASE_METHOD(FeedWorld, "an idle node gets one complete item") {
+  manager::AssignmentFeed feed(sources, 1, node);
   agent::AssignmentState state;
   CHECK(deliver(feed, state) == 1);
   CHECK(state.set().tasks.empty());
@@ -113,8 +112,7 @@ TEST_CASE("a spec dropped with its last task is resent with the next task that n
   CHECK(state.set().tasks.size() == 9);
 }
 
-TEST_CASE("a diff against another generation is rejected as a gap") {
-  FeedWorld world;
+TEST_CASE_METHOD(FeedWorld, "a diff against another generation is rejected as a gap") {
   agent::AssignmentState state;
   rpc::AssignmentsItem item;
   item.set_base(7);

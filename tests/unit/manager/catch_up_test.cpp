@@ -11,11 +11,8 @@ namespace {
 
 void write_large_entries(Managers& managers, int count) {
   for (int i = 0; i < count; ++i) {
-    REQUIRE(managers.submit(1, [&](store::Draft& draft) {
-      model::Cluster cluster = *draft.cluster();
+    REQUIRE(managers.edit_cluster([i](model::Cluster& cluster) {
       cluster.spec.labels["large"] = std::string(300'000, 'x') + std::to_string(i);
-      draft.put(std::move(cluster));
-      return Status{};
     }));
   }
 }

@@ -10,10 +10,7 @@ namespace skep::manager {
 // Regression: a node that was still waiting for the old leader's answer was declared down.
 TEST_CASE("the first lease covers the search for the leader, however short the heartbeat is") {
   Managers group(2);
-  group.put_manager(2);
-  group.run_until([&] {
-    return group.configuration(1).is_voter(raft::RaftId{2}) && !group.configuration(1).is_joint();
-  });
+  group.add_voter(2);
   REQUIRE(group.submit(1, [](store::Draft& draft) {
     model::Cluster cluster = *draft.cluster();
     cluster.spec.heartbeat_period = std::chrono::milliseconds(50);
@@ -43,10 +40,7 @@ TEST_CASE("the first lease covers the search for the leader, however short the h
 // Regression: a session that changed no row needed no majority, so a deposed leader accepted it.
 TEST_CASE("a leader that is cut off accepts no session, although it still thinks that it leads") {
   Managers group(2);
-  group.put_manager(2);
-  group.run_until([&] {
-    return group.configuration(1).is_voter(raft::RaftId{2}) && !group.configuration(1).is_joint();
-  });
+  group.add_voter(2);
   const auto alive = std::make_shared<int>();
   FailureDetector detector(
       group.loop, group.queue(1), [](model::NodeId) {}, alive);

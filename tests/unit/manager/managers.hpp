@@ -112,6 +112,21 @@ class Managers {
       return Status{};
     }));
   }
+
+  // Adds a manager's row, and waits until the leader has made it a voter.
+  void add_voter(uint64_t number) {
+    put_manager(number);
+    run_until([&] { return configuration(1).is_voter({number}) && !configuration(1).is_joint(); });
+  }
+
+  Status edit_cluster(const std::function<void(model::Cluster&)>& edit) {
+    return submit(1, [edit](store::Draft& draft) {
+      model::Cluster cluster = *draft.cluster();
+      edit(cluster);
+      draft.put(std::move(cluster));
+      return Status{};
+    });
+  }
   Status put_service(uint64_t number, std::string name) {
     return submit(number, service(std::move(name)));
   }

@@ -27,12 +27,6 @@ Status want(Managers& managers, uint64_t number, NodeRole role) {
   });
 }
 
-void take_in(Managers& managers, uint64_t number) {
-  managers.put_manager(number);
-  managers.run_until([&] { return managers.configuration(1).is_voter(RaftId{number}); });
-  managers.run_until([&] { return !managers.configuration(1).is_joint(); });
-}
-
 // Adds a node as `node promote` leaves it: it has no raft id yet.
 void put_promoted(Managers& managers, uint64_t number, model::NodeState state) {
   REQUIRE(managers.submit(1, [=](store::Draft& draft) {
@@ -78,7 +72,7 @@ TEST_CASE("a node votes only after catching up, and blocks nothing until then (t
 // Guard: take_out's configuration change.
 TEST_CASE("a demoted voter is removed from the group before its row is updated (trap 35)") {
   Managers managers(2);
-  take_in(managers, 2);
+  managers.add_voter(2);
   REQUIRE(want(managers, 2, NodeRole::worker));
   managers.run_until([&] { return !managers.configuration(1).contains({2}); });
   managers.run_until([&] { return !managers.node(2)->manager; });
@@ -89,7 +83,7 @@ TEST_CASE("a demoted voter is removed from the group before its row is updated (
 // Guard: the first loop of step().
 TEST_CASE("a member whose node is gone is removed, or it would count forever (trap 35)") {
   Managers managers(2);
-  take_in(managers, 2);
+  managers.add_voter(2);
   REQUIRE(managers.submit(1, [](store::Draft& draft) {
     draft.erase(Managers::node_id(2));
     return Status{};
@@ -121,8 +115,8 @@ TEST_CASE("the last voter stays, whatever its row says (trap 35)") {
 // Guard: the hand-over in take_out.
 TEST_CASE("a demoted leader hands over, and the next leader removes it (trap 35)") {
   Managers managers(3);
-  take_in(managers, 2);
-  take_in(managers, 3);
+  managers.add_voter(2);
+  managers.add_voter(3);
   REQUIRE(want(managers, 1, NodeRole::worker));
   managers.run_until([&] {
     const uint64_t leader = managers.queue(2).leading() ? 2 : 3;
@@ -135,7 +129,7 @@ TEST_CASE("a demoted leader hands over, and the next leader removes it (trap 35)
 // Guard: note_reachability.
 TEST_CASE("reachability is recorded in the rows") {
   Managers managers(2);
-  take_in(managers, 2);
+  managers.add_voter(2);
   const auto says = [&](model::Reachability what) {
     return managers.node(2)->manager && managers.node(2)->manager->reachability == what;
   };
@@ -148,7 +142,7 @@ TEST_CASE("reachability is recorded in the rows") {
 // proposed and refused in a busy loop, and then failed. Guard: held_back_.
 TEST_CASE("requests wait without spinning during a leadership transfer") {
   Managers managers(2);
-  take_in(managers, 2);
+  managers.add_voter(2);
   managers.run_until([&] { return managers.queue(1).leading(); });
   // The follower stays reachable, so the leader stays, but TimeoutNow is dropped.
   managers.lost = [](const raft::Message& message) {
@@ -173,12 +167,9 @@ TEST_CASE("a few large entries cause a snapshot, and most of them leave memory")
   constexpr size_t kEntries = kSnapshotIntervalBytes / kEntryBytes;
   Managers managers(1);
   for (size_t i = 0; i < kEntries + 10; ++i) {
-    REQUIRE(managers.submit(1, [&](store::Draft& draft) {
-      model::Cluster cluster = *draft.cluster();
+    REQUIRE(managers.edit_cluster([&](model::Cluster& cluster) {
       cluster.spec.log_entries_for_slow_followers = 500;
       cluster.spec.labels["large"] = std::string(kEntryBytes, 'x') + std::to_string(i);
-      draft.put(std::move(cluster));
-      return Status{};
     }));
   }
   const raft::Log& log = managers.queue(1).member().raft().log();
@@ -193,7 +184,7 @@ TEST_CASE("a few large entries cause a snapshot, and most of them leave memory")
 // Guard: follower_catching_up in maybe_snapshot, and its bound for the last part.
 TEST_CASE("no new snapshot is taken while a follower is receiving the last one, up to a bound") {
   Managers managers(3, 20);
-  take_in(managers, 2);
+  managers.add_voter(2);
   const auto index = [&] { return managers.queue(1).member().raft().snapshot_index().value; };
   const auto applied = [&] { return managers.queue(1).store().applied_index(); };
   const auto write = [&] { REQUIRE(managers.put_service(1, "s" + std::to_string(applied()))); };
@@ -230,7 +221,7 @@ TEST_CASE("a manager elected while loading a snapshot does not lead until it has
   Managers managers(2, 20);
   managers.write_until_snapshot();
   managers.disk(2).withholds = true;
-  take_in(managers, 2);
+  managers.add_voter(2);
   Queue& second = managers.queue(2);
   CHECK(second.member().loading_snapshot());
   managers.queue(1).member().transfer({2});
@@ -244,8 +235,8 @@ TEST_CASE("a manager elected while loading a snapshot does not lead until it has
 // Guard: check_raft_sender.
 TEST_CASE("raft messages from a demoted manager or an unknown id are refused") {
   Managers managers(3);
-  take_in(managers, 2);
-  take_in(managers, 3);
+  managers.add_voter(2);
+  managers.add_voter(3);
   REQUIRE(want(managers, 3, NodeRole::worker));
   const auto accepts = [&](uint64_t to, uint64_t from) {
     RaftMember& member = managers.queue(to).member();
@@ -274,10 +265,10 @@ TEST_CASE("raft messages from a demoted manager or an unknown id are refused") {
 
 TEST_CASE("a lagging manager follows a leader that joined while it was away") {
   Managers managers(4);
-  take_in(managers, 2);
-  take_in(managers, 3);
+  managers.add_voter(2);
+  managers.add_voter(3);
   managers.silent.insert(3);
-  take_in(managers, 4);
+  managers.add_voter(4);
   managers.run_until([&] {
     for (const uint64_t number : {1u, 2u}) {
       RaftMember& member = managers.queue(number).member();
@@ -311,13 +302,13 @@ TEST_CASE("nodes promoted together become voters together, and are reachable onl
 TEST_CASE("a learner doesn't wait for a node that is down, or if it makes the voter count odd") {
   Managers managers(3, 10'000, std::chrono::hours(1));
   put_promoted(managers, 4, model::NodeState::down);
-  take_in(managers, 2);
+  managers.add_voter(2);
   put_promoted(managers, 5, model::NodeState::ready);
-  take_in(managers, 3);
+  managers.add_voter(3);
 }
 
 TEST_CASE("a learner waits only a limited time for a node that never joins") {
   Managers managers(2, 10'000, std::chrono::milliseconds(100));
   put_promoted(managers, 3, model::NodeState::ready);
-  take_in(managers, 2);
+  managers.add_voter(2);
 }

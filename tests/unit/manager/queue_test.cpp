@@ -196,7 +196,7 @@ TEST_CASE_METHOD(
   CHECK(answers[2]);
   REQUIRE_FALSE(answers[1]);
   CHECK(answers[1].error().kind == ErrorKind::internal);
-  CHECK(answers[1].error().message.find("still changing something: restless") != std::string::npos);
+  CHECK_THAT(answers[1].error().message, Catch::Contains("still changing something: restless"));
   CHECK(queue->leading());
   CHECK(queue->store().service_by_name("b"));
   CHECK_FALSE(queue->store().service_by_name("restless"));
@@ -358,7 +358,7 @@ TEST_CASE_METHOD(Bench,
   CHECK_FALSE(queue->leading());
   const auto later = ask({create("next", 1)});
   REQUIRE_FALSE(later[0]);
-  CHECK(later[0].error().message.find("the disk is gone") != std::string::npos);
+  CHECK_THAT(later[0].error().message, Catch::Contains("the disk is gone"));
 }
 
 TEST_CASE_METHOD(Bench, "a request that arrives during a failing flush is answered too") {

@@ -10,6 +10,7 @@
 #include "core/store/state_codec.hpp"
 #include "core/store/store.hpp"
 #include "core/store/transaction_codec.hpp"
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/storage/store_bench.hpp"
 
 namespace skep::manager {
@@ -87,11 +88,7 @@ void check_forced(const storage::Loaded& loaded) {
 TEST_CASE("the survivor's log and rows become those of a single-member group") {
   FaultyDisk disk(1);
   fill(disk);
-  {
-    const auto store = opened_on(disk);
-    const auto forced = force(*store);
-    REQUIRE(forced);
-  }
+  REQUIRE(force(*opened_on(disk)));
   check_forced(reloaded(disk));
 }
 
@@ -146,9 +143,8 @@ TEST_CASE("an archive becomes the log of the same cluster's new and only member"
     CHECK(credentials->identity.role == model::NodeRole::manager);
     CHECK(credentials->root_pem == root->certificate_pem);
     // A log now exists and can't be created again.
-    const auto again = restore_group(*store, archive, survivor, kNow, 99);
-    REQUIRE_FALSE(again);
-    CHECK(again.error().kind == ErrorKind::conflict);
+    const Error error = failure_of(restore_group(*store, archive, survivor, kNow, 99));
+    CHECK(error.kind == ErrorKind::conflict);
   }
   const storage::Loaded loaded = reloaded(disk);
   CHECK(loaded.identity.member == raft::RaftId{4});  // 3 was given out before
@@ -179,9 +175,8 @@ TEST_CASE("an archive with a foreign or invalid state is refused and creates no 
   storage::Archive archive{{kIdentity.cluster, {1}, {2}, {2}, kNow}, "no state"};
   CHECK_FALSE(restore_group(*store, archive, survivor, kNow, 99));
   archive.state = store::encode(store::State());
-  const auto empty = restore_group(*store, archive, survivor, kNow, 99);
-  REQUIRE_FALSE(empty);
-  CHECK(empty.error().message == "the snapshot does not hold the cluster that it names");
+  const Error error = failure_of(restore_group(*store, archive, survivor, kNow, 99));
+  CHECK(error.message == "the snapshot does not hold the cluster that it names");
   CHECK_FALSE(store->load()->has_value());
 }
 
@@ -189,18 +184,13 @@ TEST_CASE("a log without a cluster is refused and stays as it was") {
   FaultyDisk disk(1);
   storage::testing::fill(disk);
   // The fixture's entries aren't transactions, and an unreadable log must not be forced.
-  {
-    const auto store = opened_on(disk);
-    CHECK_FALSE(force(*store));
-  }
+  CHECK_FALSE(force(*opened_on(disk)));
   CHECK(reloaded(disk).identity == kIdentity);
   FaultyDisk other(2);
   {
     const auto store = opened_on(other);
     REQUIRE(store->initialise(kIdentity, kThree));
-    const auto forced = force(*store);
-    REQUIRE_FALSE(forced);
-    CHECK(forced.error().kind == ErrorKind::precondition);
+    CHECK(failure_of(force(*store)).kind == ErrorKind::precondition);
   }
   CHECK(reloaded(other).identity == kIdentity);
 }

@@ -14,13 +14,8 @@ namespace {
 
 const FeatureLevel kBeyond{static_cast<uint32_t>(model::kNewestFeatureLevel) + 1};
 
-Queue::Request set_level(FeatureLevel level) {
-  return [level](store::Draft& draft) -> Status {
-    model::Cluster cluster = *draft.cluster();
-    cluster.feature_level = level;
-    draft.put(std::move(cluster));
-    return {};
-  };
+Status set_level(Managers& managers, FeatureLevel level) {
+  return managers.edit_cluster([=](model::Cluster& cluster) { cluster.feature_level = level; });
 }
 
 // Simulates the session of a manager's node after its skepd restarts.
@@ -75,7 +70,7 @@ struct Restarted {
 
 TEST_CASE("new features may be written once the last manager is upgraded") {
   Managers managers(3);
-  REQUIRE(managers.submit(1, set_level(FeatureLevel::base)));
+  REQUIRE(set_level(managers, FeatureLevel::base));
   for (uint64_t number : {2u, 3u}) managers.put_manager(number);
   managers.run_until([&] { return managers.configuration(1).voters.size() == 3; });
   const auto level = [&](uint64_t number) {
@@ -99,13 +94,13 @@ TEST_CASE("new features may be written once the last manager is upgraded") {
 TEST_CASE("a manager that is too old for its log reports it and applies no further entries") {
   Managers managers(1);
   REQUIRE(managers.put_service(1, "before"));
-  REQUIRE(managers.submit(1, set_level(kBeyond)));
+  REQUIRE(set_level(managers, kBeyond));
   REQUIRE(managers.put_service(1, "after"));
   const size_t entries = managers.disk(1).normal_entries();
   Restarted old(managers.disk(1));
   REQUIRE(old.why);
   CHECK(old.why->kind == ErrorKind::unimplemented);
-  CHECK(old.why->message.find("the cluster's feature level is ") != std::string::npos);
+  CHECK_THAT(old.why->message, Catch::Contains("the cluster's feature level is "));
   CHECK(old.queue->store().service_by_name("before"));
   CHECK_FALSE(old.queue->store().service_by_name("after"));
   CHECK_FALSE(old.queue->leading());
@@ -114,7 +109,7 @@ TEST_CASE("a manager that is too old for its log reports it and applies no furth
 
 TEST_CASE("a manager that is too old for its snapshot reports it") {
   Managers managers(1);
-  REQUIRE(managers.submit(1, set_level(kBeyond)));
+  REQUIRE(set_level(managers, kBeyond));
   managers.queue(1).snapshot_soon();
   Disk& disk = managers.disk(1);
   managers.run_until([&] {

@@ -8,6 +8,7 @@
 #include "core/store/store.hpp"
 #include "daemon/base/random_ids.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "tests/unit/failure_of.hpp"
 
 using namespace skep;
 using namespace skep::manager;
@@ -160,101 +161,88 @@ TEST_CASE("every write round-trips through the wire format") {
 }
 
 TEST_CASE("an unknown write is refused, not mistaken for another") {
-  const Result<Write> read = decode(rpc::ForwardRequest());
-  REQUIRE_FALSE(read);
-  CHECK(read.error().kind == ErrorKind::unimplemented);
+  CHECK(failure_of(decode(rpc::ForwardRequest())).kind == ErrorKind::unimplemented);
 }
 
-TEST_CASE("a promoted node gets the same raft id however often it asks") {
-  Group group;
-  const NodeId four = group.node(4)->id;
-  const auto refused = group.ask(JoinGroup{four, "10.0.0.4:2377", {}});
-  REQUIRE_FALSE(refused);
-  CHECK(refused.error().kind == ErrorKind::denied);
-  REQUIRE(group.set_role(4, NodeRole::manager));
-  CHECK(group.node(4)->role == NodeRole::manager);
-  CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "4");
-  CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", RaftId{4}}) == "4");
-  CHECK(group.node(4)->manager->raft_id == 4);
-  CHECK(group.node(4)->manager->address == "10.0.0.4:2377");
+TEST_CASE_METHOD(Group, "a promoted node gets the same raft id however often it asks") {
+  const NodeId four = node(4)->id;
+  CHECK(failure_of(ask(JoinGroup{four, "10.0.0.4:2377", {}})).kind == ErrorKind::denied);
+  REQUIRE(set_role(4, NodeRole::manager));
+  CHECK(node(4)->role == NodeRole::manager);
+  CHECK(ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "4");
+  CHECK(ask(JoinGroup{four, "10.0.0.4:2377", RaftId{4}}) == "4");
+  CHECK(node(4)->manager->raft_id == 4);
+  CHECK(node(4)->manager->address == "10.0.0.4:2377");
   // The node lost its log before it was added. The old id may have promised something, so it is
   // retired.
-  CHECK(group.ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "5");
-  CHECK(group.store.cluster()->last_raft_id == 5);
+  CHECK(ask(JoinGroup{four, "10.0.0.4:2377", {}}) == "5");
+  CHECK(store.cluster()->last_raft_id == 5);
 }
 
-TEST_CASE("a node with a program too old for the cluster can't become a manager") {
-  Group group;
-  model::Cluster cluster = *group.store.cluster();
+TEST_CASE_METHOD(Group, "a node with a program too old for the cluster can't become a manager") {
+  model::Cluster cluster = *store.cluster();
   cluster.feature_level = model::kNewestFeatureLevel;
-  group.put(cluster);
-  model::Node four = *group.node(4);
+  put(cluster);
+  model::Node four = *node(4);
   four.description.hostname = "old";
-  group.put(four);
-  const auto promoted = group.set_role(4, NodeRole::manager);
-  REQUIRE_FALSE(promoted);
-  CHECK(promoted.error().message.starts_with("node old can't be a manager of this cluster: "));
+  put(four);
+  const Error error = failure_of(set_role(4, NodeRole::manager));
+  CHECK(error.message.starts_with("node old can't be a manager of this cluster: "));
   four.description.feature_level = cluster.feature_level;
-  group.put(four);
-  REQUIRE(group.set_role(4, NodeRole::manager));
+  put(four);
+  REQUIRE(set_role(4, NodeRole::manager));
   // The node was downgraded before asking. The running program's level counts.
-  CHECK_FALSE(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}}));
-  CHECK(group.ask(JoinGroup{four.id, "10.0.0.4:2377", {}, cluster.feature_level}) == "4");
+  CHECK_FALSE(ask(JoinGroup{four.id, "10.0.0.4:2377", {}}));
+  CHECK(ask(JoinGroup{four.id, "10.0.0.4:2377", {}, cluster.feature_level}) == "4");
 }
 
 // Regression: an old leader accepted a task change from an upgraded manager. Only the sender can
 // check that.
-TEST_CASE("a write that an old manager can't read is detected before it is forwarded") {
-  Group group;
+TEST_CASE_METHOD(Group,
+                 "a write that an old manager can't read is detected before it is forwarded") {
   model::ServiceSpec spec;
   spec.name = "web";
   spec.task.container.image = "httpd:2.4.34";
-  const auto made = group.ask(CreateService{spec});
+  const auto made = ask(CreateService{spec});
   REQUIRE(made);
   const model::ServiceId id = *model::ServiceId::parse(*made);
   ++std::get<model::Replicated>(spec.mode).replicas;
-  CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
+  CHECK(readable_by_all(UpdateService{id, 0, spec}, store));
   spec.labels["next-level"] = "yes";
-  CHECK_FALSE(readable_by_all(UpdateService{id, 0, spec}, group.store));
-  CHECK_FALSE(readable_by_all(CreateService{spec}, group.store));
-  model::Cluster cluster = *group.store.cluster();
+  CHECK_FALSE(readable_by_all(UpdateService{id, 0, spec}, store));
+  CHECK_FALSE(readable_by_all(CreateService{spec}, store));
+  model::Cluster cluster = *store.cluster();
   cluster.feature_level = model::kNewestFeatureLevel;
-  group.put(cluster);
-  CHECK(readable_by_all(UpdateService{id, 0, spec}, group.store));
+  put(cluster);
+  CHECK(readable_by_all(UpdateService{id, 0, spec}, store));
 }
 
 // Guard: the voter check in JoinGroup.
-TEST_CASE("a voter that lost its log can't continue under its old id (trap 12)") {
-  Group group;
-  const auto joined = group.ask(JoinGroup{group.node(2)->id, "10.0.0.2:2377", {}});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error().kind == ErrorKind::precondition);
-  CHECK_THAT(joined.error().message, Catch::Contains("Demote"));
+TEST_CASE_METHOD(Group, "a voter that lost its log can't continue under its old id (trap 12)") {
+  const Error error = failure_of(ask(JoinGroup{node(2)->id, "10.0.0.2:2377", {}}));
+  CHECK(error.kind == ErrorKind::precondition);
+  CHECK_THAT(error.message, Catch::Contains("Demote"));
 }
 
-TEST_CASE("a removed node that asks to be a manager learns that it was removed") {
-  Group group;
-  const auto joined = group.ask(JoinGroup{NodeId{{9, 9}}, "10.0.0.9:2377", {}});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error().kind == ErrorKind::unauthenticated);
+TEST_CASE_METHOD(Group, "a removed node that asks to be a manager learns that it was removed") {
+  const Error error = failure_of(ask(JoinGroup{NodeId{{9, 9}}, "10.0.0.9:2377", {}}));
+  CHECK(error.kind == ErrorKind::unauthenticated);
 }
 
 // Guard: may_lose.
-TEST_CASE(
+TEST_CASE_METHOD(
+    Group,
     "a demotion is refused if the remaining reachable managers would lack a quorum (trap 33)") {
-  Group group;
-  group.answering = {1, 2};
-  const auto refused = group.set_role(2, NodeRole::worker);
-  REQUIRE_FALSE(refused);
-  CHECK(refused.error().kind == ErrorKind::precondition);
-  CHECK_THAT(refused.error().message, Catch::Contains("quorum"));
+  answering = {1, 2};
+  const Error refused = failure_of(set_role(2, NodeRole::worker));
+  CHECK(refused.kind == ErrorKind::precondition);
+  CHECK_THAT(refused.message, Catch::Contains("quorum"));
   // The unreachable manager may be demoted, since all remaining ones are reachable.
-  REQUIRE(group.set_role(3, NodeRole::worker));
-  CHECK(group.node(3)->spec.role == NodeRole::worker);
-  CHECK(group.node(3)->role == NodeRole::manager);  // until it has left the group
-  const auto leaves = group.ask(LeaveGroup{group.node(2)->id});
-  REQUIRE_FALSE(leaves);
-  CHECK_THAT(leaves.error().message, Catch::Contains("quorum"));
+  REQUIRE(set_role(3, NodeRole::worker));
+  CHECK(node(3)->spec.role == NodeRole::worker);
+  CHECK(node(3)->role == NodeRole::manager);  // until it has left the group
+  const Error error = failure_of(ask(LeaveGroup{node(2)->id}));
+  CHECK_THAT(error.message, Catch::Contains("quorum"));
 }
 
 // Guard: may_be_worker in the planner.
@@ -273,34 +261,30 @@ TEST_CASE("the last manager is not demoted while the others' demotions are pendi
   }
 }
 
-TEST_CASE("a manager is removed only after it was demoted") {
-  Group group;
-  const auto removed = group.ask(RemoveNode{group.node(2)->id, true});
-  REQUIRE_FALSE(removed);
-  CHECK_THAT(removed.error().message, Catch::Contains("must be demoted"));
+TEST_CASE_METHOD(Group, "a manager is removed only after it was demoted") {
+  const Error error = failure_of(ask(RemoveNode{node(2)->id, true}));
+  CHECK_THAT(error.message, Catch::Contains("must be demoted"));
 }
 
-TEST_CASE("a config is created once, keeps its data, and is removed") {
-  Group group;
+TEST_CASE_METHOD(Group, "a config is created once, keeps its data, and is removed") {
   model::FileSpec spec;
   spec.name = "nginx.conf";
   spec.data = "worker_processes 1;";
-  const Result<std::string> made = group.ask(CreateFile<model::Config>{spec});
+  const Result<std::string> made = ask(CreateFile<model::Config>{spec});
   REQUIRE(made);
   const auto id = model::ConfigId::parse(*made);
   REQUIRE(id);
-  CHECK(group.store.config(*id)->spec == spec);
-  CHECK(group.ask(CreateFile<model::Config>{spec}).error().kind == ErrorKind::conflict);
-  const uint64_t version = group.store.config(*id)->meta.version;
+  CHECK(store.config(*id)->spec == spec);
+  CHECK(ask(CreateFile<model::Config>{spec}).error().kind == ErrorKind::conflict);
+  const uint64_t version = store.config(*id)->meta.version;
   model::FileSpec other = spec;
   other.data = "worker_processes 2;";
-  CHECK(group.ask(UpdateFile<model::Config>{*id, version, other}).error().kind ==
-        ErrorKind::invalid);
+  CHECK(ask(UpdateFile<model::Config>{*id, version, other}).error().kind == ErrorKind::invalid);
   other = spec;
   other.labels = {{"a", "b"}};
-  CHECK(group.ask(UpdateFile<model::Config>{*id, version, other}));
-  CHECK(group.store.config(*id)->spec == other);
-  CHECK(group.ask(RemoveFile<model::Config>{*id}));
-  CHECK_FALSE(group.store.config(*id));
-  CHECK(group.ask(RemoveFile<model::Config>{*id}).error().kind == ErrorKind::not_found);
+  CHECK(ask(UpdateFile<model::Config>{*id, version, other}));
+  CHECK(store.config(*id)->spec == other);
+  CHECK(ask(RemoveFile<model::Config>{*id}));
+  CHECK_FALSE(store.config(*id));
+  CHECK(ask(RemoveFile<model::Config>{*id}).error().kind == ErrorKind::not_found);
 }

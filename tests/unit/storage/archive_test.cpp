@@ -5,6 +5,7 @@
 #include <catch2/catch.hpp>
 
 #include "daemon/storage/snapshot_files.hpp"
+#include "tests/unit/failure_of.hpp"
 
 namespace skep::storage {
 namespace {
@@ -63,10 +64,9 @@ TEST_CASE("an encrypted archive hides its content and never has the same bytes t
 
 TEST_CASE("wrong, missing and unnecessary passphrases") {
   const std::string file = made(kPhrase, state());
-  const auto wrong = read_archive(file, "correct horsf");
-  REQUIRE_FALSE(wrong);
-  CHECK(wrong.error().kind == ErrorKind::denied);
-  CHECK(wrong.error().message == "the passphrase is wrong, or the snapshot's key check is damaged");
+  const Error error = failure_of(read_archive(file, "correct horsf"));
+  CHECK(error.kind == ErrorKind::denied);
+  CHECK(error.message == "the passphrase is wrong, or the snapshot's key check is damaged");
   CHECK(refusal(file) == "the snapshot is sealed: its passphrase is needed");
   CHECK(read_archive(made({}, state()), kPhrase).error().kind == ErrorKind::invalid);
 }

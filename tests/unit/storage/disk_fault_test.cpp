@@ -8,6 +8,7 @@
 
 #include "daemon/storage/persister.hpp"
 #include "daemon/storage/sqlite_connection.hpp"
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/storage/store_bench.hpp"
 
 namespace skep::storage::testing {
@@ -23,8 +24,7 @@ raft::Persist numbered(uint64_t index, size_t size = 100) {
 // Commits `count` entries after the three from fill(), and closes without letting SQLite
 // checkpoint.
 void commit_and_cut(FaultyDisk& disk, uint64_t count) {
-  std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+  std::unique_ptr<LogStore> store = loaded_on(disk);
   for (uint64_t i = 0; i < count; ++i) REQUIRE(store->persist(numbered(4 + i)));
   disk.cut_power_after(0);
   store.reset();
@@ -41,8 +41,7 @@ TEST_CASE("trap 23: an unacknowledged torn tail is truncated") {
   FaultyDisk disk(1);
   fill(disk);
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     REQUIRE(store->persist(numbered(4)));
     disk.cut_power_after(2);  // in the middle of its frames
     CHECK_FALSE(store->persist(numbered(5, 20'000)));
@@ -58,26 +57,23 @@ TEST_CASE("trap 23: damage in the middle of the log is not mistaken for its end"
   commit_and_cut(disk, 10);
   SECTION("in a frame") {
     disk.flip_bit(kPath + "-wal", (32 + 2 * (24 + 4096) + 500) * 8);
-    CHECK(load_failure(disk).find("frame 3 of /d/raft.db-wal is damaged") != std::string::npos);
+    CHECK_THAT(load_failure(disk), Catch::Contains("frame 3 of /d/raft.db-wal is damaged"));
   }
   SECTION("in the header of a frame") {
     disk.flip_bit(kPath + "-wal", (32 + 4 * (24 + 4096) + 9) * 8);
-    CHECK(load_failure(disk).find("of /d/raft.db-wal is damaged") != std::string::npos);
+    CHECK_THAT(load_failure(disk), Catch::Contains("of /d/raft.db-wal is damaged"));
   }
   SECTION("in the header of the log") {
     disk.flip_bit(kPath + "-wal", 17 * 8);
-    CHECK(load_failure(disk).find("the header of /d/raft.db-wal is damaged") != std::string::npos);
+    CHECK_THAT(load_failure(disk), Catch::Contains("the header of /d/raft.db-wal is damaged"));
   }
   SECTION("nowhere") {
     CHECK(entries_after(disk) == 13);
   }
 }
 
-TEST_CASE("a commit is one flush, and two pages when it is small") {
-  FaultyDisk disk(12);
-  fill(disk);
-  const std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+TEST_CASE_METHOD(FilledDisk, "a commit is one flush, and two pages when it is small") {
+  const std::unique_ptr<LogStore> store = loaded_on(disk);
   REQUIRE(store->persist(numbered(4, 512)));  // the first commit resets the WAL
   const uint64_t syncs = disk.syncs();
   const uint64_t bytes = disk.bytes_written();
@@ -93,8 +89,7 @@ TEST_CASE("trap 24: a torn write in a reused log file is not read as an entry") 
   FaultyDisk disk(3);
   fill(disk);
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     uint64_t index = 4;
     // Write enough for the log file to wrap around.
     for (; index < 700; ++index) {
@@ -112,8 +107,7 @@ TEST_CASE("trap 25: stale frames in a reused log file are not read as new") {
   FaultyDisk disk(4);
   fill(disk);
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     for (uint64_t index = 4; index < 700; ++index) {
       REQUIRE(store->persist(numbered(index, 3000)));
       REQUIRE(store->tidy());
@@ -184,8 +178,7 @@ TEST_CASE("trap 26: on a full disk the ballast makes room, for writing and for a
   disk.restart();
   CHECK(entries_after(disk) == index);
   disk.set_capacity(16 << 20);
-  const std::unique_ptr<LogStore> store = opened_on(disk, limits);
-  REQUIRE(store->load());
+  const std::unique_ptr<LogStore> store = loaded_on(disk, limits);
   REQUIRE(store->tidy());
   CHECK(disk.content("/d/raft.ballast").size() == (1 << 20));
   CHECK(store->persist(numbered(index + 1)));
@@ -195,14 +188,12 @@ TEST_CASE("trap 27: a write refused on a full disk never reappears") {
   FaultyDisk disk(7);
   fill(disk);
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     disk.set_capacity(0);
     CHECK_FALSE(store->persist(numbered(4, 8'000'000)));  // more than the log's file has room for
     disk.set_capacity(1 << 30);
-    const Status again = store->persist(numbered(4));
-    REQUIRE_FALSE(again);
-    CHECK(again.error() == *store->broken());
+    const Error error = failure_of(store->persist(numbered(4)));
+    CHECK(error == *store->broken());
   }
   disk.restart();
   const std::unique_ptr<LogStore> store = opened_on(disk);
@@ -218,8 +209,7 @@ TEST_CASE("trap 28: nothing is acknowledged after a failed flush, even if the ne
   fill(disk);
   uint64_t kept = 3;
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     disk.fail({Operation::sync, 1, Times::once, file});
     while (store->persist(numbered(kept + 1, 3000))) {
       ++kept;
@@ -236,9 +226,7 @@ TEST_CASE("trap 28: nothing is acknowledged after a failed flush, even if the ne
   if (!power_goes) {
     // The page cache still has data that the disk doesn't.
     const std::unique_ptr<LogStore> next = opened_on(disk);
-    const Result<std::optional<Loaded>> loaded = next->load();
-    if (!loaded) FAIL(loaded.error().message);
-    const uint64_t found = (*loaded)->entries.size();
+    const uint64_t found = content_of(*next).entries.size();
     CHECK((found == kept || found == kept + 1));
     REQUIRE(next->persist(numbered(found + 1)));
     kept = found + 1;
@@ -254,8 +242,7 @@ TEST_CASE("trap 28: after a failed flush a restart trusts the disk, not the page
     FaultyDisk disk(cut);
     fill(disk);
     {
-      const std::unique_ptr<LogStore> store = opened_on(disk);
-      REQUIRE(store->load());
+      const std::unique_ptr<LogStore> store = loaded_on(disk);
       // Fail the second flush; the first is for the log's header. The log holds nothing else that
       // could hide a half-checkpointed transaction.
       disk.fail({Operation::sync, 2, Times::once, "-wal"});
@@ -280,8 +267,7 @@ TEST_CASE("trap 28: an I/O error of any kind is final and loses nothing that was
     fill(disk);
     uint64_t index = 3;
     {
-      const std::unique_ptr<LogStore> store = opened_on(disk);
-      REQUIRE(store->load());
+      const std::unique_ptr<LogStore> store = loaded_on(disk);
       disk.fail({operation, nth, times, file});
       for (; index < 1200; ++index) {
         if (!store->persist(numbered(index + 1, 2000)) || !store->tidy()) break;
@@ -296,13 +282,10 @@ TEST_CASE("trap 28: an I/O error of any kind is final and loses nothing that was
   }
 }
 
-TEST_CASE("trap 29: a hanging disk blocks only the callers that wait for it") {
-  FaultyDisk disk(9);
-  fill(disk);
+TEST_CASE_METHOD(FilledDisk, "trap 29: a hanging disk blocks only the callers that wait for it") {
   boost::asio::io_context loop;
   const auto guard = boost::asio::make_work_guard(loop);
-  std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+  std::unique_ptr<LogStore> store = loaded_on(disk);
   Persister persister(loop, std::move(store));
   disk.hang();
   std::optional<Status> answer;
@@ -316,15 +299,10 @@ TEST_CASE("trap 29: a hanging disk blocks only the callers that wait for it") {
 }
 
 // Guard: the commit index check on load.
-TEST_CASE("trap 32: a log that ends before the commit index is refused, not adjusted") {
-  FaultyDisk disk(10);
-  fill(disk);
-  {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
-    // Raft must never request this. The checksums are valid.
-    REQUIRE(store->persist(batch({{2}, {1}, {9}}, {})));
-  }
+TEST_CASE_METHOD(FilledDisk,
+                 "trap 32: a log that ends before the commit index is refused, not adjusted") {
+  // Raft must never request this. The checksums are valid.
+  REQUIRE(loaded_on(disk)->persist(batch({{2}, {1}, {9}}, {})));
   CHECK(load_failure(disk) ==
         "raft log on disk: entry 9 was committed but the log ends at entry 3");
 }

@@ -1,5 +1,6 @@
 // Tests a log's keys: creation, wrapping with the unlock key, rotation and retirement.
 // SPDX-License-Identifier: Apache-2.0
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/storage/store_bench.hpp"
 
 namespace skep::storage::testing {
@@ -8,9 +9,7 @@ namespace {
 const std::string kKeyPath = "/d/raft.key";
 
 UnlockKey new_key() {
-  const Result<UnlockKey> key = UnlockKey::random();
-  REQUIRE(key.has_value());
-  return *key;
+  return UnlockKey::random().value();
 }
 
 size_t keys_in_use(FaultyDisk& disk) {
@@ -56,9 +55,7 @@ TEST_CASE("decryption needs the same associated data and unmodified ciphertext")
   CHECK_FALSE(seal->open(about_it, "").has_value());
 }
 
-TEST_CASE("a log with a missing or foreign key is refused with that reason") {
-  FaultyDisk disk(1);
-  fill(disk);
+TEST_CASE_METHOD(FilledDisk, "a log with a missing or foreign key is refused with that reason") {
   disk.erase(kKeyPath + ".spare");
   SECTION("the key is missing") {
     disk.erase(kKeyPath);
@@ -75,16 +72,15 @@ TEST_CASE("a log with a missing or foreign key is refused with that reason") {
     for (uint64_t bit = 3; bit < disk.content(kKeyPath).size() * 8; bit += 37) {
       disk.flip_bit(kKeyPath, bit);
       INFO(bit);
-      CHECK(load_failure(disk).find("/d/raft.key is damaged") != std::string::npos);
+      CHECK_THAT(load_failure(disk), Catch::Contains("/d/raft.key is damaged"));
       disk.flip_bit(kKeyPath, bit);
     }
     CHECK(load_failure(disk) == "");
   }
 }
 
-TEST_CASE("a damaged key file is replaced by its spare, which has the latest lock") {
-  FaultyDisk disk(1);
-  fill(disk);
+TEST_CASE_METHOD(FilledDisk,
+                 "a damaged key file is replaced by its spare, which has the latest lock") {
   const UnlockKey key = new_key();
   REQUIRE(opened_on(disk)->set_unlock_key(key));
   for (uint64_t bit = 3; bit < disk.content(kKeyPath).size() * 8; bit += 137) {
@@ -95,9 +91,7 @@ TEST_CASE("a damaged key file is replaced by its spare, which has the latest loc
   }
 }
 
-TEST_CASE("a locked manager starts with its unlock key and with no other") {
-  FaultyDisk disk(3);
-  fill(disk);
+TEST_CASE_METHOD(FilledDisk, "a locked manager starts with its unlock key and with no other") {
   const UnlockKey key = new_key();
   {
     const std::unique_ptr<LogStore> store = opened_on(disk);
@@ -113,28 +107,22 @@ TEST_CASE("a locked manager starts with its unlock key and with no other") {
     CHECK(store->load().error().kind == ErrorKind::precondition);
     CHECK(store->persist(batch({{2}, {1}, {1}}, {})).error().kind == ErrorKind::precondition);
     CHECK_FALSE(store->broken());
-    const Status wrong = store->unlock(new_key());
-    REQUIRE_FALSE(wrong);
-    CHECK(wrong.error() ==
+    CHECK(failure_of(store->unlock(new_key())) ==
           Error{ErrorKind::denied, "the swarm can't be unlocked: invalid key provided"});
     REQUIRE(store->unlock(key));
     CHECK_FALSE(store->locked());
     CHECK(store->has_unlock_key(key));
     CHECK_FALSE(store->has_unlock_key(new_key()));
     CHECK_FALSE(store->has_unlock_key(std::nullopt));
-    const Result<std::optional<Loaded>> loaded = store->load();
-    REQUIRE(loaded.has_value());
-    CHECK((*loaded)->entries.size() == 4);
+    CHECK(content_of(*store).entries.size() == 4);
     REQUIRE(store->set_unlock_key(std::nullopt));
   }
   CHECK(reloaded(disk).entries.size() == 4);
 }
 
-TEST_CASE("an old data key is dropped once a snapshot and compaction make it unused") {
-  FaultyDisk disk(4);
-  fill(disk);
-  const std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+TEST_CASE_METHOD(FilledDisk,
+                 "an old data key is dropped once a snapshot and compaction make it unused") {
+  const std::unique_ptr<LogStore> store = loaded_on(disk);
   REQUIRE(save(*store, {{2}, {2}, kAlone}, "under the first key"));
   REQUIRE(store->set_unlock_key(std::nullopt));
   REQUIRE(store->persist(batch({{2}, {1}, {1}}, {entry(2, 4, "four")})));
@@ -148,10 +136,7 @@ TEST_CASE("an old data key is dropped once a snapshot and compaction make it unu
   REQUIRE(store->tidy());
   CHECK(keys_in_use(disk) == 1);
   CHECK_FALSE(store->holds_old_keys());
-  const std::unique_ptr<LogStore> next = opened_on(disk);
-  const Result<std::optional<Loaded>> loaded = next->load();
-  if (!loaded) FAIL(loaded.error().message);
-  CHECK((*loaded)->snapshot.state == "under the second key");
+  CHECK(reloaded(disk).snapshot.state == "under the second key");
 }
 
 TEST_CASE("an interrupted unlock key change leaves the old key or the new one") {
@@ -162,8 +147,7 @@ TEST_CASE("an interrupted unlock key change leaves the old key or the new one") 
     fill(disk);
     bool changed = false;
     {
-      const std::unique_ptr<LogStore> store = opened_on(disk);
-      REQUIRE(store->load());
+      const std::unique_ptr<LogStore> store = loaded_on(disk);
       disk.cut_power_after(cut);
       changed = store->set_unlock_key(key).has_value();
     }
@@ -171,9 +155,7 @@ TEST_CASE("an interrupted unlock key change leaves the old key or the new one") 
     const std::unique_ptr<LogStore> store = opened_on(disk);
     if (changed) CHECK(store->locked());
     if (store->locked()) REQUIRE(store->unlock(key));
-    const Result<std::optional<Loaded>> loaded = store->load();
-    if (!loaded) FAIL(loaded.error().message);
-    CHECK((*loaded)->entries.size() == 3);
+    CHECK(content_of(*store).entries.size() == 3);
     REQUIRE(store->persist(batch({{2}, {1}, {1}}, {entry(2, 4, "four")})));
   }
 }

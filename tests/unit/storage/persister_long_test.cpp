@@ -10,25 +10,15 @@
 namespace skep::storage::testing {
 namespace {
 
-class Loop {
- public:
-  boost::asio::io_context& context() { return context_; }
-  template <class Condition>
-  void run_until(Condition condition) {
-    while (!condition()) REQUIRE(context_.run_one_for(std::chrono::seconds(30)) == 1);
+struct PersisterBench : FilledDisk {
+  void run_until(const std::function<bool()>& condition) {
+    while (!condition()) REQUIRE(loop.run_one_for(std::chrono::seconds(30)) == 1);
   }
 
- private:
-  boost::asio::io_context context_;
-  boost::asio::executor_work_guard<boost::asio::io_context::executor_type> guard_{
-      context_.get_executor()};
+  boost::asio::io_context loop;
+  boost::asio::executor_work_guard<boost::asio::io_context::executor_type> guard{
+      loop.get_executor()};
 };
-
-std::unique_ptr<LogStore> loaded_on(FaultyDisk& disk, SpaceLimits room = {0, 0}) {
-  std::unique_ptr<LogStore> store = opened_on(disk, room);
-  REQUIRE(store->load());
-  return store;
-}
 
 raft::Persist next_entry(uint64_t index) {
   return batch({{2}, {1}, {1}}, {entry(2, index, "x")});
@@ -36,11 +26,8 @@ raft::Persist next_entry(uint64_t index) {
 
 }  // namespace
 
-TEST_CASE("a persist does not wait for a snapshot in progress") {
-  FaultyDisk disk(1);
-  fill(disk);
-  Loop loop;
-  Persister persister(loop.context(), loaded_on(disk));
+TEST_CASE_METHOD(PersisterBench, "a persist does not wait for a snapshot in progress") {
+  Persister persister(loop, loaded_on(disk));
   std::promise<void> go_on;
   std::optional<Status> saved;
   persister.save_snapshot(
@@ -53,29 +40,26 @@ TEST_CASE("a persist does not wait for a snapshot in progress") {
       [&](Status status) { saved = status; });
   std::optional<Status> persisted;
   persister.persist(next_entry(4), [&](Status status) { persisted = status; });
-  loop.run_until([&] { return persisted.has_value(); });
+  run_until([&] { return persisted.has_value(); });
   CHECK(persisted->has_value());
   CHECK_FALSE(saved);
   go_on.set_value();
-  loop.run_until([&] { return saved.has_value(); });
+  run_until([&] { return saved.has_value(); });
   REQUIRE(saved->has_value());
 
   std::optional<Result<Snapshot>> snapshot;
   persister.load_snapshot({{3}, {2}, kAlone}, [&](Result<Snapshot> s) { snapshot = std::move(s); });
-  loop.run_until([&] { return snapshot.has_value(); });
+  run_until([&] { return snapshot.has_value(); });
   REQUIRE(snapshot->has_value());
   CHECK((*snapshot)->state == std::string(1 << 20, 'a') + "the end");
   snapshot.reset();
   persister.load_snapshot({{2}, {2}, kAlone}, [&](Result<Snapshot> s) { snapshot = std::move(s); });
-  loop.run_until([&] { return snapshot.has_value(); });
+  run_until([&] { return snapshot.has_value(); });
   CHECK(snapshot->error().kind == ErrorKind::conflict);
 }
 
-TEST_CASE("a state that can't be serialised produces no snapshot") {
-  FaultyDisk disk(2);
-  fill(disk);
-  Loop loop;
-  Persister persister(loop.context(), loaded_on(disk));
+TEST_CASE_METHOD(PersisterBench, "a state that can't be serialised produces no snapshot") {
+  Persister persister(loop, loaded_on(disk));
   std::optional<Status> saved;
   persister.save_snapshot(
       {{3}, {2}, kAlone},
@@ -84,19 +68,17 @@ TEST_CASE("a state that can't be serialised produces no snapshot") {
         return skep::fail(ErrorKind::internal, "no more");
       },
       [&](Status status) { saved = status; });
-  loop.run_until([&] { return saved.has_value(); });
+  run_until([&] { return saved.has_value(); });
   CHECK(saved->error().message == "no more");
   CHECK(reloaded(disk).snapshot.at.index == raft::Index{0});
 }
 
-TEST_CASE("destroying a persister finishes persists and abandons a snapshot") {
-  FaultyDisk disk(3);
-  fill(disk);
-  Loop loop;
+TEST_CASE_METHOD(PersisterBench,
+                 "destroying a persister finishes persists and abandons a snapshot") {
   std::optional<Status> saved;
   std::optional<Status> persisted;
   {
-    Persister persister(loop.context(), loaded_on(disk));
+    Persister persister(loop, loaded_on(disk));
     persister.save_snapshot(
         {{3}, {2}, kAlone},
         [](const Persister::SnapshotSink& sink) -> Status {
@@ -105,7 +87,7 @@ TEST_CASE("destroying a persister finishes persists and abandons a snapshot") {
         [&](Status status) { saved = status; });
     persister.persist(next_entry(4), [&](Status status) { persisted = status; });
   }
-  loop.run_until([&] { return saved && persisted; });
+  run_until([&] { return saved && persisted; });
   CHECK(saved->error().kind == ErrorKind::cancelled);
   CHECK(persisted->has_value());
   const Loaded loaded = reloaded(disk);
@@ -114,20 +96,17 @@ TEST_CASE("destroying a persister finishes persists and abandons a snapshot") {
   CHECK(snapshot_file(disk).empty());
 }
 
-TEST_CASE("chunks are read and stored on the storage thread, which replies even on a bad disk") {
-  FaultyDisk from(4);
+TEST_CASE_METHOD(
+    PersisterBench,
+    "chunks are read and stored on the storage thread, which replies even on a bad disk") {
+  FaultyDisk& from = disk;
   FaultyDisk to(5);
-  fill(from);
   fill(to);
   const raft::SnapshotPointer at{{3}, {2}, kAlone};
   const std::string state(700'000, 's');
-  {
-    const std::unique_ptr<LogStore> store = loaded_on(from);
-    REQUIRE(save(*store, at, state));
-  }
-  Loop loop;
-  Persister sender(loop.context(), loaded_on(from));
-  Persister receiver(loop.context(), loaded_on(to));
+  REQUIRE(save(*loaded_on(from), at, state));
+  Persister sender(loop, loaded_on(from));
+  Persister receiver(loop, loaded_on(to));
   std::optional<raft::ChunkStored> stored = raft::ChunkStored{};
   while (!stored->complete) {
     const uint64_t offset = stored->received;
@@ -140,7 +119,7 @@ TEST_CASE("chunks are read and stored on the storage thread, which replies even 
                              stored = answer;
                            });
     });
-    loop.run_until([&] { return stored.has_value(); });
+    run_until([&] { return stored.has_value(); });
     REQUIRE((stored->complete || stored->received > offset));
   }
   to.fail({FaultyDisk::Operation::name, 1, FaultyDisk::Times::once, ".tmp"});
@@ -151,25 +130,23 @@ TEST_CASE("chunks are read and stored on the storage thread, which replies even 
                          CHECK(answer.snapshot == raft::Index{9});
                          why = failure;
                        });
-  loop.run_until([&] { return why.has_value(); });
+  run_until([&] { return why.has_value(); });
   CHECK_FALSE(why->has_value());
 }
 
-TEST_CASE("the loop is notified when disk space runs low and when it recovers") {
-  FaultyDisk disk(6);
-  fill(disk);
+TEST_CASE_METHOD(PersisterBench,
+                 "the loop is notified when disk space runs low and when it recovers") {
   disk.set_capacity(8 << 20);
-  Loop loop;
   std::vector<bool> told;
-  Persister persister(loop.context(), loaded_on(disk, {0, 1 << 20}),
+  Persister persister(loop, loaded_on(disk, {0, 1 << 20}),
                       [&](const DiskSpace& room) { told.push_back(room.read_only.has_value()); });
-  loop.run_until([&] { return told.size() == 1; });
+  run_until([&] { return told.size() == 1; });
   disk.set_capacity(5 << 20);
   persister.persist(next_entry(4), [](Status) {});
-  loop.run_until([&] { return told.size() == 2; });
+  run_until([&] { return told.size() == 2; });
   disk.set_capacity(8 << 20);
   persister.persist(next_entry(5), [](Status) {});
-  loop.run_until([&] { return told.size() == 3; });
+  run_until([&] { return told.size() == 3; });
   CHECK(told == std::vector<bool>{false, true, false});
 }
 

@@ -17,8 +17,7 @@ std::string state_of(size_t bytes) {
 
 std::unique_ptr<LogStore> with_snapshot(FaultyDisk& disk, const std::string& state) {
   fill(disk);
-  std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+  std::unique_ptr<LogStore> store = loaded_on(disk);
   REQUIRE(save(*store, kAt, state));
   return store;
 }
@@ -59,10 +58,7 @@ TEST_CASE("a snapshot of any size is read in chunks as it was written") {
 TEST_CASE("data on disk is unreadable without the key") {
   const std::string secret = "a very secret sentence of some length";
   FaultyDisk disk(2);
-  {
-    const std::unique_ptr<LogStore> store = with_snapshot(disk, secret);
-    REQUIRE(store->persist(batch({{2}, {1}, {3}}, {entry(2, 4, secret)})));
-  }
+  REQUIRE(with_snapshot(disk, secret)->persist(batch({{2}, {1}, {3}}, {entry(2, 4, secret)})));
   for (const std::string& path : disk.paths()) {
     INFO(path);
     CHECK(disk.content(path).find(secret) == std::string::npos);
@@ -105,8 +101,7 @@ TEST_CASE("trap 30: the log is compacted only up to a durable snapshot") {
   FaultyDisk disk(4);
   fill(disk);
   {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
+    const std::unique_ptr<LogStore> store = loaded_on(disk);
     REQUIRE(store->begin_snapshot(kAt));
     REQUIRE(store->append_snapshot("half of it"));
     CHECK(store->compact({3}).error().kind == ErrorKind::precondition);
@@ -148,11 +143,7 @@ TEST_CASE("trap 31: a received snapshot replaces the log atomically with the har
     CHECK(*read(*store, at, 2 * kChunk).bytes == state.substr(2 * kChunk));
   }
   CHECK(reloaded(disk).hard_state == raft::HardState{{4}, {2}, {50}});
-  {
-    const std::unique_ptr<LogStore> store = opened_on(disk);
-    REQUIRE(store->load());
-    REQUIRE(store->persist(batch({{4}, {2}, {50}}, {entry(4, 51, "next")})));
-  }
+  REQUIRE(loaded_on(disk)->persist(batch({{4}, {2}, {50}}, {entry(4, 51, "next")})));
   const Loaded loaded = reloaded(disk);
   CHECK(loaded.hard_state == raft::HardState{{4}, {2}, {50}});
   CHECK(loaded.snapshot.at == at);
@@ -161,11 +152,8 @@ TEST_CASE("trap 31: a received snapshot replaces the log atomically with the har
   CHECK(loaded.entries[0].index == raft::Index{51});
 }
 
-TEST_CASE("chunks are accepted in order, once each, and only if intact") {
-  FaultyDisk disk(7);
-  fill(disk);
-  const std::unique_ptr<LogStore> store = opened_on(disk);
-  REQUIRE(store->load());
+TEST_CASE_METHOD(FilledDisk, "chunks are accepted in order, once each, and only if intact") {
+  const std::unique_ptr<LogStore> store = loaded_on(disk);
   const std::string state = state_of(2 * kChunk + 9);
   const raft::SnapshotPointer at{{50}, {4}, kAlone};
   CHECK(store->store_chunk(chunk_of(at, state, kChunk))->received == 0);  // begins in the middle
@@ -181,8 +169,7 @@ TEST_CASE("chunks are accepted in order, once each, and only if intact") {
     CHECK(store->store_chunk(chunk_of(at, state, 2 * kChunk))->received == 0);
   }
   SECTION("the transfer starts over after a restart") {
-    const std::unique_ptr<LogStore> next = opened_on(disk);
-    REQUIRE(next->load());
+    const std::unique_ptr<LogStore> next = loaded_on(disk);
     CHECK(snapshot_file(disk).empty());
     CHECK(next->store_chunk(chunk_of(at, state, 2 * kChunk))->received == 0);
   }

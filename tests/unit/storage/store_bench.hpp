@@ -10,10 +10,12 @@
 #include "daemon/storage/snapshot_files.hpp"
 #include "daemon/storage/sqlite_log_store.hpp"
 #include "tests/fakes/storage/faulty_disk.hpp"
+#include "tests/unit/temporary_folder.hpp"
 
 namespace skep::storage::testing {
 
 using skep::testing::FaultyDisk;
+using skep::testing::TemporaryFolder;
 
 inline const raft::Configuration kAlone{{{1}}, {}, {}};
 inline const Identity kIdentity{{{1, 2}}, {{3, 4}}, {1}, {5}, {2}};
@@ -33,13 +35,22 @@ inline std::unique_ptr<LogStore> opened_on(FaultyDisk& disk, SpaceLimits room = 
   return std::move(*store);
 }
 
-// Opens and loads the log. Requires: it exists.
-inline Loaded reloaded(FaultyDisk& disk) {
-  const std::unique_ptr<LogStore> store = opened_on(disk);
-  Result<std::optional<Loaded>> loaded = store->load();
+inline std::unique_ptr<LogStore> loaded_on(FaultyDisk& disk, SpaceLimits room = {0, 0}) {
+  auto store = opened_on(disk, room);
+  REQUIRE(store->load());
+  return store;
+}
+
+// Loads the log. Requires: it exists.
+inline Loaded content_of(LogStore& store) {
+  Result<std::optional<Loaded>> loaded = store.load();
   if (!loaded) FAIL(loaded.error().message);
   REQUIRE(loaded->has_value());
   return std::move(**loaded);
+}
+
+inline Loaded reloaded(FaultyDisk& disk) {
+  return content_of(*opened_on(disk));
 }
 
 inline std::string load_failure(FaultyDisk& disk) {
@@ -99,6 +110,12 @@ inline void fill(FaultyDisk& disk) {
   REQUIRE(store->persist(
       batch({{2}, {1}, {1}}, {entry(1, 1, "one"), entry(2, 2, "two"), entry(2, 3, "three")})));
 }
+
+// A disk with the three entries of fill().
+struct FilledDisk {
+  FilledDisk() { fill(disk); }
+  FaultyDisk disk{1};
+};
 
 inline std::string snapshot_file(const FaultyDisk& disk) {
   for (const std::string& path : disk.paths()) {

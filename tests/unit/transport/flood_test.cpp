@@ -83,8 +83,7 @@ struct Flood {
   // Connects from 127.0.0.1, makes a call and stays connected.
   bool serves(std::optional<NodeCredentials> who) {
     const Method method = who ? Method::heartbeat : Method::get_root;
-    auto client = world.run(RpcClient::connect(world.loop.get_executor(), world.address(*server),
-                                               world.client_options(std::move(who))));
+    auto client = world.dial_at(world.address(*server), world.client_options(std::move(who)));
     if (!client) return false;
     clients.push_back(std::move(*client));
     return world.run(clients.back()->call(method, "", 10s)).has_value();
@@ -103,30 +102,28 @@ struct Flood {
 
 }  // namespace
 
-TEST_CASE("an anonymous peer that reads no answers is not served until it does") {
+TEST_CASE_METHOD(Flood, "an anonymous peer that reads no answers is not served until it does") {
   constexpr size_t kRequests = 3000;
-  Flood flood;
-  TlsStream& stream = flood.request(Method::get_root, kRequests);
-  flood.world.until([&] { return flood.calls > 0; });
-  CHECK(flood.serves_worker(2));
-  flood.world.loop.poll();
-  CHECK(flood.calls < kRequests / 2);  // most of these answers are in the peer's receive buffer
-  flood.read_answers(stream, kRequests);
+  TlsStream& stream = request(Method::get_root, kRequests);
+  world.until([&] { return calls > 0; });
+  CHECK(serves_worker(2));
+  world.loop.poll();
+  CHECK(calls < kRequests / 2);  // most of these answers are in the peer's receive buffer
+  read_answers(stream, kRequests);
 }
 
-TEST_CASE("an anonymous peer is disconnected if more than 128 KiB of answers wait for it") {
-  Flood flood;
-  flood.request(Method::certificate_status, 8);
-  flood.world.until([&] { return flood.calls == 8; });
-  flood.release.notify();
-  flood.world.until([&] { return flood.world.was_logged("doesn't read what it is sent"); });
+TEST_CASE_METHOD(Flood,
+                 "an anonymous peer is disconnected if more than 128 KiB of answers wait for it") {
+  request(Method::certificate_status, 8);
+  world.until([&] { return calls == 8; });
+  release.notify();
+  world.until([&] { return world.was_logged("doesn't read what it is sent"); });
 }
 
-TEST_CASE("an anonymous peer has at most 64 calls in progress") {
-  Flood flood;
-  TlsStream& stream = flood.request(Method::certificate_status, 300);
-  flood.read_answers(stream, 1);  // the first refusal
-  CHECK(flood.calls == ServerPeer::kAnonymousCallsMax);
+TEST_CASE_METHOD(Flood, "an anonymous peer has at most 64 calls in progress") {
+  TlsStream& stream = request(Method::certificate_status, 300);
+  read_answers(stream, 1);  // the first refusal
+  CHECK(calls == ServerPeer::kAnonymousCallsMax);
 }
 
 TEST_CASE("idle handshakes don't keep members out, and members may share an address") {
@@ -233,19 +230,17 @@ TEST_CASE("one member can't use up all connection slots") {
   flood.world.until([&] { return flood.serves_worker(2); });
 }
 
-TEST_CASE("a worker gets eight connections") {
-  Flood flood;
-  for (int open = 0; open < 8; ++open) REQUIRE(flood.serves_worker(2));
-  CHECK_FALSE(flood.serves_worker(2));
+TEST_CASE_METHOD(Flood, "a worker gets eight connections") {
+  for (int open = 0; open < 8; ++open) REQUIRE(serves_worker(2));
+  CHECK_FALSE(serves_worker(2));
 }
 
-TEST_CASE("an anonymous peer can't flood the log or suppress lines about members") {
-  Flood flood;
-  flood.read_answers(flood.request(Method::heartbeat, 1000), 1000);
-  CHECK(flood.world.logged.size() < 200);
-  REQUIRE(flood.serves_worker(2));
-  flood.clients.clear();
-  flood.world.until([&] { return flood.world.was_logged("connection of node"); });
+TEST_CASE_METHOD(Flood, "an anonymous peer can't flood the log or suppress lines about members") {
+  read_answers(request(Method::heartbeat, 1000), 1000);
+  CHECK(world.logged.size() < 200);
+  REQUIRE(serves_worker(2));
+  clients.clear();
+  world.until([&] { return world.was_logged("connection of node"); });
 }
 
 TEST_CASE("the log reports how many lines were suppressed") {

@@ -6,6 +6,7 @@
 #include <catch2/catch.hpp>
 
 #include "daemon/transport/address.hpp"
+#include "tests/unit/failure_of.hpp"
 
 using namespace skep;
 using namespace skep::transport;
@@ -44,9 +45,7 @@ TEST_CASE("frames are reassembled from any chunks") {
 TEST_CASE("a frame over the limit is refused by its length alone") {
   FrameReader reader(100);
   reader.feed(frame_bytes(item(1, 200)).substr(0, 4));
-  const Result<std::optional<rpc::Frame>> frame = reader.next();
-  REQUIRE_FALSE(frame);
-  CHECK(frame.error().kind == ErrorKind::too_large);
+  CHECK(failure_of(reader.next()).kind == ErrorKind::too_large);
   reader.feed(frame_bytes(item(1, 1)));
   CHECK_FALSE(reader.next());
 }

@@ -7,6 +7,7 @@
 
 #include "daemon/transport/frame_reader.hpp"
 #include "daemon/transport/tls.hpp"
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/transport/world.hpp"
 
 using namespace skep;
@@ -65,10 +66,7 @@ struct Fixture {
   RpcServer server{world.loop.get_executor(), world.server_options()};
   NodeCredentials worker = world.node(9, model::NodeRole::worker);
   Fixture() {
-    server.handle(Method::heartbeat,
-                  [](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-                    co_return payload;
-                  });
+    server.handle_promptly(Method::heartbeat, [](const Caller&, std::string text) { return text; });
     REQUIRE(server.listen("127.0.0.1:0"));
   }
   Heard send(std::string bytes, bool hang_up = false) {
@@ -76,8 +74,7 @@ struct Fixture {
   }
   // The server still serves others.
   void check_still_serving() {
-    auto client = world.run(RpcClient::connect(world.loop.get_executor(), world.address(server),
-                                               world.client_options(worker)));
+    auto client = world.dial_at(world.address(server), world.client_options(worker));
     REQUIRE(client);
     CHECK(world.run((*client)->call(Method::heartbeat, "x", std::chrono::seconds(10))) == "x");
   }
@@ -85,42 +82,39 @@ struct Fixture {
 
 }  // namespace
 
-TEST_CASE("an oversized frame ends the connection, with the reason on both sides") {
-  Fixture f;
-  const Heard heard = f.send(std::string("\x7f\xff\xff\xff", 4) + "and the beginning of it");
+TEST_CASE_METHOD(Fixture, "an oversized frame ends the connection, with the reason on both sides") {
+  const Heard heard = send(std::string("\x7f\xff\xff\xff", 4) + "and the beginning of it");
   CHECK(heard.ended);
-  CHECK(goodbye_of(heard.bytes).find("is over the limit") != std::string::npos);
-  f.world.until([&] { return f.world.was_logged("is over the limit"); });
-  f.check_still_serving();
+  CHECK_THAT(goodbye_of(heard.bytes), Catch::Contains("is over the limit"));
+  world.until([&] { return world.was_logged("is over the limit"); });
+  check_still_serving();
 }
 
-TEST_CASE("an unauthenticated peer's frames have a smaller limit") {
-  Fixture f;
+TEST_CASE_METHOD(Fixture, "an unauthenticated peer's frames have a smaller limit") {
   const std::string length("\x00\x02\x00\x00", 4);  // 128 KiB
-  const Heard stranger = f.world.run(speak(f.world, f.server.port(), std::nullopt, length, false));
-  CHECK(goodbye_of(stranger.bytes).find("is over the limit of 66560") != std::string::npos);
+  const Heard stranger = world.run(speak(world, server.port(), std::nullopt, length, false));
+  CHECK_THAT(goodbye_of(stranger.bytes), Catch::Contains("is over the limit of 66560"));
 }
 
-TEST_CASE("garbage ends the connection, with the reason on both sides") {
-  Fixture f;
-  const Heard heard = f.send(std::string("\0\0\0\5", 4) + "\xff\xff\xff\xff\xff");
+TEST_CASE_METHOD(Fixture, "garbage ends the connection, with the reason on both sides") {
+  const Heard heard = send(std::string("\0\0\0\5", 4) + "\xff\xff\xff\xff\xff");
   CHECK(goodbye_of(heard.bytes) == "what arrived isn't a frame of this protocol");
-  f.world.until([&] { return f.world.was_logged("isn't a frame of this protocol"); });
-  f.check_still_serving();
+  world.until([&] { return world.was_logged("isn't a frame of this protocol"); });
+  check_still_serving();
 }
 
-TEST_CASE("a disconnect in the middle of a frame is reported") {
-  Fixture f;
+TEST_CASE_METHOD(Fixture, "a disconnect in the middle of a frame is reported") {
   rpc::Frame frame;
   frame.set_stream(1);
   frame.mutable_request()->set_payload("some bytes that don't all arrive");
-  f.send(frame_bytes(frame).substr(0, 12), true);
-  f.world.until([&] { return f.world.was_logged("cut in the middle of a frame"); });
-  f.check_still_serving();
+  send(frame_bytes(frame).substr(0, 12), true);
+  world.until([&] { return world.was_logged("cut in the middle of a frame"); });
+  check_still_serving();
 }
 
-TEST_CASE("an unknown method, version or cluster, or an oversized request, gets a specific error") {
-  Fixture f;
+TEST_CASE_METHOD(
+    Fixture,
+    "an unknown method, version or cluster, or an oversized request, gets a specific error") {
   rpc::Frame frame;
   frame.set_stream(1);
   rpc::Request* request = frame.mutable_request();
@@ -146,14 +140,14 @@ TEST_CASE("an unknown method, version or cluster, or an oversized request, gets 
   // A second, invalid frame makes the server disconnect, which ends the read.
   rpc::Frame wrong;
   wrong.mutable_end();
-  const Heard heard = f.send(frame_bytes(frame) + frame_bytes(wrong));
+  const Heard heard = send(frame_bytes(frame) + frame_bytes(wrong));
   FrameReader reader(kFrameBytesMax);
   reader.feed(heard.bytes);
   const Result<std::optional<rpc::Frame>> first = reader.next();
   REQUIRE(first);
   REQUIRE(*first);
   // The refusal may be overtaken by the Goodbye, which drops what is queued; the log has both.
-  f.world.until([&] { return f.world.was_logged(expected); });
+  world.until([&] { return world.was_logged(expected); });
   CHECK(goodbye_of(heard.bytes) == "a frame that only the accepting side may send");
 }
 
@@ -165,10 +159,8 @@ TEST_CASE("a server that doesn't speak TLS is not a manager") {
       asio::write(socket, asio::buffer(std::string("HTTP/1.1 400 Bad Request\r\n\r\n")), code);
   });
   const std::string address = "127.0.0.1:" + std::to_string(plain.local_endpoint().port());
-  const auto client = world.run(
-      RpcClient::connect(world.loop.get_executor(), address, world.client_options(std::nullopt)));
-  REQUIRE_FALSE(client);
-  CHECK(client.error().message.find(address + ": it is not a skep manager") != std::string::npos);
+  const Error error = failure_of(world.dial_at(address, world.client_options(std::nullopt)));
+  CHECK_THAT(error.message, Catch::Contains(address + ": it is not a skep manager"));
 }
 
 TEST_CASE("a server that accepts and stays silent times out") {
@@ -177,17 +169,14 @@ TEST_CASE("a server that accepts and stays silent times out") {
   ClientOptions options = world.client_options(std::nullopt);
   options.connect_timeout = std::chrono::milliseconds(100);
   const std::string address = "127.0.0.1:" + std::to_string(silent.local_endpoint().port());
-  const auto client =
-      world.run(RpcClient::connect(world.loop.get_executor(), address, std::move(options)));
-  REQUIRE_FALSE(client);
-  CHECK(client.error().message.find("no answer in time") != std::string::npos);
+  const Error error = failure_of(world.dial_at(address, std::move(options)));
+  CHECK_THAT(error.message, Catch::Contains("no answer in time"));
 }
 
-TEST_CASE("a peer's Goodbye can't forge a log line") {
-  Fixture f;
+TEST_CASE_METHOD(Fixture, "a peer's Goodbye can't forge a log line") {
   rpc::Frame frame;
   frame.mutable_goodbye()->mutable_failure()->set_sentence("bye\n[raft] forged\x1b[2J");
-  f.send(frame_bytes(frame));
-  f.world.until([&] { return f.world.was_logged("bye"); });
-  CHECK(f.world.was_logged(R"(bye\n[raft] forged\x1b[2J)"));
+  send(frame_bytes(frame));
+  world.until([&] { return world.was_logged("bye"); });
+  CHECK(world.was_logged(R"(bye\n[raft] forged\x1b[2J)"));
 }

@@ -7,6 +7,7 @@
 #include "core/identity/token.hpp"
 #include "core/model/codec/common.hpp"
 #include "daemon/transport/node_rpc.pb.h"
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/transport/world.hpp"
 
 using namespace skep;
@@ -32,34 +33,26 @@ struct Signer {
   }
 
   Signer() : worker_token(token_of(world.root)), manager_token(token_of(world.root)) {
-    server.handle(Method::get_root,
-                  [this](Caller, std::string) -> asio::awaitable<Result<std::string>> {
-                    rpc::GetRootReply reply;
-                    reply.set_root_pem(world.root.certificate_pem + behind_root);
-                    co_return reply.SerializeAsString();
-                  });
-    server.handle(Method::issue_certificate,
-                  [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-                    co_return issue(payload);
-                  });
-    server.handle(Method::certificate_status,
-                  [this](Caller, std::string) -> asio::awaitable<Result<std::string>> {
-                    rpc::CertificateStatusReply reply;
-                    if (++questions > 1) reply.set_certificate_pem(certificate);
-                    co_return reply.SerializeAsString();
-                  });
+    server.handle_promptly(Method::get_root, [this](const Caller&, const std::string&) {
+      rpc::GetRootReply reply;
+      reply.set_root_pem(world.root.certificate_pem + behind_root);
+      return reply.SerializeAsString();
+    });
+    server.handle_promptly(Method::issue_certificate, std::bind_front(&Signer::issue, this));
+    server.handle_promptly(Method::certificate_status, [this](const Caller&, const std::string&) {
+      rpc::CertificateStatusReply reply;
+      if (++questions > 1) reply.set_certificate_pem(certificate);
+      return reply.SerializeAsString();
+    });
     REQUIRE(server.listen("127.0.0.1:0"));
   }
 
-  Result<std::string> issue(const std::string& payload) {
+  Result<std::string> issue(const Caller&, const std::string& payload) {
     rpc::IssueCertificateRequest request;
     if (!request.ParseFromString(payload)) return fail(ErrorKind::invalid, "bad message");
     const auto role = identity::role_of_token(request.token(), worker_token, manager_token);
     if (!role) return fail(ErrorKind::invalid, "invalid join token");
-    CertificateOrder order;
-    order.node = model::NodeId{{3, 3}};
-    order.cluster = world.cluster;
-    order.role = *role;
+    const CertificateOrder order{model::NodeId{{3, 3}}, world.cluster, *role};
     SKEP_TRY_ASSIGN(certificate, sign_request(world.root, request.csr_pem(), order, wall_now()));
     rpc::IssueCertificateReply reply;
     reply.set_node(codec::encode_id(order.node));
@@ -78,62 +71,52 @@ struct Signer {
 
 }  // namespace
 
-TEST_CASE("a node joins with a token and an address, and gets the token's role") {
-  Signer signer;
-  const Result<NodeCredentials> worker = signer.join(signer.worker_token, {signer.here()});
+TEST_CASE_METHOD(Signer, "a node joins with a token and an address, and gets the token's role") {
+  const Result<NodeCredentials> worker = join(worker_token, {here()});
   REQUIRE(worker);
   CHECK(worker->identity.role == model::NodeRole::worker);
   CHECK(worker->identity.node == model::NodeId{{3, 3}});
-  CHECK(signer.questions == 2);
-  const Result<NodeCredentials> manager = signer.join(signer.manager_token, {signer.here()});
+  CHECK(questions == 2);
+  const Result<NodeCredentials> manager = join(manager_token, {here()});
   REQUIRE(manager);
   CHECK(manager->identity.role == model::NodeRole::manager);
 }
 
-TEST_CASE("a rotated token is an invalid join token") {
-  Signer signer;
-  const std::string old = signer.worker_token;
-  signer.worker_token = Signer::token_of(signer.world.root);
-  const Result<NodeCredentials> joined = signer.join(old, {signer.here()});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error() == Error{ErrorKind::invalid, "invalid join token"});
+TEST_CASE_METHOD(Signer, "a rotated token is an invalid join token") {
+  const std::string old = worker_token;
+  worker_token = Signer::token_of(world.root);
+  const Error error = failure_of(join(old, {here()}));
+  CHECK(error == Error{ErrorKind::invalid, "invalid join token"});
 }
 
-TEST_CASE("a manager of another cluster is detected before the token is sent") {
-  Signer signer;
+TEST_CASE_METHOD(Signer, "a manager of another cluster is detected before the token is sent") {
   World other;
-  const Result<NodeCredentials> joined = signer.join(Signer::token_of(other.root), {signer.here()});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error().kind == ErrorKind::invalid);
-  CHECK(joined.error().message.find("remote CA does not match fingerprint SWMTKN-1-") == 0);
-  CHECK(signer.questions == 0);
-  CHECK(signer.certificate.empty());
+  const Error error = failure_of(join(Signer::token_of(other.root), {here()}));
+  CHECK(error.kind == ErrorKind::invalid);
+  CHECK(error.message.find("remote CA does not match fingerprint SWMTKN-1-") == 0);
+  CHECK(questions == 0);
+  CHECK(certificate.empty());
 }
 
-TEST_CASE("an unreachable address is named, and the next one is tried") {
-  Signer signer;
-  asio::ip::tcp::acceptor taken(signer.world.loop, {asio::ip::address_v4::loopback(), 0});
+TEST_CASE_METHOD(Signer, "an unreachable address is named, and the next one is tried") {
+  asio::ip::tcp::acceptor taken(world.loop, {asio::ip::address_v4::loopback(), 0});
   const std::string dead = "127.0.0.1:" + std::to_string(taken.local_endpoint().port());
   taken.close();
-  const Result<NodeCredentials> joined = signer.join(signer.worker_token, {dead});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error().kind == ErrorKind::unavailable);
-  CHECK(joined.error().message.find(dead) != std::string::npos);
-  CHECK(signer.join(signer.worker_token, {dead, signer.here()}));
+  const Error error = failure_of(join(worker_token, {dead}));
+  CHECK(error.kind == ErrorKind::unavailable);
+  CHECK_THAT(error.message, Catch::Contains(dead));
+  CHECK(join(worker_token, {dead, here()}));
 }
 
-TEST_CASE("a malformed token or no address is refused before anything is dialled") {
-  Signer signer;
-  CHECK(signer.join("hello", {signer.here()}).error().kind == ErrorKind::invalid);
-  CHECK(signer.join(signer.worker_token, {}).error().kind == ErrorKind::invalid);
+TEST_CASE_METHOD(Signer, "a malformed token or no address is refused before anything is dialled") {
+  CHECK(join("hello", {here()}).error().kind == ErrorKind::invalid);
+  CHECK(join(worker_token, {}).error().kind == ErrorKind::invalid);
 }
 
-TEST_CASE("a second root appended to the token's root is not trusted") {
-  Signer signer;
+TEST_CASE_METHOD(Signer, "a second root appended to the token's root is not trusted") {
   World other;
-  signer.behind_root = other.root.certificate_pem;
-  const auto joined = signer.join(signer.worker_token, {signer.here()});
-  REQUIRE_FALSE(joined);
-  CHECK(joined.error().kind == ErrorKind::invalid);
-  CHECK(joined.error().message.find("more than one certificate") != std::string::npos);
+  behind_root = other.root.certificate_pem;
+  const Error error = failure_of(join(worker_token, {here()}));
+  CHECK(error.kind == ErrorKind::invalid);
+  CHECK_THAT(error.message, Catch::Contains("more than one certificate"));
 }

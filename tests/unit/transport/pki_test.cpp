@@ -10,6 +10,7 @@
 #include <fstream>
 
 #include "daemon/transport/pki_store.hpp"
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/transport/world.hpp"
 
 using namespace skep;
@@ -56,12 +57,9 @@ TEST_CASE("credentials of another root or with another key are refused") {
 
 TEST_CASE("an invalid certificate request is not signed") {
   World world;
-  CertificateOrder order;
-  order.node = model::NodeId{{1, 5}};
-  order.cluster = world.cluster;
-  const Result<std::string> garbage = sign_request(world.root, "garbage", order, wall_now());
-  REQUIRE_FALSE(garbage);
-  CHECK(garbage.error().kind == ErrorKind::invalid);
+  const CertificateOrder order{model::NodeId{{1, 5}}, world.cluster};
+  const Error error = failure_of(sign_request(world.root, "garbage", order, wall_now()));
+  CHECK(error.kind == ErrorKind::invalid);
   // A request whose bytes were changed after it was signed.
   std::string csr = make_request()->csr_pem;
   const size_t middle = csr.size() / 2;
@@ -80,18 +78,14 @@ TEST_CASE("the issuer's subject and key are DER sequences") {
 TEST_CASE("credentials are persisted, readable only by their owner") {
   World world;
   Folder folder;
-  const Result<std::optional<NodeCredentials>> none = load_credentials(folder.path);
-  REQUIRE(none);
-  CHECK_FALSE(*none);
+  CHECK_FALSE(load_credentials(folder.path).value().has_value());
   const NodeCredentials first = world.node(5, model::NodeRole::worker);
   const NodeCredentials second = world.node(5, model::NodeRole::manager);
   REQUIRE(save_credentials(folder.path, first));
   REQUIRE(save_credentials(folder.path, second));
-  const Result<std::optional<NodeCredentials>> loaded = load_credentials(folder.path);
-  REQUIRE(loaded);
-  REQUIRE(*loaded);
-  CHECK((*loaded)->identity == second.identity);
-  CHECK((*loaded)->key_pem == second.key_pem);
+  const NodeCredentials loaded = load_credentials(folder.path).value().value();
+  CHECK(loaded.identity == second.identity);
+  CHECK(loaded.key_pem == second.key_pem);
   CHECK(mode_of(folder.path) == 0700);
   CHECK(mode_of(folder.path / "node.pem") == 0600);
   REQUIRE(remove_credentials(folder.path));
@@ -120,7 +114,7 @@ TEST_CASE("a locked key is stored only in encrypted form, and can be made plain 
   CHECK((*load_credentials(folder.path))->key_pem == manager.key_pem);
   std::ofstream(folder.path / "node.pem")
       << "-----BEGIN SKEP SEALED PRIVATE KEY-----\nnonsense\n" + manager.certificate_pem;
-  CHECK(load_sealed_credentials(folder.path).error().message.find("node.pem") != std::string::npos);
+  CHECK_THAT(load_sealed_credentials(folder.path).error().message, Catch::Contains("node.pem"));
 }
 
 TEST_CASE("a damaged credentials file is an error that names the folder") {
@@ -128,9 +122,8 @@ TEST_CASE("a damaged credentials file is an error that names the folder") {
   Folder folder;
   REQUIRE(save_credentials(folder.path, world.node(5, model::NodeRole::worker)));
   std::ofstream(folder.path / "root.crt") << "nonsense";
-  const Result<std::optional<NodeCredentials>> loaded = load_credentials(folder.path);
-  REQUIRE_FALSE(loaded);
-  CHECK(loaded.error().message.find(folder.path.string()) != std::string::npos);
+  const Error error = failure_of(load_credentials(folder.path));
+  CHECK_THAT(error.message, Catch::Contains(folder.path.string()));
 }
 
 namespace {
@@ -155,19 +148,11 @@ struct TwoRoots {
 TEST_CASE("the new root's certificates are accepted by nodes that trust either root or both") {
   TwoRoots two;
   const NodeCredentials made = two.of_b(5, model::NodeRole::worker);
-  const std::string& chain = made.certificate_pem;
-  const auto by_old = check_credentials(two.a.root.certificate_pem, chain, made.key_pem);
-  const auto by_new = check_credentials(two.b.root.certificate_pem, chain, made.key_pem);
-  const auto by_both = check_credentials(two.both(), chain, made.key_pem);
-  REQUIRE(by_old);
-  REQUIRE(by_new);
-  REQUIRE(by_both);
   // The issuer is B, whichever chain verified it.
   const model::Issuer b = *issuer_info(two.b.root.certificate_pem);
-  CHECK(by_old->issuer == b);
-  CHECK(by_new->issuer == b);
-  CHECK(by_both->issuer == b);
-  CHECK(by_both->issuer != *issuer_info(two.a.root.certificate_pem));
+  CHECK(b != *issuer_info(two.a.root.certificate_pem));
+  for (const auto& roots : {two.a.root.certificate_pem, two.b.root.certificate_pem, two.both()})
+    CHECK(check_credentials(roots, made.certificate_pem, made.key_pem).value().issuer == b);
 }
 
 TEST_CASE("the old root's certificates are valid while both are trusted, and not after") {

@@ -63,33 +63,23 @@ struct RenewalStage {
           }
           co_return Status{};
         });
-    server->handle_stream(
-        Method::assignments,
-        [this](Caller, std::string, ItemSink& sink) -> asio::awaitable<Status> {
-          rpc::AssignmentsItem full;
-          full.set_full(true);
-          full.set_generation(1);
-          std::string item = full.SerializeAsString();
-          SKEP_CO_TRY(co_await sink.send(std::move(item)));
-          asio::steady_timer forever(world.loop);
-          forever.expires_at(asio::steady_timer::time_point::max());
-          boost::system::error_code code;
-          co_await forever.async_wait(asio::redirect_error(asio::use_awaitable, code));
-          co_return Status{};
-        });
-    server->handle(Method::heartbeat,
-                   [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-                     rpc::HeartbeatRequest request;
-                     if (request.ParseFromString(payload) && request.has_trust()) {
-                       told.push_back(codec::decode(request.trust()).value());
-                     }
-                     co_return rpc::HeartbeatReply().SerializeAsString();
-                   });
-    server->handle(
-        Method::renew_certificate,
-        [this](Caller caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-          co_return renew(*caller.identity, payload);
-        });
+    server->handle_stream(Method::assignments,
+                          [](Caller, std::string, ItemSink& sink) -> asio::awaitable<Status> {
+                            rpc::AssignmentsItem full;
+                            full.set_full(true);
+                            full.set_generation(1);
+                            std::string item = full.SerializeAsString();
+                            SKEP_CO_TRY(co_await sink.send(std::move(item)));
+                            co_await wait_for_cancel();
+                            co_return Status{};
+                          });
+    server->handle_promptly(Method::heartbeat, [this](const Caller&, const std::string& payload) {
+      rpc::HeartbeatRequest request;
+      if (request.ParseFromString(payload) && request.has_trust())
+        told.push_back(codec::decode(request.trust()).value());
+      return rpc::HeartbeatReply().SerializeAsString();
+    });
+    server->handle_promptly(Method::renew_certificate, std::bind_front(&RenewalStage::renew, this));
     REQUIRE(server->listen("127.0.0.1:0"));
   }
   ~RenewalStage() {
@@ -112,11 +102,11 @@ struct RenewalStage {
     return item.SerializeAsString();
   }
 
-  Result<std::string> renew(const PeerIdentity& who, const std::string& payload) {
+  Result<std::string> renew(const Caller& caller, const std::string& payload) {
     if (refuse) return fail(ErrorKind::unavailable, "there is no leader");
     rpc::RenewCertificateRequest request;
     if (!request.ParseFromString(payload)) return fail(ErrorKind::invalid, "bad message");
-    const CertificateOrder order{who.node, who.cluster, role};
+    const CertificateOrder order{caller.identity->node, caller.identity->cluster, role};
     SKEP_TRY_ASSIGN(const std::string leaf,
                     sign_request(signer, request.csr_pem(), order, now + signs_ahead));
     ++signed_count;
@@ -150,122 +140,119 @@ struct RenewalStage {
   void notify() { news.cancel(); }
   // Exchanges heartbeats and items for a while.
   void idle() {
-    const size_t lines = world.logged.size();
     const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(200);
     world.until([&] { return std::chrono::steady_clock::now() > end; });
-    CHECK(world.logged.size() >= lines);
   }
 };
 
 }  // namespace
 
-TEST_CASE("a certificate is renewed when due, with a new key, on the existing connection") {
-  RenewalStage stage;
-  stage.start();
-  stage.now = identity::renewal_time(stage.mine.life, stage.mine.draw) + std::chrono::seconds(-1);
-  stage.notify();
-  stage.idle();
-  CHECK(stage.signed_count == 0);
-  stage.now = stage.now + std::chrono::seconds(2);
-  stage.notify();
-  stage.world.until([&] { return stage.stored.size() == 1; });
-  CHECK(stage.stored[0].key_pem != stage.mine.key_pem);
-  CHECK(stage.stored[0].life.not_after > stage.mine.life.not_after);
-  CHECK(stage.stored[0].identity.node == stage.mine.identity.node);
-  stage.idle();
-  CHECK(stage.signed_count == 1);  // the next renewal isn't due
-  CHECK(stage.sessions == 1);      // no reconnect was needed
-  CHECK(stage.session->connected());
+TEST_CASE_METHOD(RenewalStage,
+                 "a certificate is renewed when due, with a new key, on the existing connection") {
+  start();
+  now = identity::renewal_time(mine.life, mine.draw) + std::chrono::seconds(-1);
+  notify();
+  idle();
+  CHECK(signed_count == 0);
+  now = now + std::chrono::seconds(2);
+  notify();
+  world.until([&] { return stored.size() == 1; });
+  CHECK(stored[0].key_pem != mine.key_pem);
+  CHECK(stored[0].life.not_after > mine.life.not_after);
+  CHECK(stored[0].identity.node == mine.identity.node);
+  idle();
+  CHECK(signed_count == 1);  // the next renewal isn't due
+  CHECK(sessions == 1);      // no reconnect was needed
+  CHECK(session->connected());
 }
 
-TEST_CASE("a role change renews at once, and the node reconnects with the new role") {
-  RenewalStage stage;
-  stage.start();
-  stage.role = model::NodeRole::manager;
-  stage.notify();
-  stage.world.until([&] { return stage.connections == 2; });
-  REQUIRE(stage.stored.size() == 1);
-  CHECK(stage.stored[0].identity.role == model::NodeRole::manager);
-  stage.idle();
-  CHECK(stage.signed_count == 1);
+TEST_CASE_METHOD(RenewalStage,
+                 "a role change renews at once, and the node reconnects with the new role") {
+  start();
+  role = model::NodeRole::manager;
+  notify();
+  world.until([&] { return connections == 2; });
+  REQUIRE(stored.size() == 1);
+  CHECK(stored[0].identity.role == model::NodeRole::manager);
+  idle();
+  CHECK(signed_count == 1);
 }
 
-TEST_CASE("a node trusts a new root, renews under it, and drops the old one, on one connection") {
-  RenewalStage stage;
-  stage.start();
-  CHECK(stage.told_first.issuer == stage.mine.issuer);
+TEST_CASE_METHOD(
+    RenewalStage,
+    "a node trusts a new root, renews under it, and drops the old one, on one connection") {
+  start();
+  CHECK(told_first.issuer == mine.issuer);
   const KeyAndCertificate next = *make_root();
-  const std::string old_root = stage.roots;
-  stage.chain = *cross_sign(stage.signer, next.certificate_pem);
-  stage.signer = next;
-  stage.roots = old_root + next.certificate_pem;
-  stage.notify();
-  stage.world.until([&] { return stage.stored.size() == 2 && !stage.told.empty(); });
-  CHECK(stage.stored[0].certificate_pem == stage.mine.certificate_pem);  // the roots alone
-  CHECK(stage.stored[0].root_pem == stage.roots);
+  const std::string old_root = roots;
+  chain = *cross_sign(signer, next.certificate_pem);
+  signer = next;
+  roots = old_root + next.certificate_pem;
+  notify();
+  world.until([&] { return stored.size() == 2 && !told.empty(); });
+  CHECK(stored[0].certificate_pem == mine.certificate_pem);  // the roots alone
+  CHECK(stored[0].root_pem == roots);
   const model::Issuer wanted = *issuer_info(next.certificate_pem);
-  stage.world.until([&] { return stage.told.back().issuer == wanted; });
-  CHECK(stage.told.back().roots_pem == stage.roots);
-  stage.roots = next.certificate_pem;
-  stage.notify();
-  stage.world.until([&] { return stage.told.back().roots_pem == next.certificate_pem; });
-  CHECK(stage.stored.back().root_pem == next.certificate_pem);
-  CHECK(stage.stored.back().issuer == wanted);
-  CHECK(stage.signed_count == 1);
-  CHECK(stage.sessions == 1);
+  world.until([&] { return told.back().issuer == wanted; });
+  CHECK(told.back().roots_pem == roots);
+  roots = next.certificate_pem;
+  notify();
+  world.until([&] { return told.back().roots_pem == next.certificate_pem; });
+  CHECK(stored.back().root_pem == next.certificate_pem);
+  CHECK(stored.back().issuer == wanted);
+  CHECK(signed_count == 1);
+  CHECK(sessions == 1);
 }
 
-TEST_CASE("a failed renewal is reported and retried, and stores nothing partial") {
-  RenewalStage stage;
-  stage.refuse = true;
-  stage.start();
-  stage.role = model::NodeRole::manager;
-  stage.notify();
-  stage.world.until([&] { return stage.warnings.size() == 1; });
-  CHECK(stage.warnings[0].find(
+TEST_CASE_METHOD(RenewalStage,
+                 "a failed renewal is reported and retried, and stores nothing partial") {
+  refuse = true;
+  start();
+  role = model::NodeRole::manager;
+  notify();
+  world.until([&] { return warnings.size() == 1; });
+  CHECK(warnings[0].find(
             "(this node is being promoted to manager): there is no leader; next try in") !=
         std::string::npos);
-  stage.refuse = false;
-  stage.full_disk = true;
-  stage.now = stage.now + std::chrono::seconds(3);
-  stage.notify();
-  stage.world.until([&] { return stage.warnings.size() == 2; });
-  CHECK(stage.warnings[1].find("no space left") != std::string::npos);
-  CHECK(stage.sessions == 1);  // still with the old certificate
-  stage.full_disk = false;
-  stage.now = stage.now + std::chrono::seconds(5);
-  stage.notify();
-  stage.world.until([&] { return stage.connections == 2; });
-  CHECK(stage.stored.size() == 1);
+  refuse = false;
+  full_disk = true;
+  now = now + std::chrono::seconds(3);
+  notify();
+  world.until([&] { return warnings.size() == 2; });
+  CHECK_THAT(warnings[1], Catch::Contains("no space left"));
+  CHECK(sessions == 1);  // still with the old certificate
+  full_disk = false;
+  now = now + std::chrono::seconds(5);
+  notify();
+  world.until([&] { return connections == 2; });
+  CHECK(stored.size() == 1);
 }
 
-TEST_CASE("an untrusted certificate is rejected and not requested in a loop") {
-  RenewalStage stage;
-  stage.start();
-  stage.signer = *make_root();  // an untrusted signer
-  stage.notify();
-  stage.world.until([&] { return stage.warnings.size() == 1; });
-  stage.idle();
-  CHECK(stage.warnings.size() == 1);
-  CHECK(stage.stored.empty());
-  CHECK(stage.session->connected());
+TEST_CASE_METHOD(RenewalStage, "an untrusted certificate is rejected and not requested in a loop") {
+  start();
+  signer = *make_root();  // an untrusted signer
+  notify();
+  world.until([&] { return warnings.size() == 1; });
+  idle();
+  CHECK(warnings.size() == 1);
+  CHECK(stored.empty());
+  CHECK(session->connected());
 }
 
-TEST_CASE("a node renews an expired certificate before its session") {
-  RenewalStage stage;
-  stage.mine = stage.world.issued(9, model::NodeRole::worker, std::chrono::days(100));
-  stage.start();
-  CHECK(stage.refusals.empty());
-  REQUIRE(stage.stored.size() == 1);
-  CHECK(stage.told_first.key_digest == stage.stored[0].identity.key_digest);
+TEST_CASE_METHOD(RenewalStage, "a node renews an expired certificate before its session") {
+  mine = world.issued(9, model::NodeRole::worker, std::chrono::days(100));
+  start();
+  CHECK(refusals.empty());
+  REQUIRE(stored.size() == 1);
+  CHECK(told_first.key_digest == stored[0].identity.key_digest);
 }
 
-TEST_CASE("a node renews once when the leader's clock is set, whatever its own clock says") {
-  RenewalStage stage;
-  stage.start();
-  stage.signs_ahead = std::chrono::days(GENERATE(-80, 80));
-  stage.notify();
-  stage.world.until([&] { return stage.stored.size() == 1; });
-  stage.idle();
-  CHECK(stage.signed_count == 1);
+TEST_CASE_METHOD(RenewalStage,
+                 "a node renews once when the leader's clock is set, whatever its own clock says") {
+  start();
+  signs_ahead = std::chrono::days(GENERATE(-80, 80));
+  notify();
+  world.until([&] { return stored.size() == 1; });
+  idle();
+  CHECK(signed_count == 1);
 }

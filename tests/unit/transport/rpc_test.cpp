@@ -5,6 +5,7 @@
 #include <boost/asio/this_coro.hpp>
 #include <boost/asio/use_awaitable.hpp>
 
+#include "tests/unit/failure_of.hpp"
 #include "tests/unit/transport/world.hpp"
 
 using namespace skep;
@@ -21,114 +22,86 @@ asio::awaitable<Result<std::string>> echo(Caller caller, std::string payload) {
   co_return who + " " + payload;
 }
 
-Result<std::unique_ptr<RpcClient>> dial(World& world, const RpcServer& server,
-                                        std::optional<NodeCredentials> who) {
-  return world.run(RpcClient::connect(world.loop.get_executor(), world.address(server),
-                                      world.client_options(std::move(who))));
-}
+// A listening server whose heartbeat echoes, and which counts node 8 as removed.
+struct EchoServer : World {
+  using Client = std::unique_ptr<RpcClient>;
+
+  EchoServer() {
+    server.handle(Method::heartbeat, echo);
+    REQUIRE(server.listen("127.0.0.1:0"));
+  }
+  ServerOptions options_with_removal() {
+    ServerOptions options = server_options();
+    options.removed = [](model::NodeId id) { return id == model::NodeId{{1, 8}}; };
+    return options;
+  }
+  Result<Client> dial(std::optional<NodeCredentials> who) {
+    return dial_at(address(server), client_options(std::move(who)));
+  }
+  Client connect(uint64_t id, model::NodeRole role = model::NodeRole::worker) {
+    return dial(node(id, role)).value();
+  }
+  Result<std::string> call(const Client& client, Method method, std::string payload = "") {
+    return run(client->call(method, std::move(payload), kLong));
+  }
+
+  RpcServer server{loop.get_executor(), options_with_removal()};
+};
 
 }  // namespace
 
-TEST_CASE("a call delivers the caller's identity and returns the reply") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  server.handle(Method::heartbeat, echo);
-  REQUIRE(server.listen("127.0.0.1:0"));
-  const auto worker = world.node(9, model::NodeRole::worker);
-  auto client = dial(world, server, worker);
-  REQUIRE(client);
-  CHECK((*client)->server()->role == model::NodeRole::manager);
-  const auto answer = world.run((*client)->call(Method::heartbeat, "hello", kLong));
-  REQUIRE(answer);
-  CHECK(*answer == worker.identity.node.str() + " hello");
+TEST_CASE_METHOD(EchoServer, "a call delivers the caller's identity and returns the reply") {
+  const Client client = connect(9);
+  CHECK(client->server()->role == model::NodeRole::manager);
+  CHECK(call(client, Method::heartbeat, "hello").value() == model::NodeId{{1, 9}}.str() + " hello");
 }
 
-TEST_CASE("without a certificate, worker methods are denied and public ones are allowed") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  server.handle(Method::heartbeat, echo);
+TEST_CASE_METHOD(EchoServer,
+                 "without a certificate, worker methods are denied and public ones are allowed") {
   server.handle(Method::get_root, echo);
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, std::nullopt);
-  REQUIRE(client);
-  const auto denied = world.run((*client)->call(Method::heartbeat, "", kLong));
-  REQUIRE_FALSE(denied);
-  CHECK(denied.error().kind == ErrorKind::denied);
-  CHECK(*world.run((*client)->call(Method::get_root, "x", kLong)) == "anyone x");
+  const Client client = dial(std::nullopt).value();
+  CHECK(failure_of(call(client, Method::heartbeat)).kind == ErrorKind::denied);
+  CHECK(call(client, Method::get_root, "x").value() == "anyone x");
 }
 
-TEST_CASE("a worker is denied manager methods, and unimplemented methods return that error") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto worker = dial(world, server, world.node(9, model::NodeRole::worker));
-  auto manager = dial(world, server, world.node(2, model::NodeRole::manager));
-  REQUIRE(worker);
-  REQUIRE(manager);
-  CHECK(world.run((*worker)->call(Method::raft, "", kLong)).error().kind == ErrorKind::denied);
-  CHECK(world.run((*manager)->call(Method::raft, "", kLong)).error().kind ==
-        ErrorKind::unimplemented);
+TEST_CASE_METHOD(
+    EchoServer, "a worker is denied manager methods, and unimplemented methods return that error") {
+  CHECK(failure_of(call(connect(9), Method::raft)).kind == ErrorKind::denied);
+  const Client manager = connect(2, model::NodeRole::manager);
+  CHECK(failure_of(call(manager, Method::raft)).kind == ErrorKind::unimplemented);
 }
 
-TEST_CASE("a client rejects a server of another cluster") {
-  World world;
+TEST_CASE_METHOD(EchoServer, "a client rejects a server of another cluster") {
   World other;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  REQUIRE(server.listen("127.0.0.1:0"));
-  const auto client =
-      world.run(RpcClient::connect(world.loop.get_executor(), world.address(server),
-                                   other.client_options(other.node(9, model::NodeRole::worker))));
-  REQUIRE_FALSE(client);
-  CHECK(client.error().kind == ErrorKind::precondition);
-  CHECK(client.error().message.find("doesn't belong to this cluster") != std::string::npos);
+  const ClientOptions options = other.client_options(other.node(9, model::NodeRole::worker));
+  const Error error = failure_of(dial_at(address(server), options));
+  CHECK(error.kind == ErrorKind::precondition);
+  CHECK_THAT(error.message, Catch::Contains("doesn't belong to this cluster"));
 }
 
-TEST_CASE("a worker's certificate is not accepted as a manager's") {
-  World world;
-  ServerOptions options = world.server_options();
-  options.credentials = world.node(3, model::NodeRole::worker);
-  RpcServer server(world.loop.get_executor(), std::move(options));
-  REQUIRE(server.listen("127.0.0.1:0"));
-  const auto client = dial(world, server, world.node(9, model::NodeRole::worker));
-  REQUIRE_FALSE(client);
-  CHECK(client.error().message.find("it is a worker") != std::string::npos);
+TEST_CASE_METHOD(EchoServer, "a worker's certificate is not accepted as a manager's") {
+  REQUIRE(server.set_credentials(node(3, model::NodeRole::worker)));
+  const Error error = failure_of(dial(node(9, model::NodeRole::worker)));
+  CHECK_THAT(error.message, Catch::Contains("it is a worker"));
 }
 
-TEST_CASE("a certificate from another root is refused, and the caller gets the reason") {
-  World world;
-  World other;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  server.handle(Method::heartbeat, echo);
-  REQUIRE(server.listen("127.0.0.1:0"));
-  ClientOptions options = world.client_options(other.node(9, model::NodeRole::worker));
-  auto client = world.run(
-      RpcClient::connect(world.loop.get_executor(), world.address(server), std::move(options)));
-  REQUIRE(client);  // in TLS 1.3 the client learns of it only with the first answer
-  const auto answer = world.run((*client)->call(Method::heartbeat, "", kLong));
-  REQUIRE_FALSE(answer);
-  CHECK(answer.error().kind == ErrorKind::unauthenticated);
-  CHECK(world.was_logged("handshake with 127.0.0.1 failed"));
+TEST_CASE_METHOD(EchoServer,
+                 "a certificate from another root is refused, and the caller gets the reason") {
+  // In TLS 1.3 the client learns of the refusal only with the first answer.
+  const Client client = dial(World().node(9, model::NodeRole::worker)).value();
+  CHECK(failure_of(call(client, Method::heartbeat)).kind == ErrorKind::unauthenticated);
+  CHECK(was_logged("handshake with 127.0.0.1 failed"));
 }
 
-TEST_CASE("a removed node is refused by its id") {
-  World world;
-  ServerOptions options = world.server_options();
-  options.removed = [](model::NodeId id) { return id == model::NodeId{{1, 9}}; };
-  RpcServer server(world.loop.get_executor(), std::move(options));
-  server.handle(Method::heartbeat, echo);
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto removed = dial(world, server, world.node(9, model::NodeRole::worker));
-  auto kept = dial(world, server, world.node(10, model::NodeRole::worker));
-  const auto answer = world.run((*removed)->call(Method::heartbeat, "", kLong));
-  REQUIRE_FALSE(answer);
-  CHECK(answer.error().kind == ErrorKind::unauthenticated);
-  CHECK(answer.error().message.find("was removed from the cluster") != std::string::npos);
-  CHECK(world.run((*kept)->call(Method::heartbeat, "", kLong)));
+TEST_CASE_METHOD(EchoServer, "a removed node is refused by its id") {
+  const Client kept = connect(9);
+  const Error error = failure_of(call(connect(8), Method::heartbeat));
+  CHECK(error.kind == ErrorKind::unauthenticated);
+  CHECK_THAT(error.message, Catch::Contains("was removed from the cluster"));
+  CHECK(call(kept, Method::heartbeat));
 }
 
-TEST_CASE("a stream delivers its items in order and then ends") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
+TEST_CASE_METHOD(EchoServer, "a stream delivers its items in order and then ends") {
   server.handle_stream(
       Method::assignments,
       [](Caller, std::string payload, ItemSink& sink) -> asio::awaitable<Status> {
@@ -139,12 +112,11 @@ TEST_CASE("a stream delivers its items in order and then ends") {
         if (payload == "fail") co_return fail(ErrorKind::conflict, "as asked");
         co_return Status{};
       });
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, world.node(9, model::NodeRole::worker));
+  const Client client = connect(9);
   for (const std::string how : {"well", "fail"}) {
     std::string firsts;
     const Status end =
-        world.run((*client)->open_stream(Method::assignments, how, [&](const std::string& item) {
+        run(client->open_stream(Method::assignments, how, [&](const std::string& item) {
           firsts += item[0];
           return Status{};
         }));
@@ -155,10 +127,8 @@ TEST_CASE("a stream delivers its items in order and then ends") {
   }
 }
 
-TEST_CASE("a reader can end a stream early, which cancels the handler") {
-  World world;
+TEST_CASE_METHOD(EchoServer, "a reader can end a stream early, which cancels the handler") {
   bool cancelled = false;
-  RpcServer server(world.loop.get_executor(), world.server_options());
   server.handle_stream(
       Method::session, [&](Caller, std::string, ItemSink& sink) -> asio::awaitable<Status> {
         SKEP_CO_TRY(co_await sink.send("first"));
@@ -169,50 +139,40 @@ TEST_CASE("a reader can end a stream early, which cancels the handler") {
         cancelled = code == asio::error::operation_aborted && sink.closed();
         co_return Status{};
       });
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, world.node(9, model::NodeRole::worker));
+  const Client client = connect(9);
   SECTION("by an error from on_item") {
     const Status end =
-        world.run((*client)->open_stream(Method::session, "", [](const std::string&) -> Status {
+        run(client->open_stream(Method::session, "", [](const std::string&) -> Status {
           return fail(ErrorKind::conflict, "enough");
         }));
     CHECK(end.error() == Error{ErrorKind::conflict, "enough"});
   }
   SECTION("by closing the connection") {
     const Status end =
-        world.run((*client)->open_stream(Method::session, "", [&](const std::string&) -> Status {
-          (*client)->close("enough");
+        run(client->open_stream(Method::session, "", [&](const std::string&) -> Status {
+          client->close("enough");
           return {};
         }));
     CHECK_FALSE(end);
   }
-  world.until([&] { return cancelled; });
+  until([&] { return cancelled; });
 }
 
-TEST_CASE("an unanswered call times out on both sides") {
-  World world;
+TEST_CASE_METHOD(EchoServer, "an unanswered call times out on both sides") {
   bool cancelled = false;
-  RpcServer server(world.loop.get_executor(), world.server_options());
   server.handle(Method::heartbeat,
                 [&](Caller, std::string) -> asio::awaitable<Result<std::string>> {
-                  asio::steady_timer forever(co_await asio::this_coro::executor);
-                  forever.expires_at(asio::steady_timer::time_point::max());
-                  boost::system::error_code code;
-                  co_await forever.async_wait(asio::redirect_error(asio::use_awaitable, code));
+                  co_await wait_for_cancel();
                   cancelled = true;
                   co_return std::string("late");
                 });
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, world.node(9, model::NodeRole::worker));
-  const auto answer = world.run((*client)->call(Method::heartbeat, "", milliseconds(50)));
-  REQUIRE_FALSE(answer);
-  CHECK(answer.error().kind == ErrorKind::deadline);
-  world.until([&] { return cancelled; });
+  const Client client = connect(9);
+  const Error error = failure_of(run(client->call(Method::heartbeat, "", milliseconds(50))));
+  CHECK(error.kind == ErrorKind::deadline);
+  until([&] { return cancelled; });
 }
 
-TEST_CASE("a stopping server ends the calls of its clients with that reason") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
+TEST_CASE_METHOD(EchoServer, "a stopping server ends the calls of its clients with that reason") {
   server.handle(Method::heartbeat,
                 [&](Caller, std::string) -> asio::awaitable<Result<std::string>> {
                   server.stop();
@@ -221,54 +181,41 @@ TEST_CASE("a stopping server ends the calls of its clients with that reason") {
                   co_await forever.async_wait(asio::use_awaitable);
                   co_return std::string("never");
                 });
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto client = dial(world, server, world.node(9, model::NodeRole::worker));
-  const auto answer = world.run((*client)->call(Method::heartbeat, "", kLong));
-  REQUIRE_FALSE(answer);
-  CHECK(answer.error().message == "the peer ended the connection: this manager is stopping");
-  world.settle();
+  const Error error = failure_of(call(connect(9), Method::heartbeat));
+  CHECK(error.message == "the peer ended the connection: this manager is stopping");
+  settle();
 }
 
-TEST_CASE("the error for a busy port or an invalid IP address names it") {
-  World world;
-  RpcServer first(world.loop.get_executor(), world.server_options());
-  REQUIRE(first.listen("127.0.0.1:0"));
-  RpcServer second(world.loop.get_executor(), world.server_options());
-  const Status taken = second.listen(world.address(first));
-  REQUIRE_FALSE(taken);
-  CHECK(taken.error().message.find(world.address(first)) != std::string::npos);
-  RpcServer third(world.loop.get_executor(), world.server_options());
+TEST_CASE_METHOD(EchoServer, "the error for a busy port or an invalid IP address names it") {
+  RpcServer second(loop.get_executor(), server_options());
+  CHECK_THAT(failure_of(second.listen(address(server))).message, Catch::Contains(address(server)));
+  RpcServer third(loop.get_executor(), server_options());
   CHECK_FALSE(third.listen("somewhere:1"));
 }
 
 // One-way messages arrive in order and get no reply. The following call proves that they arrived.
-TEST_CASE("a one-way message is handled without a reply, and its refusal affects nothing else") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
+TEST_CASE_METHOD(
+    EchoServer,
+    "a one-way message is handled without a reply, and its refusal affects nothing else") {
   std::string heard;
   server.handle_promptly(Method::raft, [&](const Caller&, const std::string& payload) {
     heard += payload;
     return payload == "?" ? Result<std::string>(fail(ErrorKind::denied, "not that")) : heard;
   });
-  REQUIRE(server.listen("127.0.0.1:0"));
-  auto manager = dial(world, server, world.node(2, model::NodeRole::manager));
-  REQUIRE(manager);
-  (*manager)->notify(Method::raft, "a");
-  (*manager)->notify(Method::raft, "?");
-  (*manager)->notify(Method::raft, "b");
-  const auto answer = world.run((*manager)->call(Method::raft, "c", kLong));
-  REQUIRE(answer);
-  CHECK(*answer == "a?bc");
-  CHECK(world.run((*manager)->call(Method::raft, "?", kLong)).error().kind == ErrorKind::denied);
-  (*manager)->close("enough");
-  (*manager)->notify(Method::raft, "nobody hears this");
+  const Client manager = connect(2, model::NodeRole::manager);
+  manager->notify(Method::raft, "a");
+  manager->notify(Method::raft, "?");
+  manager->notify(Method::raft, "b");
+  CHECK(call(manager, Method::raft, "c").value() == "a?bc");
+  CHECK(failure_of(call(manager, Method::raft, "?")).kind == ErrorKind::denied);
+  manager->close("enough");
+  manager->notify(Method::raft, "nobody hears this");
 }
 
 // A follower may forward the requests of a thousand callers.
-TEST_CASE("a worker's concurrent calls are bounded, but a manager's scale with its callers") {
-  World world;
-  RpcServer server(world.loop.get_executor(), world.server_options());
-  asio::steady_timer gate(world.loop, asio::steady_timer::time_point::max());
+TEST_CASE_METHOD(
+    EchoServer, "a worker's concurrent calls are bounded, but a manager's scale with its callers") {
+  asio::steady_timer gate(loop, asio::steady_timer::time_point::max());
   size_t entered = 0;
   server.handle(Method::heartbeat,
                 [&](Caller, std::string) -> asio::awaitable<Result<std::string>> {
@@ -277,23 +224,21 @@ TEST_CASE("a worker's concurrent calls are bounded, but a manager's scale with i
                   co_await gate.async_wait(asio::redirect_error(asio::use_awaitable, opened));
                   co_return std::string("done");
                 });
-  REQUIRE(server.listen("127.0.0.1:0"));
   for (const auto& [role, fits] : {std::pair(model::NodeRole::worker, size_t{256}),
                                    std::pair(model::NodeRole::manager, size_t{1'000})}) {
-    auto client = dial(world, server, world.node(9, role));
-    REQUIRE(client);
+    const Client client = connect(9, role);
     size_t done = 0;
     size_t refused = 0;
     for (size_t i = 0; i < 1'000; ++i) {
-      asio::co_spawn(world.loop, (*client)->call(Method::heartbeat, "", kLong),
+      asio::co_spawn(loop, client->call(Method::heartbeat, "", kLong),
                      [&](std::exception_ptr, Result<std::string> answer) {
                        ++(answer ? done : refused);
                        if (!answer) CHECK(answer.error().kind == ErrorKind::unavailable);
                      });
     }
-    world.until([&] { return entered == fits && refused == 1'000 - fits; });
+    until([&] { return entered == fits && refused == 1'000 - fits; });
     gate.cancel();
-    world.until([&] { return done == fits; });
+    until([&] { return done == fits; });
     entered = 0;
   }
 }

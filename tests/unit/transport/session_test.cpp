@@ -23,13 +23,6 @@ using agent::TaskReport;
 
 namespace {
 
-asio::awaitable<void> wait_for_cancel() {
-  asio::steady_timer forever(co_await asio::this_coro::executor);
-  forever.expires_at(asio::steady_timer::time_point::max());
-  boost::system::error_code code;
-  co_await forever.async_wait(asio::redirect_error(asio::use_awaitable, code));
-}
-
 // A manager that returns fixed replies and counts requests.
 struct Stage {
   World world;
@@ -58,6 +51,7 @@ struct Stage {
   std::vector<Error> refusals;
   std::vector<bool> connections;
 
+  Stage() { serve(); }
   ~Stage() {
     silent.clear();
     server.reset();
@@ -96,26 +90,19 @@ struct Stage {
                             co_await wait_for_cancel();
                             co_return Status{};
                           });
-    server->handle(Method::heartbeat,
-                   [this](Caller, std::string) -> asio::awaitable<Result<std::string>> {
-                     ++beats;
-                     rpc::HeartbeatReply reply;
-                     reply.set_spread_ms(spread_ms);
-                     co_return reply.SerializeAsString();
-                   });
-    server->handle(Method::status,
-                   [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-                     co_return take_status(payload);
-                   });
-    server->handle(Method::away,
-                   [this](Caller, std::string payload) -> asio::awaitable<Result<std::string>> {
-                     rpc::AwayRequest request;
-                     if (!request.ParseFromString(payload)) {
-                       co_return fail(ErrorKind::invalid, "bad message");
-                     }
-                     away_ms = request.keep_ms();
-                     co_return rpc::AwayReply().SerializeAsString();
-                   });
+    server->handle_promptly(Method::heartbeat, [this](const Caller&, const std::string&) {
+      ++beats;
+      rpc::HeartbeatReply reply;
+      reply.set_spread_ms(spread_ms);
+      return reply.SerializeAsString();
+    });
+    server->handle_promptly(Method::status, std::bind_front(&Stage::take_status, this));
+    server->handle_promptly(Method::away, [this](const Caller&, const std::string& payload) {
+      rpc::AwayRequest request;
+      REQUIRE(request.ParseFromString(payload));
+      away_ms = request.keep_ms();
+      return rpc::AwayReply().SerializeAsString();
+    });
     REQUIRE(server->listen("127.0.0.1:" + std::to_string(port)));
     port = server->port();
   }
@@ -144,7 +131,7 @@ struct Stage {
     return item.SerializeAsString();
   }
 
-  Result<std::string> take_status(const std::string& payload) {
+  Result<std::string> take_status(const Caller&, const std::string& payload) {
     if (fail_status) return fail(ErrorKind::unavailable, "no leader");
     rpc::StatusRequest request;
     if (!request.ParseFromString(payload)) return fail(ErrorKind::invalid, "bad message");
@@ -155,7 +142,7 @@ struct Stage {
     return std::string();
   }
 
-  std::unique_ptr<AgentSession> session(const std::string& own_address = "") {
+  std::unique_ptr<AgentSession> start_session(const std::string& own_address = "") {
     agent::SessionOptions options;
     options.own_address = own_address;
     options.credentials = worker;
@@ -194,172 +181,156 @@ TaskReport report(uint64_t id, model::TaskState state) {
 
 }  // namespace
 
-TEST_CASE(
+TEST_CASE_METHOD(
+    Stage,
     "a session delivers the node's row, the managers and the full state, and sends heartbeats") {
-  Stage stage;
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.beats >= 3 && !stage.sets.empty(); });
-  CHECK(stage.hostname == "first");
-  REQUIRE(stage.rows.size() == 1);
-  CHECK(stage.rows[0].id == stage.worker.identity.node);
-  REQUIRE(stage.managers.size() == 1);
-  CHECK(stage.managers[0].node == stage.manager.identity.node);
-  CHECK(stage.sets[0].generation == 100);
+  const auto session = start_session();
+  world.until([&] { return beats >= 3 && !sets.empty(); });
+  CHECK(hostname == "first");
+  REQUIRE(rows.size() == 1);
+  CHECK(rows[0].id == worker.identity.node);
+  REQUIRE(managers.size() == 1);
+  CHECK(managers[0].node == manager.identity.node);
+  CHECK(sets[0].generation == 100);
   CHECK(session->connected());
 }
 
-TEST_CASE("after a manager restart the session reconnects and requests the full state") {
-  Stage stage;
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.sets.size() == 1; });
-  stage.server.reset();
-  stage.world.until([&] { return !session->connected() && stage.connections.size() == 2; });
+TEST_CASE_METHOD(Stage,
+                 "after a manager restart the session reconnects and requests the full state") {
+  const auto session = start_session();
+  world.until([&] { return sets.size() == 1; });
+  server.reset();
+  world.until([&] { return !session->connected() && connections.size() == 2; });
   session->report({report(1, model::TaskState::running)});  // the manager is down
-  stage.serve();
-  stage.world.until([&] { return stage.sets.size() == 2 && stage.states.size() == 1; });
-  CHECK(stage.sessions == 2);
-  CHECK(stage.connections == std::vector<bool>{true, false, true});
+  serve();
+  world.until([&] { return sets.size() == 2 && states.size() == 1; });
+  CHECK(sessions == 2);
+  CHECK(connections == std::vector<bool>{true, false, true});
 }
 
 // Regression: a node waited for each manager in turn, and missed its first lease at a new leader.
-TEST_CASE("managers that don't answer don't delay the search for the leader") {
-  Stage stage;
+TEST_CASE_METHOD(Stage, "managers that don't answer don't delay the search for the leader") {
   const asio::ip::tcp::endpoint any_port(asio::ip::address_v4::loopback(), 0);
-  for (int i = 0; i < 2; ++i) stage.silent.emplace_back(stage.world.loop, any_port);
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.managers.size() == 3; });
-  stage.server.reset();
-  stage.serve();
-  stage.world.until([&] { return stage.connections.size() == 3; });
+  for (int i = 0; i < 2; ++i) silent.emplace_back(world.loop, any_port);
+  const auto session = start_session();
+  world.until([&] { return managers.size() == 3; });
+  server.reset();
+  serve();
+  world.until([&] { return connections.size() == 3; });
   CHECK(session->connected());
 }
 
-TEST_CASE("in a large cluster a node that loses its session tries the same manager first") {
-  Stage stage;
-  stage.spread_ms = 500;
-  stage.silent.emplace_back(stage.world.loop,
-                            asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.beats >= 2; });
-  stage.server.reset();
-  stage.serve();
-  stage.world.until([&] { return stage.sessions == 2; });
-  stage.silent[0].non_blocking(true);
-  CHECK_THROWS(stage.silent[0].accept());  // nobody has dialled it
+TEST_CASE_METHOD(Stage,
+                 "in a large cluster a node that loses its session tries the same manager first") {
+  spread_ms = 500;
+  silent.emplace_back(world.loop, asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
+  const auto session = start_session();
+  world.until([&] { return beats >= 2; });
+  server.reset();
+  serve();
+  world.until([&] { return sessions == 2; });
+  silent[0].non_blocking(true);
+  CHECK_THROWS(silent[0].accept());  // nobody has dialled it
 }
 
-TEST_CASE("a restarted node of a large cluster pauses long when a manager turns it away") {
-  Stage stage;
-  stage.spread_ms = 100;
-  stage.serve();
-  auto session = stage.session();
-  stage.world.until([&] { return stage.beats >= 2; });
+TEST_CASE_METHOD(Stage,
+                 "a restarted node of a large cluster pauses long when a manager turns it away") {
+  spread_ms = 100;
+  auto session = start_session();
+  world.until([&] { return beats >= 2; });
   session.reset();
-  asio::ip::tcp::acceptor& busy = stage.silent.emplace_back(
-      stage.world.loop, asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
-  stage.port = busy.local_endpoint().port();
-  session = stage.session();
+  asio::ip::tcp::acceptor& busy =
+      silent.emplace_back(world.loop, asio::ip::tcp::endpoint(asio::ip::address_v4::loopback(), 0));
+  port = busy.local_endpoint().port();
+  session = start_session();
   // Pauses are random. A usual one lasts at most the spread and `pause_max`.
   bool paused_long = false;
   for (int dial = 0; dial < 60 && !paused_long; ++dial) {
     const base::MonoTime began = base::mono_time();
     bool dialled = false;
     busy.async_accept([&](boost::system::error_code, asio::ip::tcp::socket) { dialled = true; });
-    stage.world.until([&] { return dialled; });
+    world.until([&] { return dialled; });
     paused_long = base::mono_time() - began > std::chrono::milliseconds(200);
   }
   CHECK(paused_long);
 }
 
 // Regression: a manager with a new address led, and looked for itself at the old one.
-TEST_CASE("a manager's node keeps its own way to that manager, whatever the list says") {
-  Stage stage;
-  stage.worker = stage.manager;
-  stage.serve();
-  const auto session = stage.session("192.0.2.1:2377");
-  stage.world.until([&] { return !stage.managers.empty(); });
-  CHECK(stage.managers[0].address == "192.0.2.1:2377");
+TEST_CASE_METHOD(Stage,
+                 "a manager's node keeps its own way to that manager, whatever the list says") {
+  worker = manager;
+  const auto session = start_session("192.0.2.1:2377");
+  world.until([&] { return !managers.empty(); });
+  CHECK(managers[0].address == "192.0.2.1:2377");
 }
 
-TEST_CASE("after a gap the full state is requested on the same session") {
-  Stage stage;
-  stage.gap_once = true;
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.sets.size() == 2; });
-  CHECK(stage.streams == 2);
-  CHECK(stage.sessions == 1);
-  CHECK(stage.sets[1].generation == 200);
+TEST_CASE_METHOD(Stage, "after a gap the full state is requested on the same session") {
+  gap_once = true;
+  const auto session = start_session();
+  world.until([&] { return sets.size() == 2; });
+  CHECK(streams == 2);
+  CHECK(sessions == 1);
+  CHECK(sets[1].generation == 200);
 }
 
-TEST_CASE("a task's newest report is resent if the manager could not commit it") {
-  Stage stage;
-  stage.fail_status = true;
-  stage.serve();
-  const auto session = stage.session();
+TEST_CASE_METHOD(Stage, "a task's newest report is resent if the manager could not commit it") {
+  fail_status = true;
+  const auto session = start_session();
   session->report({report(1, model::TaskState::preparing), report(2, model::TaskState::failed)});
-  stage.world.until([&] { return stage.sessions >= 2; });
-  CHECK(stage.states.empty());
+  world.until([&] { return sessions >= 2; });
+  CHECK(states.empty());
   session->report({report(1, model::TaskState::running)});
-  stage.fail_status = false;
-  stage.world.until([&] { return stage.states.size() == 2; });
-  CHECK(stage.states.at(codec::encode_id(model::TaskId{{2, 1}})) == 512);
-  CHECK(stage.states.at(codec::encode_id(model::TaskId{{2, 2}})) == 704);
+  fail_status = false;
+  world.until([&] { return states.size() == 2; });
+  CHECK(states.at(codec::encode_id(model::TaskId{{2, 1}})) == 512);
+  CHECK(states.at(codec::encode_id(model::TaskId{{2, 2}})) == 704);
 }
 
 // Seen to fail without the comparison in check_generation.
-TEST_CASE("a manager of an abandoned group is rejected, and a newer group is remembered") {
-  Stage stage;
-  stage.group = raft::next_generation({1}, 77);
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.sets.size() == 1; });
-  CHECK(stage.generations == std::vector<raft::Generation>{stage.group});
+TEST_CASE_METHOD(Stage,
+                 "a manager of an abandoned group is rejected, and a newer group is remembered") {
+  group = raft::next_generation({1}, 77);
+  const auto session = start_session();
+  world.until([&] { return sets.size() == 1; });
+  CHECK(generations == std::vector<raft::Generation>{group});
   // An old manager returns at that address, unaware of the new group.
-  stage.server.reset();
-  stage.world.until([&] { return !session->connected(); });
-  const raft::Generation present = std::exchange(stage.group, raft::Generation{1});
-  const int before = stage.sessions;
-  stage.serve();
-  stage.world.until([&] { return stage.sessions >= before + 3; });
+  server.reset();
+  world.until([&] { return !session->connected(); });
+  const raft::Generation present = std::exchange(group, raft::Generation{1});
+  const int before = sessions;
+  serve();
+  world.until([&] { return sessions >= before + 3; });
   CHECK_FALSE(session->connected());
-  CHECK(stage.sets.size() == 1);
-  CHECK(stage.rows.size() == 1);
-  stage.group = present;
-  stage.world.until([&] { return session->connected() && stage.sets.size() == 2; });
-  CHECK(stage.generations.size() == 1);
+  CHECK(sets.size() == 1);
+  CHECK(rows.size() == 1);
+  group = present;
+  world.until([&] { return session->connected() && sets.size() == 2; });
+  CHECK(generations.size() == 1);
 }
 
-TEST_CASE("a removed node is notified once, and reconnects when it is accepted again") {
-  Stage stage;
-  stage.removed = true;
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return stage.refusals.size() == 1; });
-  CHECK(stage.refusals[0].message.find("was removed from the cluster") != std::string::npos);
-  CHECK(stage.sessions == 0);
-  stage.removed = false;
-  stage.world.until([&] { return stage.sessions == 1; });
-  CHECK(stage.refusals.size() == 1);
+TEST_CASE_METHOD(Stage,
+                 "a removed node is notified once, and reconnects when it is accepted again") {
+  removed = true;
+  const auto session = start_session();
+  world.until([&] { return refusals.size() == 1; });
+  CHECK_THAT(refusals[0].message, Catch::Contains("was removed from the cluster"));
+  CHECK(sessions == 0);
+  removed = false;
+  world.until([&] { return sessions == 1; });
+  CHECK(refusals.size() == 1);
 }
 
-TEST_CASE("a changed description needs no new session, and away arrives") {
-  Stage stage;
-  stage.serve();
-  const auto session = stage.session();
-  stage.world.until([&] { return session->connected(); });
+TEST_CASE_METHOD(Stage, "a changed description needs no new session, and away arrives") {
+  const auto session = start_session();
+  world.until([&] { return session->connected(); });
   model::NodeDescription description;
   description.hostname = "second";
   session->describe(description);
-  stage.world.until([&] { return stage.hostname == "second" && session->connected(); });
-  CHECK(stage.world.run(session->away(5000)));
-  CHECK(stage.sessions == 1);
-  CHECK(stage.away_ms == 5000);
+  world.until([&] { return hostname == "second" && session->connected(); });
+  CHECK(world.run(session->away(5000)));
+  CHECK(sessions == 1);
+  CHECK(away_ms == 5000);
   session->stop();
   CHECK_FALSE(session->connected());
-  CHECK(stage.world.run(session->away(1)).error().kind == ErrorKind::unavailable);
+  CHECK(world.run(session->away(1)).error().kind == ErrorKind::unavailable);
 }

@@ -7,6 +7,9 @@
 
 #include <boost/asio/co_spawn.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/redirect_error.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/use_awaitable.hpp>
 #include <catch2/catch.hpp>
 #include <chrono>
 #include <exception>
@@ -25,6 +28,13 @@ inline model::WallTime wall_now() {
               .count()};
 }
 
+inline asio::awaitable<void> wait_for_cancel() {
+  asio::steady_timer forever(co_await asio::this_coro::executor);
+  forever.expires_at(asio::steady_timer::time_point::max());
+  boost::system::error_code code;
+  co_await forever.async_wait(asio::redirect_error(asio::use_awaitable, code));
+}
+
 struct World {
   asio::io_context loop{1};
   KeyAndCertificate root = *make_root();
@@ -33,10 +43,7 @@ struct World {
 
   // A manager gets its authority certificate.
   NodeCredentials node(uint64_t id, model::NodeRole role) const {
-    CertificateOrder order;
-    order.node = model::NodeId{{1, id}};
-    order.cluster = cluster;
-    order.role = role;
+    CertificateOrder order{model::NodeId{{1, id}}, cluster, role};
     order.is_authority = role == model::NodeRole::manager;
     return *make_credentials(root, order, wall_now());
   }
@@ -78,15 +85,24 @@ struct World {
     until([&] { return result.has_value(); });
     return std::move(*result);
   }
-  template <class Condition>
-  void until(Condition condition) {
-    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(20);
+  // Runs the loop until `condition` holds. Returns false if that takes longer than `limit`.
+  bool reaches(const std::function<bool()>& condition, std::chrono::milliseconds limit) {
+    const auto end = std::chrono::steady_clock::now() + limit;
     loop.restart();
     while (!condition()) {
-      REQUIRE(std::chrono::steady_clock::now() < end);
+      if (std::chrono::steady_clock::now() >= end) return false;
       loop.run_one_for(std::chrono::milliseconds(50));
       if (loop.stopped()) loop.restart();
     }
+    return true;
+  }
+
+  void until(const std::function<bool()>& condition) {
+    REQUIRE(reaches(condition, std::chrono::seconds(20)));
+  }
+
+  Result<std::unique_ptr<RpcClient>> dial_at(const std::string& place, ClientOptions options) {
+    return run(RpcClient::connect(loop.get_executor(), place, std::move(options)));
   }
   // Lets closed objects finish, so that nothing outlives the test.
   void settle() {
