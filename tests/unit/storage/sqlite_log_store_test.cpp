@@ -110,8 +110,8 @@ TEST_CASE_METHOD(LogFolder,
 TEST_CASE("a changed or lost row is detected and named in the error") {
   const std::string changed = " can't be decrypted with its key: it was changed";
   const std::pair<const char*, std::string> rows[] = {
-      {"UPDATE entries SET bytes = substr(bytes, 1, 30) || x'00' || substr(bytes, 32) WHERE idx = "
-       "2",
+      {"UPDATE entries SET bytes = substr(bytes, 1, 30) || x'0000' || substr(bytes, 32)"
+       " WHERE idx = 2",
        "entry 2" + changed},
       {"UPDATE entries SET term = 1 WHERE idx = 3", "entry 3" + changed},
       {"UPDATE entries SET bytes = (SELECT bytes FROM entries WHERE idx = 2) WHERE idx = 3",
