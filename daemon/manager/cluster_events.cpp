@@ -245,9 +245,9 @@ std::optional<LogLine> line_of(const store::Replaced<model::ClusterVolume>& chan
                                const store::View&) {
   const auto& [before, after] = change;
   if (!after) return LogLine{LogLevel::info, "volume " + before->spec.name + " is removed"};
-  const std::string news = before ? volume_news(*before, *after) : "";
-  if (news.empty()) return std::nullopt;
-  return LogLine{LogLevel::info, "volume " + after->spec.name + ": " + news};
+  const std::string changes = before ? volume_news(*before, *after) : "";
+  if (changes.empty()) return std::nullopt;
+  return LogLine{LogLevel::info, "volume " + after->spec.name + ": " + changes};
 }
 
 template <class Row>

@@ -192,7 +192,7 @@ Result<std::unique_ptr<Manager>> Manager::start(asio::io_context& loop, ManagerO
   };
   queue_events.send = [self](const raft::Message& message) { self->peers_->send(message); };
   queue_events.broken = [self](const Error& why) {
-    self->trouble_ = why;
+    self->error_ = why;
     self->readiness_.notify();
     if (self->options_.log_failed) self->options_.log_failed(why);
   };
@@ -275,7 +275,7 @@ Manager::~Manager() {
 void Manager::stop() {
   alive_.reset();
   server_->stop();
-  trouble_ = Error{ErrorKind::cancelled, "the daemon is stopping"};
+  error_ = Error{ErrorKind::cancelled, "the daemon is stopping"};
   readiness_.notify();
   if (dispatcher_) dispatcher_->stop("the manager is stopping");
   if (tunnels_) tunnels_->cut(model::NodeId(), "this manager is stopping");
@@ -288,14 +288,14 @@ void Manager::stop() {
 asio::awaitable<Status> Manager::ready() {
   const auto deadline = base::mono_now() + kReadyWait;
   const Alive alive = alive_;
-  while (!trouble_ && !(queue_->leading() && queue_->store().cluster())) {
+  while (!error_ && !(queue_->leading() && queue_->store().cluster())) {
     if (base::mono_now() >= deadline) {
       co_return fail(ErrorKind::unavailable, "the manager did not become leader in time");
     }
     co_await readiness_.changed_within(deadline - base::mono_now());
     if (alive.expired()) co_return fail(ErrorKind::cancelled, "the daemon is stopping");
   }
-  if (trouble_) co_return fail(*trouble_);
+  if (error_) co_return fail(*error_);
   co_return Status{};
 }
 

@@ -175,7 +175,7 @@ class Manager {
   Queue::Request founding_;
   std::unique_ptr<transport::RpcServer> server_;
   async::Signal readiness_;  // wakes ready()
-  std::optional<Error> trouble_;
+  std::optional<Error> error_;
   // Calls outlive their server by one loop iteration, so they check this on entry and after each
   // wait.
   std::shared_ptr<int> alive_ = std::make_shared<int>();

@@ -54,7 +54,7 @@ Result<std::optional<StoredCredentials>> stored_credentials(const Keyring& keyri
   message += "; put the folder back, or take this node out of its cluster with `touch " +
              keyring.outside_path() +
              "`, and join again after `node rm` on a manager: its tasks go, but named volumes and "
-             "plain containers stay";
+             "standalone containers stay";
   if (std::filesystem::exists(manager.copy_path())) {
     message += "; if there is no other manager, move " + manager.copy_path() +
                " to another folder and use it with `skep snapshot restore`";

@@ -188,7 +188,9 @@ agent::SessionEvents NodeSession::session_events() {
   events.on_assignments = [this](const agent::AssignmentSet& wanted) {
     host_.agent().assign(wanted);
   };
-  events.on_networks = [this](const agent::NetworkChanges& news) { host_.agent().take(news); };
+  events.on_networks = [this](const agent::NetworkChanges& changes) {
+    host_.agent().take(changes);
+  };
   events.on_tunnel = [this](transport::OwnedTunnel tunnel, model::Principal principal) {
     if (tunnel_handler_) tunnel_handler_(std::move(tunnel), std::move(principal));
   };

@@ -266,13 +266,13 @@ void TaskHost::notify_description_changed() {
 // no tasks are. Running tasks continue.
 model::NodeDescription TaskHost::description() const {
   std::vector<model::EnginePlugin> plugins;
-  std::string trouble;
+  std::string errors;
   bool has_runtime = false;
   bool has_overlay = false;
   std::string balancer;
   for (const drivers::DriverState& state : drivers_->states()) {
     if (state.unhealthy()) {
-      model::append_item(trouble, "; ", state.run.reason);
+      model::append_item(errors, "; ", state.run.reason);
       continue;
     }
     if (state.id == overlay_driver_) has_overlay = true;
@@ -301,10 +301,10 @@ model::NodeDescription TaskHost::description() const {
     plugins.push_back({"Network", "overlay"});
     plugins.push_back({"Balancer", balancer});
   } else if (has_overlay && !drivers_->lb()) {
-    model::append_item(trouble, "; ", drivers_->lb().error().message);
+    model::append_item(errors, "; ", drivers_->lb().error().message);
   }
   model::NodeDescription description = agent_->description(std::move(plugins));
-  description.trouble += (description.trouble.empty() || trouble.empty() ? "" : "; ") + trouble;
+  description.trouble += (description.trouble.empty() || errors.empty() ? "" : "; ") + errors;
   if (!has_runtime) description.takes_no_tasks = true;
   description.resources.generic = model::parse_node_resources(config_.generic_resources).value();
   for (const auto& [key, value] : config_.engine_labels) description.engine_labels[key] = value;

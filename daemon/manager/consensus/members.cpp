@@ -261,16 +261,16 @@ asio::awaitable<bool> Members::Loop::submit(Queue::Request request, std::string 
 // failures are tolerable.
 asio::awaitable<bool> Members::Loop::note_reachability() {
   const raft::Configuration group = queue_.member().raft().configuration();
-  std::map<model::NodeId, Reachability> news;
+  std::map<model::NodeId, Reachability> changes;
   queue_.store().each_manager([&](const store::Row<model::Node>& node) {
     const RaftId member{node->manager->raft_id};
     const bool counts = group.is_voter(member) && answers(member);
     const Reachability seen = counts ? Reachability::reachable : Reachability::unreachable;
-    if (node->manager->reachability != seen) news[node->id] = seen;
+    if (node->manager->reachability != seen) changes[node->id] = seen;
   });
-  if (news.empty()) co_return false;
-  Queue::Request note = [news](store::Draft& draft) -> Status {
-    for (const auto& [id, seen] : news) {
+  if (changes.empty()) co_return false;
+  Queue::Request note = [changes](store::Draft& draft) -> Status {
+    for (const auto& [id, seen] : changes) {
       const store::Row<model::Node> row = draft.node(id);
       if (!row || !row->manager) continue;
       model::Node updated = *row;

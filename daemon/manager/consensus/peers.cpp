@@ -132,7 +132,7 @@ class Peers::Lane : public std::enable_shared_from_this<Lane> {
   Backoff pause_{kPauseMin, kPauseMax};
   bool probing_ = false;
   bool pausing_ = false;
-  bool complained_ = false;
+  bool error_logged_ = false;
   bool stopped_ = false;
 };
 
@@ -256,11 +256,11 @@ void Peers::Lane::note(Status outcome) {
   const bool before = reachable();
   if (outcome) {
     answered_ = base::mono_now();
-    complained_ = false;
+    error_logged_ = false;
     pause_.reset();
   } else {
     answered_.reset();
-    if (!std::exchange(complained_, true)) {
+    if (!std::exchange(error_logged_, true)) {
       base::log_warning("manager",
                         fmt::format("raft member {}: {}", member_.value, outcome.error().message));
     }

@@ -77,10 +77,10 @@ Result<raft::Generation> force_group_of_one(storage::LogStore& log, const Surviv
                                             model::WallTime now, uint64_t random) {
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
-  SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded));
-  now = std::max(now, held.last_time());  // only the queue sets the cluster's time back
-  store::Draft draft(held);
-  const store::Row<model::Node> row = held.node(survivor.node);
+  SKEP_TRY_ASSIGN(const store::Store rows, everything_in(*loaded));
+  now = std::max(now, rows.last_time());  // only the queue sets the cluster's time back
+  store::Draft draft(rows);
+  const store::Row<model::Node> row = rows.node(survivor.node);
   model::Node self = row ? *row : model::Node{};
   self.id = survivor.node;
   self.manager = model::ManagerStatus{loaded->identity.member.value, survivor.address,
@@ -103,11 +103,11 @@ Result<transport::NodeCredentials> credentials_from_log(storage::LogStore& log,
                                                         model::WallTime now) {
   SKEP_TRY_ASSIGN(const std::optional<storage::Loaded> loaded, log.load());
   if (!loaded) return fail(ErrorKind::precondition, "this manager has no log");
-  SKEP_TRY_ASSIGN(const store::Store held, everything_in(*loaded));
-  const store::Row<model::Node> self = held.node(loaded->identity.node);
+  SKEP_TRY_ASSIGN(const store::Store rows, everything_in(*loaded));
+  const store::Row<model::Node> self = rows.node(loaded->identity.node);
   if (!self || self->spec.role != model::NodeRole::manager)
     return fail(ErrorKind::precondition, "the raft log doesn't list this node as a manager");
-  return credentials_of(*held.cluster(), self->id, now);
+  return credentials_of(*rows.cluster(), self->id, now);
 }
 
 Result<RestoredGroup> restore_group(storage::LogStore& log, const storage::Archive& archive,

@@ -88,7 +88,7 @@ HeldImages::Handled HeldImages::find_image(transport::Caller caller, std::string
 HeldImages::Handled HeldImages::image_blob(transport::Caller caller, std::string payload) {
   SKEP_CO_TRY_ASSIGN(const auto request, manager::parse_request<rpc::ImageBlobRequest>(payload));
   // One node's many calls must not fill the disk's queue.
-  const async::NameLocks::Held turn = co_await locks_.hold(caller.identity->node.str());
+  const async::NameLocks::Held lock = co_await locks_.hold(caller.identity->node.str());
   if (!may_read(caller, request.image())) {
     co_return fail(ErrorKind::denied, "none of this node's tasks has that image");
   }
@@ -194,7 +194,7 @@ void HeldImages::reserve(const model::HeldImage& image) {
 
 asio::awaitable<Status> HeldImages::copy_from_runtime(model::HeldImage image,
                                                       std::vector<drivers::Blob> blobs) {
-  const async::NameLocks::Held turn = co_await locks_.hold(image.digest);
+  const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
   drivers::ContentDriver& content = host_.agent().resources().images.content();
   for (const drivers::Blob& blob : blobs) {
     SKEP_CO_TRY_ASSIGN(const bool here, co_await folders_.find(image.digest, blob.digest,
@@ -255,7 +255,7 @@ asio::awaitable<Result<model::HeldImage>> HeldImages::push(std::string name, std
 // --- following the list --------------------------------------------------------------------
 
 asio::awaitable<Status> HeldImages::fetch(model::HeldImage image, model::NodeId first) {
-  const async::NameLocks::Held turn = co_await locks_.hold(image.digest);
+  const async::NameLocks::Held lock = co_await locks_.hold(image.digest);
   const bool suspect = suspect_.contains(image.digest);
   if (!suspect && complete_.contains(image.digest)) co_return Status();
   if (!state_.member()) co_return manager::manager_stopping();
@@ -321,7 +321,7 @@ asio::awaitable<Status> HeldImages::remove_unlisted() {
   for (const std::string& digest : digests) {
     if (!is_unwanted(digest)) continue;
     SKEP_CO_TRY(co_await manager_.fresh());  // an old list may lack a newer push of the image
-    const async::NameLocks::Held turn = co_await locks_.hold(digest);
+    const async::NameLocks::Held lock = co_await locks_.hold(digest);
     if (!is_unwanted(digest)) continue;
     complete_.erase(digest);
     suspect_.erase(digest);

@@ -25,7 +25,7 @@ class ImagePull {
         addresses_(addresses),
         host_(host),
         session_(session),
-        turns_(std::move(loop)) {}
+        locks_(std::move(loop)) {}
 
   // See agent::PullFromManagers.
   asio::awaitable<Result<agent::HeldByManagers>> pull(model::ImageReference name,
@@ -40,7 +40,7 @@ class ImagePull {
   const AddressBook& addresses_;
   TaskHost& host_;
   NodeSession& session_;
-  async::NameLocks turns_;
+  async::NameLocks locks_;
 };
 
 }  // namespace skep::membership

@@ -35,7 +35,7 @@ TEST_CASE("snapshots cost each write the same in a cluster ten times as large") 
   CHECK(writes_between(100'000) == writes_between(0));
 }
 
-TEST_CASE("a backlog is applied in turns, and its manager leads only afterwards") {
+TEST_CASE("a backlog is applied in batches, and its manager leads only afterwards") {
   Managers managers(2, 50);
   managers.write_until_snapshot();
   managers.disk(2).withholds = true;

@@ -83,9 +83,9 @@ struct FedNode {
     return bytes;
   }
   void take_news() {
-    if (const std::optional<agent::NetworkChanges> news = state.take_network_changes(here.id)) {
-      for (const endpoints::Change& change : news->changes) tables[change.topic].apply(change);
-      std::erase_if(tables, [&](const auto& one) { return !news->followed.contains(one.first); });
+    if (const std::optional<agent::NetworkChanges> update = state.take_network_changes(here.id)) {
+      for (const endpoints::Change& change : update->changes) tables[change.topic].apply(change);
+      std::erase_if(tables, [&](const auto& one) { return !update->followed.contains(one.first); });
     }
   }
   void check_against_rows() {
@@ -369,7 +369,7 @@ struct FedCrowd : FedNode {
   std::vector<StreamId> notified;
 };
 
-TEST_CASE_METHOD(FedCrowd, "many changes cost each node few items, and a turn serves few nodes") {
+TEST_CASE_METHOD(FedCrowd, "many changes cost each node few items, and a batch serves few nodes") {
   size_t items = 0;
   for (uint32_t number = 3; number < 103; ++number) {
     apply({store::upsert(task(number, there))});

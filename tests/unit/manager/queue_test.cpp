@@ -271,7 +271,7 @@ TEST_CASE_METHOD(Bench, "a client's request overtakes a full lane of the nodes' 
   run_until([&] { return queue->writes_waiting() == 0; });
 }
 
-TEST_CASE_METHOD(Bench, "nodes that arrive together get their global tasks over several turns") {
+TEST_CASE_METHOD(Bench, "nodes that arrive together get their global tasks in several batches") {
   REQUIRE(ask({[&](store::Draft& draft) -> Status {
     model::ServiceSpec spec;
     spec.task.container.image = "httpd:2.4.34";

@@ -43,7 +43,7 @@ struct RunningLoop {
   std::vector<std::string> reported;
 };
 
-TEST_CASE_METHOD(RunningLoop, "several wake-ups cause one step, in a later turn") {
+TEST_CASE_METHOD(RunningLoop, "several wake-ups cause one step, in a later iteration") {
   loop.wake();
   loop.wake();
   CHECK(steps == 1);

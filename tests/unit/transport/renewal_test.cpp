@@ -33,7 +33,7 @@ struct RenewalStage {
   bool full_disk = false;
   std::vector<model::NodeTrust> told;  // by beats
   model::NodeTrust told_first;         // at session start
-  asio::steady_timer news{world.loop};
+  asio::steady_timer changed{world.loop};
 
   model::WallTime now = wall_now();
   NodeCredentials mine = world.node(9, model::NodeRole::worker);
@@ -44,7 +44,7 @@ struct RenewalStage {
   std::unique_ptr<AgentSession> session;
 
   RenewalStage() {
-    news.expires_at(asio::steady_timer::time_point::max());
+    changed.expires_at(asio::steady_timer::time_point::max());
     server = std::make_unique<RpcServer>(world.loop.get_executor(), world.server_options());
     server->handle_stream(
         Method::session,
@@ -57,7 +57,7 @@ struct RenewalStage {
             std::string item = row_of(*caller.identity);
             SKEP_CO_TRY(co_await sink.send(std::move(item)));
             boost::system::error_code rung;
-            co_await news.async_wait(asio::redirect_error(asio::use_awaitable, rung));
+            co_await changed.async_wait(asio::redirect_error(asio::use_awaitable, rung));
             const auto state = co_await asio::this_coro::cancellation_state;
             if (state.cancelled() != asio::cancellation_type::none) break;
           }
@@ -137,7 +137,7 @@ struct RenewalStage {
     world.until([&] { return connections == 1 || !refusals.empty(); });
   }
   // The next item makes the session recheck the clock.
-  void notify() { news.cancel(); }
+  void notify() { changed.cancel(); }
   // Exchanges heartbeats and items for a while.
   void idle() {
     const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(200);
