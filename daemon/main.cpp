@@ -1,6 +1,6 @@
 // skepd: one process per machine. Reads its configuration, assembles the modules and runs the loop.
 //
-//   configuration -> data directory lock -> API socket -> drivers, agent, membership (Node) -> Engine API
+//   configuration -> data directory lock -> API socket -> Node (drivers, agent, roles) -> API
 //
 // One thread, the loop, does all decision-making and communication. Disk I/O has one thread, and
 // drivers have their own. SIGTERM and SIGINT shut down gracefully: containers keep running and the
@@ -41,9 +41,10 @@
 #include "daemon/version.hpp"
 #include "sdk/os/process.hpp"
 
-// The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's time
-// (docs/decisions/0077). jemalloc returns freed memory only during later allocations, so without
-// trim_memory_when_quiet() a node that once started fifty tasks would keep that peak for long.
+// The allocator is jemalloc: with a million rows on the heap, glibc's took a third of a leader's
+// time (docs/decisions/0077). jemalloc returns freed memory only during later allocations, so
+// without trim_memory_when_quiet() a node that once started fifty tasks would keep that peak for
+// long.
 //
 // One arena is enough, since the other threads mostly wait. Huge pages would bloat a small worker.
 const char* malloc_conf = "narenas:1,tcache_max:1024,thp:never";

@@ -1,7 +1,8 @@
 // Makes the folders of skepd, each with a stated mode.
 //
-// Containers write files that live in these folders, with any owner and mode. A local user who could
-// reach such a file could run it as root. So a folder is closed unless it has a reason to be open.
+// Containers write files that live in these folders, with any owner and mode. A local user who
+// could reach such a file could run it as root. So a folder is closed unless it has a reason to be
+// open.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -16,8 +17,8 @@ enum class FolderMode {
   passable = 0711,  // others can reach what they know by name, such as the API socket
 };
 
-// Makes the folder and its missing parents with `mode`, whatever the umask. If the folder exists, its
-// mode is corrected; existing parents stay as they are. Errors: internal, with path and reason.
+// Makes the folder and its missing parents with `mode`, whatever the umask. If the folder exists,
+// its mode is corrected; existing parents stay as they are. Errors: internal, with path and reason.
 // Blocks on the disk. [any thread]
 Status make_folder(const std::filesystem::path& path, FolderMode mode);
 

@@ -1,5 +1,5 @@
-// Messages between two of skep's processes, on a Unix socket. Unless its type is SOCK_SEQPACKET, only
-// one message may be under way.
+// Messages between two of skep's processes, on a Unix socket. Unless its type is SOCK_SEQPACKET,
+// only one message may be under way.
 //
 // A message is 1 byte to 16 KiB of text, with at most one descriptor. The two processes define its
 // meaning.

@@ -57,8 +57,8 @@ struct NarrowCall {
 };
 constexpr NarrowCall kNarrowCalls[] = {
     {SYS_socket, 0, AF_INET},     {SYS_socket, 0, AF_INET6},    {SYS_ioctl, 1, FIONBIO},
-    {SYS_fcntl, 1, F_GETFL},      {SYS_fcntl, 1, F_SETFL},  // newer Asio's way to FIONBIO
-    {SYS_ioctl, 1, SIOCGIFFLAGS}, {SYS_ioctl, 1, SIOCGIFINDEX},  // for a name server such as fe80::1%eth0
+    {SYS_fcntl, 1, F_GETFL},      {SYS_fcntl, 1, F_SETFL},       // newer Asio's way to FIONBIO
+    {SYS_ioctl, 1, SIOCGIFFLAGS}, {SYS_ioctl, 1, SIOCGIFINDEX},  // for a server like fe80::1%eth0
 };
 
 sock_filter load_word(size_t offset) {

@@ -1,8 +1,8 @@
 // Takes the rights of skep-dns and skep-ports away before they read from the network.
 //
-// The process gets a user and a group that nobody else has, and so loses its capabilities. A seccomp
-// filter leaves it memory, timers and IP sockets. It can open no file and start no program. Other
-// calls fail with EPERM, except in a build with a sanitizer.
+// The process gets a user and a group that nobody else has, and so loses its capabilities. A
+// seccomp filter leaves it memory, timers and IP sockets. It can open no file and start no program.
+// Other calls fail with EPERM, except in a build with a sanitizer.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

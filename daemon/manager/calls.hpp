@@ -1,4 +1,5 @@
-// Helpers for the manager's RPC handlers: decoding a request, and detecting that the manager stopped.
+// Helpers for the manager's RPC handlers: decoding a request, and detecting that the manager
+// stopped.
 //
 // A handler can resume after its manager was destroyed. So a coroutine copies its object's Alive
 // before it suspends, and checks the copy before it touches the object again.

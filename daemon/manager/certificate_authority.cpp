@@ -1,5 +1,5 @@
-// Issues and renews the nodes' certificates. The root and the tokens are read from the cluster's row
-// on each call, so rotations apply at once.
+// Issues and renews the nodes' certificates. The root and the tokens are read from the cluster's
+// row on each call, so rotations apply at once.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/certificate_authority.hpp"
 
@@ -47,8 +47,9 @@ asio::awaitable<Result<std::string>> CertificateAuthority::get_root(transport::C
   co_return reply.SerializeAsString();
 }
 
-// Callers without a valid token must not use up the joiners' permits. They can't be refused outright
-// either: the token may be newer than this manager's store. So they have a bucket of their own.
+// Callers without a valid token must not use up the joiners' permits. They can't be refused
+// outright either: the token may be newer than this manager's store. So they have a bucket of their
+// own.
 Status CertificateAuthority::take_join_permit(const std::string& token) {
   const store::Row<model::Cluster> cluster = queue_.store().cluster();
   const bool valid =

@@ -1,9 +1,10 @@
 // Signs node certificates with the cluster's root, for joining machines and for renewals.
 //
-// The role in a certificate comes from the join token or from the node's row, never from the request.
-// A certificate is handed out only after its expiry is committed, so a removed node stays blocked for
-// as long as any of its certificates is valid. Any manager admits a joiner; only the leader renews.
-// A node with an expired certificate can't be redirected, so a follower relays its request.
+// The role in a certificate comes from the join token or from the node's row, never from the
+// request. A certificate is handed out only after its expiry is committed, so a removed node stays
+// blocked for as long as any of its certificates is valid. Any manager admits a joiner; only the
+// leader renews. A node with an expired certificate can't be redirected, so a follower relays its
+// request.
 //
 // The public coroutines are the RPC methods of node_rpc.proto. Runs on the daemon's loop.
 // SPDX-License-Identifier: Apache-2.0

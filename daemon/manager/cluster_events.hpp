@@ -22,9 +22,9 @@ std::optional<Control::ClusterEvent> event_of(const store::RowChange& change,
 // The lines that the leader logs about the cluster, for the operator who asks "what happened?".
 //
 // There is one line when a node joins, is lost or returns, when a service is deployed, rolled back
-// or removed, when a task fails or moves without its data, and when the networks' encryption changes.
-// Lines are derived from committed changes, so none reports a decision that was dropped. They use
-// names; ids follow in brackets where a name may be reused.
+// or removed, when a task fails or moves without its data, and when the networks' encryption
+// changes. Lines are derived from committed changes, so none reports a decision that was dropped.
+// They use names; ids follow in brackets where a name may be reused.
 
 struct LogLine {
   base::LogLevel level = base::LogLevel::info;

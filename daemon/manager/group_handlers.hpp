@@ -1,6 +1,7 @@
 // The RPC methods of the manager group: raft messages, writes and reads, joining and listing it.
 //
-// Each method takes and returns the serialised messages of node_rpc.proto. The class keeps no state.
+// Each method takes and returns the serialised messages of node_rpc.proto. The class keeps no
+// state.
 //
 // A demoted manager's certificate stays valid until it expires, so the caller's row must say
 // "manager" too. That check needs a fresh store: a lagging one would admit a demoted node and

@@ -31,8 +31,8 @@ namespace {
 //
 // Maps each method of the node RPC to the object that serves it.
 //
-// core/identity/access.hpp defines who may call a method; the server checks that before a handler runs.
-// A call may start or resume in the loop iteration after the manager was destroyed.
+// core/identity/access.hpp defines who may call a method; the server checks that before a handler
+// runs. A call may start or resume in the loop iteration after the manager was destroyed.
 
 template <class Outcome>
 asio::awaitable<Outcome> refuse_stopped() {

@@ -21,8 +21,8 @@ constexpr std::chrono::milliseconds kHandOverPoll{5};
 // Without its write-ahead log, SQLite silently goes back to the last checkpoint. The manager would
 // forget votes and services, and the nodes would remove those services' containers.
 //
-// The store pads that file to over 4 MiB, and without room for that SQLite writes whole frames. So a
-// smaller file that ends inside a frame was cut short. The sizes: sqlite.org/fileformat2.html.
+// The store pads that file to over 4 MiB, and without room for that SQLite writes whole frames. So
+// a smaller file that ends inside a frame was cut short. The sizes: sqlite.org/fileformat2.html.
 Status check_latest_writes(const std::string& log_path) {
   constexpr uintmax_t kPaddedBytesMin = 4 << 20, kWalHeaderBytes = 32, kWalFrameBytes = 24 + 4096;
   const auto size_of = [](const std::string& path) -> uintmax_t {

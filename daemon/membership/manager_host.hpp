@@ -1,4 +1,5 @@
-// Owns this node's Manager and the files of its raft log, and records the reason if no Manager is running.
+// Owns this node's Manager and the files of its raft log, and records the reason if no Manager is
+// running.
 //
 // It starts and closes the Manager on request; RoleKeeper, Lifecycle and Recovery decide when. Any
 // of them may do so while a coroutine is suspended. After a suspension, check running() again, and

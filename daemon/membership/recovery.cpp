@@ -114,8 +114,8 @@ Status Recovery::force_group_of_one(const MembershipFile& addresses) {
   return {};
 }
 
-// The new log is made in a folder of its own. raft.db is emptied first and replaced last, so after a
-// crash the log is still corrupt, and the command can be repeated.
+// The new log is made in a folder of its own. raft.db is emptied first and replaced last, so after
+// a crash the log is still corrupt, and the command can be repeated.
 Status Recovery::restore_log_from_copy() {
   const Result<storage::Archive> copy = read_copy(manager_.copy_path(), keyring_);
   if (!copy) {

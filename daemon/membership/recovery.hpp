@@ -1,9 +1,10 @@
 // Recovery from a permanent loss of quorum, and snapshots to guard against losing all managers.
 //
 // Forcing a new cluster stops the manager, changes its log in one transaction
-// (daemon/manager/consensus/recovery.hpp) and restarts it. All of this happens in one loop iteration, so no
-// intermediate state is visible. The agent and its containers are unaffected, and the session
-// simply redials. If the daemon dies at any point, the log determines whether the change happened.
+// (daemon/manager/consensus/recovery.hpp) and restarts it. All of this happens in one loop
+// iteration, so no intermediate state is visible. The agent and its containers are unaffected, and
+// the session simply redials. If the daemon dies at any point, the log determines whether the
+// change happened.
 //
 // A corrupt log is first replaced by one that is made from raft.copy (state_copy.hpp).
 //

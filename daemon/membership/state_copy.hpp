@@ -1,8 +1,8 @@
 // Keeps raft.copy, a recent copy of the cluster's state, for when no manager has a readable log.
 //
-// The file is an archive, as `snapshot save` writes them, and needs none of the log's files. In a locked
-// cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator may decide
-// to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
+// The file is an archive, as `snapshot save` writes them, and needs none of the log's files. In a
+// locked cluster its passphrase is the unlock key. It lacks the latest writes, so only the operator
+// may decide to go back to it (decision 0100). Runs on the loop, and writes on a thread of its own.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

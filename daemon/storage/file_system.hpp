@@ -53,7 +53,8 @@ class FileSystem {
   virtual Result<std::vector<std::string>> list(const std::string& folder) = 0;
   // Creates a file with this many bytes actually allocated on disk.
   virtual Status allocate(const std::string& path, uint64_t bytes) = 0;
-  // The bytes available to this process on the disk that holds `folder`. Zero if it is out of inodes.
+  // The bytes available to this process on the disk that holds `folder`. Zero if it is out of
+  // inodes.
   virtual Result<uint64_t> free_bytes(const std::string& folder) = 0;
 };
 

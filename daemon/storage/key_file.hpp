@@ -8,8 +8,8 @@
 // Enabling the lock or changing the unlock key doesn't protect against anyone who already has the
 // data key, so change() also generates a new data key.
 //
-// PATH.spare replaces a missing or damaged file. It is removed before each change, so it never holds
-// keys that the file has dropped, or keys under an earlier unlock key.
+// PATH.spare replaces a missing or damaged file. It is removed before each change, so it never
+// holds keys that the file has dropped, or keys under an earlier unlock key.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

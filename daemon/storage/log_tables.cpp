@@ -92,7 +92,8 @@ Result<LogTables> LogTables::open(const std::string& path, const std::string& vf
   LogTables tables;
   SKEP_TRY_ASSIGN(tables.connection_, Connection::open(path, vfs));
   Connection& connection = tables.connection_;
-  // This comes first, so that a failure below keeps the write-ahead log. Its absence counts as damage.
+  // This comes first, so that a failure below keeps the write-ahead log. Its absence counts as
+  // damage.
   SKEP_TRY(connection.take_over_checkpoints());
   // This also keeps the WAL index in memory. A mapped index file raises SIGBUS on a full disk.
   SKEP_TRY(connection.execute("PRAGMA locking_mode=EXCLUSIVE"));

@@ -1,7 +1,8 @@
 // Decodes a large protobuf message from a peer that may be hostile.
 //
-// A limit on its bytes isn't enough: an empty message in a list has two bytes on the wire, and over a
-// hundred in memory. So the fields that take memory of their own are counted first. Pure; any thread.
+// A limit on its bytes isn't enough: an empty message in a list has two bytes on the wire, and over
+// a hundred in memory. So the fields that take memory of their own are counted first. Pure; any
+// thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -7,7 +7,8 @@
 //
 // Only node certificates have dates that count. All others are valid from 1970 on without an end,
 // so a wrong clock leaves no mark on them. A running manager also signs itself an *authority
-// certificate*, which is never stored. It proves that the manager has the root key (decisions/0089).
+// certificate*, which is never stored. It proves that the manager has the root key
+// (decisions/0089).
 //
 // During a root rotation (core/identity/rotation.hpp), trust stores hold both roots and a
 // certificate's PEM is a chain: the node's certificate, then the new root cross-signed by the old

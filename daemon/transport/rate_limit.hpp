@@ -31,8 +31,8 @@ class PermitBucket {
   // Returns false if the rate is exceeded.
   bool take(TimePoint now) { return reserve(now, 1, Duration(0)).has_value(); }
 
-  // Takes `count` permits, borrowing from the future if needed, and returns the time to wait for them. Takes nothing
-  // and returns nullopt if that would be longer than `wait_max`.
+  // Takes `count` permits, borrowing from the future if needed, and returns the time to wait for
+  // them. Takes nothing and returns nullopt if that would be longer than `wait_max`.
   std::optional<Duration> reserve(TimePoint now, double count, Duration wait_max) {
     if (last_ != TimePoint()) {
       const std::chrono::duration<double> passed = now - last_;

@@ -1,8 +1,8 @@
 // The RPC client: one connection to one manager, carrying any number of calls and streams.
 //
 // The peer is trusted if the pinned root signed its certificate and that is an authority
-// certificate (pki.hpp) of the expected cluster. Without a pinned root (the first step of a join) the peer is
-// unauthenticated, and only GetRoot may be called.
+// certificate (pki.hpp) of the expected cluster. Without a pinned root (the first step of a join)
+// the peer is unauthenticated, and only GetRoot may be called.
 //
 // The client never reconnects. When the connection is lost, every call fails with the reason and
 // the owner must redial. Everything runs on the loop. Destroying the client closes the connection
@@ -38,7 +38,8 @@ struct ClientOptions {
   std::chrono::milliseconds connect_timeout{5'000};  // covers DNS, TCP and TLS
   model::Ipv4 source{};                              // the address to dial from; none: the route's
   std::shared_ptr<TlsCache> tls{};  // optional; only for dials with the same root and credentials
-  // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one does.
+  // Optional. Called if the server takes the connection but breaks off the handshake, as a busy one
+  // does.
   std::function<void()> on_turned_away{};
   // Optional. The manager with this id may show its node certificate, since a new manager has no
   // root key yet.

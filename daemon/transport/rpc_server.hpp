@@ -2,11 +2,11 @@
 //
 // Accepts TLS connections, identifies each peer by its certificate, and dispatches requests to
 // their handlers. It first checks, in this order: protocol version, cluster, method, removal,
-// expiry, access table, size. A handler therefore never sees an unauthorized caller. A method without a
-// handler returns "unimplemented".
+// expiry, access table, size. A handler therefore never sees an unauthorized caller. A method
+// without a handler returns "unimplemented".
 //
-// Handshakes, anonymous connections (no certificate, or an expired one) and members' connections are limited
-// separately, so a flood of one kind doesn't use up the slots of another.
+// Handshakes, anonymous connections (no certificate, or an expired one) and members' connections
+// are limited separately, so a flood of one kind doesn't use up the slots of another.
 //
 // Everything runs on the executor's loop; the server has no thread of its own.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,7 +1,7 @@
 // Encodes endpoint feed changes as pages of bytes, and decodes them.
 //
-// Protobuf merges messages that are concatenated. So the manager encodes an entry once for all nodes,
-// and a page is any number of such parts together with its own fields.
+// Protobuf merges messages that are concatenated. So the manager encodes an entry once for all
+// nodes, and a page is any number of such parts together with its own fields.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -45,7 +45,8 @@ class Tunnel {
   Tunnel(const asio::any_io_executor& loop, std::string ticket)
       : ticket_(std::move(ticket)), changed_(loop), sendable_(loop) {}
 
-  // Lets the other end send `bytes` ahead of read(), or kWindowBytes if that is less. Never narrows.
+  // Lets the other end send `bytes` ahead of read(), or kWindowBytes if that is less. Never
+  // narrows.
   void widen(size_t bytes);
   // The next bytes, from one to a quarter of the window, or nullopt after the other end's
   // end_output(). What arrived before a failure is read first. Errors: unavailable.

@@ -1,5 +1,5 @@
-// Checks the sender of a raft message. The configuration is checked first, so ordinary messages never
-// read the node rows.
+// Checks the sender of a raft message. The configuration is checked first, so ordinary messages
+// never read the node rows.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/consensus/raft_senders.hpp"
 

@@ -1,8 +1,9 @@
 // Decides when the log is long enough for a snapshot.
 //
-// A snapshot costs the size of the whole state. At a fixed interval, each write would therefore cost
-// more in a larger cluster. So the intervals grow with the number of tasks, which make up nearly all
-// of a large state. The price is a longer log, which is held in memory and replayed at a restart.
+// A snapshot costs the size of the whole state. At a fixed interval, each write would therefore
+// cost more in a larger cluster. So the intervals grow with the number of tasks, which make up
+// nearly all of a large state. The price is a longer log, which is held in memory and replayed at a
+// restart.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

@@ -56,7 +56,8 @@ class AssignmentFeed {
   AssignmentFeed& operator=(const AssignmentFeed&) = delete;
 
   // Records an applied change's effect on this node. Returns true if there is something to send.
-  // Must get every change of the node's row, tasks and volumes, and at first its volumes as new rows.
+  // Must get every change of the node's row, tasks and volumes, and at first its volumes as new
+  // rows.
   bool follow(const store::RowChange& change);
   // Keeps back the unsent changes of a task, and any further ones, until release(). A task that
   // this stream hasn't sent yet is never kept back, or the full state would lack it.

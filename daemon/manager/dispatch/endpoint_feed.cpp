@@ -1,6 +1,6 @@
-// Sends the networks' endpoints to the nodes. A full state is read from the live entries over several
-// pages. Its reader then goes through the log from where the full state began, which makes up for what
-// changed meanwhile.
+// Sends the networks' endpoints to the nodes. A full state is read from the live entries over
+// several pages. Its reader then goes through the log from where the full state began, which makes
+// up for what changed meanwhile.
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/endpoint_feed.hpp"
 

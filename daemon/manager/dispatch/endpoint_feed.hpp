@@ -4,8 +4,8 @@
 // however often the entry has changed. If the log no longer reaches back to that position, the
 // reader gets the full state. Pages are built when they are sent, so a slow node costs no memory.
 //
-// A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log has
-// the digest from before each change. A node that names one of them goes on from there, also at
+// A topic's digest is the sum of its entries' hashes, so it is the same on every manager. The log
+// has the digest from before each change. A node that names one of them goes on from there, also at
 // another leader (decision 0079). No I/O.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
@@ -26,7 +26,8 @@ using StreamId = uint64_t;
 
 class EndpointFeed {
  public:
-  // A log has this many changes more than its topic has entries. Beyond that the full state is smaller.
+  // A log has this many changes more than its topic has entries. Beyond that the full state is
+  // smaller.
   static constexpr size_t kLogSlack = 256;
 
   // How far a node has read a topic.

@@ -46,8 +46,8 @@ bool FailureDetector::may_have_missed_restarts() const {
 void FailureDetector::start() {
   update_timing();
   note_leader();
-  // Every live node gets the time to find this leader. A restart gets its whole lease again, because
-  // the time in the row came from another machine's clock.
+  // Every live node gets the time to find this leader. A restart gets its whole lease again,
+  // because the time in the row came from another machine's clock.
   const std::chrono::nanoseconds first = timing_of(queue_.store()).first_lease();
   const auto restart = std::max<std::chrono::nanoseconds>(first, dispatcher::kRestartLease);
   const bool any_may_restart = may_have_missed_restarts();

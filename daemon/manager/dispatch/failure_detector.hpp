@@ -1,8 +1,8 @@
 // Declares a node down when its lease expires.
 //
-// core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the result to the
-// node's row. Leases aren't replicated: a new leader grants every ready node a new one
-// (docs/decisions/0095-a-restart-needs-no-leader.md).
+// core/dispatcher/leases.hpp has the rules; this class adds the clock and the timer, and writes the
+// result to the node's row. Leases aren't replicated: a new leader grants every ready node a new
+// one (docs/decisions/0095-a-restart-needs-no-leader.md).
 //
 // Runs on the daemon's loop, and acts only on the leader.
 // SPDX-License-Identifier: Apache-2.0
@@ -30,7 +30,8 @@ class FailureDetector {
 
   // Call when this manager becomes the leader.
   void start();
-  // Drops all leases. Call whenever this manager finds or loses a leader other than itself, or stops leading.
+  // Drops all leases. Call whenever this manager finds or loses a leader other than itself, or
+  // stops leading.
   void stop();
 
   // Extends the node's lease by the normal length, or by `keep` if that is longer.

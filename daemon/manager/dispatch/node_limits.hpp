@@ -1,8 +1,8 @@
 // How much one node may send to the managers, and how often.
 //
-// What a node reports is replicated and kept in every manager's memory, so a compromised worker must not control the
-// rate. Rates count per node id, across its connections and sessions, and are well above what an agent needs. Plain
-// heartbeats write nothing and aren't limited.
+// What a node reports is replicated and kept in every manager's memory, so a compromised worker
+// must not control the rate. Rates count per node id, across its connections and sessions, and are
+// well above what an agent needs. Plain heartbeats write nothing and aren't limited.
 //
 // Most calls over their limit are refused. Status calls are delayed instead: an agent drops its
 // session on a refusal, while a delay only makes its next batch larger. The time is passed in.
@@ -32,8 +32,8 @@ class NodeLimits {
 
   // Takes a permit. Errors: unavailable.
   Status admit(model::NodeId node, Call call, TimePoint now = TimePoint::clock::now());
-  // How long a status call of this size must wait. Errors: unavailable if too much is already waiting,
-  // which can't happen to a node that sends one call at a time.
+  // How long a status call of this size must wait. Errors: unavailable if too much is already
+  // waiting, which can't happen to a node that sends one call at a time.
   Result<std::chrono::nanoseconds> status_delay(model::NodeId node, size_t bytes,
                                                 TimePoint now = TimePoint::clock::now());
   // Frees the buckets of a removed node.

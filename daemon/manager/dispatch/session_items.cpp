@@ -1,5 +1,5 @@
-// Builds the items of a node's session. An absent field means "unchanged" to the node (see SessionItem
-// in node_rpc.proto).
+// Builds the items of a node's session. An absent field means "unchanged" to the node (see
+// SessionItem in node_rpc.proto).
 // SPDX-License-Identifier: Apache-2.0
 #include "daemon/manager/dispatch/session_items.hpp"
 

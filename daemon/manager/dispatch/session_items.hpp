@@ -1,7 +1,7 @@
 // A node's session, and the items of its stream: the node's row, the managers, the roots to trust.
 //
-// The managers and the roots are sent only when they have changed; the Session records what the node
-// was told. No I/O: the dispatcher sends the items.
+// The managers and the roots are sent only when they have changed; the Session records what the
+// node was told. No I/O: the dispatcher sends the items.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 

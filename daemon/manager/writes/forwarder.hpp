@@ -33,7 +33,8 @@ class Forwarder : public std::enable_shared_from_this<Forwarder> {
                                             std::chrono::milliseconds deadline);
   // Fails all waiting calls, including those waiting for a dial. The next call redials.
   void abandon(const std::string& why);
-  // Applies to the next dial. The present connection stays, so that abandon() still reaches its calls.
+  // Applies to the next dial. The present connection stays, so that abandon() still reaches its
+  // calls.
   void set_credentials(transport::NodeCredentials credentials);
   void stop() { abandon("this manager is stopping"); }
 

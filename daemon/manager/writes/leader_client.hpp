@@ -1,9 +1,9 @@
 // Sends writes and read barriers to the leader, whichever manager that is.
 //
-// A write goes into the local queue if this manager leads, and is forwarded otherwise. It is retried
-// across elections under the same request id, so it takes effect at most once. If the outcome of one
-// attempt is unknown, a later timeout never claims that nothing was written. The leader refuses an
-// attempt if it may have forgotten the answer to an earlier one.
+// A write goes into the local queue if this manager leads, and is forwarded otherwise. It is
+// retried across elections under the same request id, so it takes effect at most once. If the
+// outcome of one attempt is unknown, a later timeout never claims that nothing was written. The
+// leader refuses an attempt if it may have forgotten the answer to an earlier one.
 //
 // A read barrier waits until the local store has everything that was committed when it was called.
 //

@@ -103,16 +103,17 @@ class Queue {
   // Exempt from the queue limit.
   void post(Request request);
 
-  // The cluster's time, used in rows and for deadlines. It goes on steadily when the machine's clock
-  // is set, until the leader has committed that step (core/store/clock_step.hpp). So read it inside
-  // the request that stores it.
+  // The cluster's time, used in rows and for deadlines. It goes on steadily when the machine's
+  // clock is set, until the leader has committed that step (core/store/clock_step.hpp). So read it
+  // inside the request that stores it.
   model::WallTime now();
   // The machine's clock. If that was never set, the cluster's time instead.
   model::WallTime date() const;
-  // For the other managers: now(), and the entry up to which it includes the steps of the clock. Zero
-  // until this manager has led or has learnt the time.
+  // For the other managers: now(), and the entry up to which it includes the steps of the clock.
+  // Zero until this manager has led or has learnt the time.
   std::pair<model::WallTime, raft::Index> known_time();
-  // Takes the known_time() that came with `message`, so that this manager can later lead with a wrong clock.
+  // Takes the known_time() that came with `message`, so that this manager can later lead with a
+  // wrong clock.
   void learn_time(const raft::Message& message, model::WallTime time, raft::Index index);
   bool leading() const { return leading_; }
   const store::Store& store() const { return store_; }

@@ -151,7 +151,8 @@ void fields(auto& visit, IsOfFile<RemoveFile> auto& value) {
   SKEP_FIELD(id);
 }
 
-// One case of ForwardRequest's oneof. `part` is what its field carries of `write`, which is a `Type`.
+// One case of ForwardRequest's oneof. `part` is what its field carries of `write`, which is a
+// `Type`.
 #define SKEP_WRITE(Type, name, part)                         \
   if constexpr (kReads<decltype(visit)>) {                   \
     if (visit.from.has_##name()) {                           \

@@ -1,8 +1,9 @@
 // A manager's copies of the images in the cluster's list (core/planner/image_requests.hpp).
 //
 // A push copies an image from this node's runtime into its folder, and asks the other managers to
-// fetch it. Only when a majority has it is it listed. From then on run() makes each manager's folders
-// match the list: it fetches what is missing or reported as damaged, and removes what isn't listed.
+// fetch it. Only when a majority has it is it listed. From then on run() makes each manager's
+// folders match the list: it fetches what is missing or reported as damaged, and removes what isn't
+// listed.
 //
 // A folder may be unlisted because its push is still under way, or because this node can't know the
 // list. Such a folder has a reservation, which ends when the list has the image, or after an hour.

@@ -130,8 +130,8 @@ class Managers {
   Status put_service(uint64_t number, std::string name) {
     return submit(number, service(std::move(name)));
   }
-  // Returns the index of the leader's first snapshot. Requires: a short interval. Nothing is written
-  // while another thread saves it, so the next snapshot is a whole interval away.
+  // Returns the index of the leader's first snapshot. Requires: a short interval. Nothing is
+  // written while another thread saves it, so the next snapshot is a whole interval away.
   raft::Index write_until_snapshot() {
     const RaftMember& leader = queue(1).member();
     while (!leader.saving_snapshot() && !leader.raft().snapshot_index()) {
