@@ -16,46 +16,46 @@
 int main(int argc, char** argv) {
   using namespace skep::cli;
   escape_standard_streams();
-  Session session;
+  Daemon daemon;
   Grammar grammar("skep", "A container cluster", "skep version " SKEP_VERSION);
   const Command root = grammar.root();
-  root.text("-H,--host", session.host, "string",
+  root.text("-H,--host", daemon.host, "string",
             "Daemon socket to connect to (default SKEP_HOST, then DOCKER_HOST, then "
             "unix:///run/skep/skep.sock)");
-  root.text("--node", session.node, "string",
+  root.text("--node", daemon.node, "string",
             "Have the daemon, a manager, send the command to this node");
-  add_system_commands(root, session);
-  add_swarm_commands(root, session);
-  add_snapshot_commands(root, session);
-  add_node_commands(root, session);
-  add_service_commands(root, session);
-  add_stack_commands(root, session);
-  add_import_commands(root, session);
-  add_network_commands(root, session);
-  add_net_commands(root, session);
-  add_volume_commands(root, session);
-  add_file_commands(root, session);
-  add_user_commands(root, session);
-  add_ui_command(root, session);
-  add_plugin_commands(root, session);
-  add_inspect_commands(root, session);
-  add_event_commands(root, session);
-  add_stats_command(root, session);
-  add_status_command(root, session);
-  add_image_commands(root, session);
+  add_system_commands(root, daemon);
+  add_swarm_commands(root, daemon);
+  add_snapshot_commands(root, daemon);
+  add_node_commands(root, daemon);
+  add_service_commands(root, daemon);
+  add_stack_commands(root, daemon);
+  add_import_commands(root, daemon);
+  add_network_commands(root, daemon);
+  add_net_commands(root, daemon);
+  add_volume_commands(root, daemon);
+  add_file_commands(root, daemon);
+  add_user_commands(root, daemon);
+  add_ui_command(root, daemon);
+  add_plugin_commands(root, daemon);
+  add_inspect_commands(root, daemon);
+  add_event_commands(root, daemon);
+  add_stats_command(root, daemon);
+  add_status_command(root, daemon);
+  add_image_commands(root, daemon);
 
-  add_container_list(root, "ps", session);
-  add_container_commands(root, session);
-  add_log_command(root, session);
-  add_exec_command(root, session);
-  add_run_command(root, session);
+  add_container_list(root, "ps", daemon);
+  add_container_commands(root, daemon);
+  add_log_command(root, daemon);
+  add_exec_command(root, daemon);
+  add_run_command(root, daemon);
   const Command containers = root.group("container", "Manage containers");
-  add_container_list(containers, "ls", session);
-  add_container_commands(containers, session);
-  add_log_command(containers, session);
-  add_exec_command(containers, session);
-  add_run_command(containers, session);
-  add_inspect_of(containers, "container", session);
+  add_container_list(containers, "ls", daemon);
+  add_container_commands(containers, daemon);
+  add_log_command(containers, daemon);
+  add_exec_command(containers, daemon);
+  add_run_command(containers, daemon);
+  add_inspect_of(containers, "container", daemon);
 
   const std::string of_containers =
       "attach commit cp create diff export pause port rename restart start top unpause "

@@ -33,20 +33,33 @@ RequestOptions upload_options(int file = -1) {
 
 }  // namespace
 
-Result<Daemon> Daemon::open(const std::optional<std::string>& host) {
+Result<Daemon> Daemon::open(const std::optional<std::string>& address) {
+  const Daemon opened{.host = address};
+  SKEP_TRY(opened.client());
+  return opened;
+}
+
+Result<EngineClient> Daemon::client() const {
   std::string address = host.value_or("");
   for (const char* variable : {"SKEP_HOST", "DOCKER_HOST"}) {
     const char* value = std::getenv(variable);
     if (address.empty() && value != nullptr) address = value;
   }
   if (address.empty()) address = kDefaultHost;
-  SKEP_TRY_ASSIGN(EngineClient client, EngineClient::open(address));
-  return Daemon(std::move(client));
+  SKEP_TRY_ASSIGN(const EngineClient engine, EngineClient::open(address));
+  return node ? engine.on_node(*node) : engine;
+}
+
+Result<Response> Daemon::call(Method method, std::string_view path, std::string_view body,
+                              const RequestOptions& options) const {
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  return engine.call(method, path, body, options);
 }
 
 Result<Json> Daemon::exchange(Method method, std::string_view path, std::string_view body,
                               const RequestOptions& options) const {
-  const Result<Response> response = client_.request(method, path, body, options);
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  const Result<Response> response = engine.request(method, path, body, options);
   SKEP_TRY(accepted(response));
   if (response->body.empty()) return Json();
   Json parsed = parse_json<Json>(response->body, kAnswerBounds);
@@ -100,7 +113,8 @@ Status Daemon::stream_lines(Method method, std::string_view path,
     pending.erase(0, start);
     return pending.size() <= kLineBytesMax;
   };
-  SKEP_TRY(accepted(client_.stream(method, path, {}, options, sink)));
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  SKEP_TRY(accepted(engine.stream(method, path, {}, options, sink)));
   if (pending.size() > kLineBytesMax)
     return fail(ErrorKind::too_large, "the daemon sent a line of more than 16 MiB");
   if (!pending.empty()) line(pending);
@@ -108,11 +122,13 @@ Status Daemon::stream_lines(Method method, std::string_view path,
 }
 
 Status Daemon::stream(std::string_view path, const ChunkSink& sink) const {
-  return accepted(client_.stream(Method::get, path, {}, {.timeout = kNoTimeout}, sink));
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  return accepted(engine.stream(Method::get, path, {}, {.timeout = kNoTimeout}, sink));
 }
 
 Status Daemon::download(std::string_view path, const Json& body, const ChunkSink& sink) const {
-  return accepted(client_.stream(Method::post, path, compact(body), {.timeout = kNoTimeout}, sink));
+  SKEP_TRY_ASSIGN(const EngineClient engine, client());
+  return accepted(engine.stream(Method::post, path, compact(body), {.timeout = kNoTimeout}, sink));
 }
 
 Result<Json> Daemon::upload(std::string_view path, std::string_view bytes) const {
@@ -125,27 +141,35 @@ Result<Json> Daemon::upload_file(std::string_view path, int file) const {
 
 Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
                                   const std::string& body) {
-  SKEP_TRY_ASSIGN(HijackedConnection connection, daemon.client().connect());
-  const Result<Response> response = daemon.client().upgrade(connection, path, body);
+  SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());
+  SKEP_TRY_ASSIGN(HijackedConnection connection, engine.connect());
+  const Result<Response> response = engine.upgrade(connection, path, body);
   SKEP_TRY(accepted(response));
   if (response->status == 101 || response->status == 200) return connection;
   return fail(ErrorKind::internal, "the daemon answered HTTP status " +
                                        std::to_string(response->status) + " to an upgrade");
 }
 
-Result<int> remove_each(const Daemon& daemon, const std::string& path,
-                        const std::vector<std::string>& names, const std::string& query) {
+Result<int> request_each(const std::vector<std::string>& names,
+                         const std::function<Result<Json>(const std::string& name)>& request) {
   std::string failures;
   for (const std::string& name : names) {
-    const Result<Json> gone = daemon.del(path + "/" + url_escape(name) + query);
-    if (gone) {
+    if (const Result<Json> answer = request(name)) {
       std::printf("%s\n", name.c_str());
+      std::fflush(stdout);
     } else {
-      model::append_item(failures, "\n", gone.error().message);
+      model::append_item(failures, "\n", answer.error().message);
     }
   }
   if (!failures.empty()) return fail(ErrorKind::conflict, failures);
   return 0;
+}
+
+Result<int> remove_each(const Daemon& daemon, const std::string& path,
+                        const std::vector<std::string>& names, const std::string& query) {
+  return request_each(names, [&](const std::string& name) {
+    return daemon.del(path + "/" + url_escape(name) + query);
+  });
 }
 
 Result<std::string> filters_value(const std::vector<std::string>& filters) {

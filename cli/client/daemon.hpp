@@ -18,12 +18,15 @@
 
 namespace skep::cli {
 
-class Daemon {
- public:
-  // `host` as given by --host. Does not connect.
-  static Result<Daemon> open(const std::optional<std::string>& host);
-  // The daemon of another node (an id or a name), reached through this one.
-  Daemon on_node(std::string_view node) const { return Daemon(client_.on_node(node)); }
+// Only an address. The global options write into the Daemon that all commands refer to.
+struct Daemon {
+  std::optional<std::string> host{};  // --host
+  std::optional<std::string> node{};  // --node: the host forwards all requests to this node
+
+  // Checks `address` now, instead of at the first request. Does not connect.
+  static Result<Daemon> open(const std::optional<std::string>& address);
+  // The daemon of another node (an id or a name), reached through this daemon.
+  Daemon on_node(const std::string& other) const { return {host, other}; }
 
   // Each sends one request and returns the response body as JSON, or null if it is empty. `path`
   // must be escaped.
@@ -54,30 +57,23 @@ class Daemon {
   // The same for all that can be read from `file`, which isn't held in memory.
   Result<Json> upload_file(std::string_view path, int file) const;
 
-  const EngineClient& client() const { return client_; }
-
- private:
-  explicit Daemon(EngineClient client) : client_(std::move(client)) {}
-
-  EngineClient client_;
-};
-
-// State shared by the commands: the daemon's address, known once the arguments are parsed.
-struct Session {
-  std::optional<std::string> host;
-  std::optional<std::string> node;
-  Result<Daemon> daemon() const {
-    return Daemon::open(host).map(
-        [&](const Daemon& own) { return node ? own.on_node(*node) : own; });
-  }
+  // As EngineClient::call(): the body isn't parsed, and an error has only the daemon's own message.
+  Result<Response> call(Method method, std::string_view path, std::string_view body = {},
+                        const RequestOptions& options = {}) const;
+  // Errors: invalid, for a malformed address.
+  Result<EngineClient> client() const;
 };
 
 // Sends a POST that asks for an upgrade, and returns its connection once the daemon has accepted it.
 Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
                                   const std::string& body);
 
-// Deletes each of `names` under `path` ("/services") and prints the names of those that are gone.
-// Goes on after a failure, and then fails with all their messages. Returns the exit code.
+// Sends `request` for each name, and prints the names for which it succeeds. Continues after a
+// failure, and then fails with all error messages. Returns the exit code.
+Result<int> request_each(const std::vector<std::string>& names,
+                         const std::function<Result<Json>(const std::string& name)>& request);
+
+// Uses request_each() to delete the objects `names` under `path`, such as "/services".
 Result<int> remove_each(const Daemon& daemon, const std::string& path,
                         const std::vector<std::string>& names, const std::string& query = "");
 

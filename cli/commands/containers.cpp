@@ -1,5 +1,7 @@
 // Containers: ps, stop, kill, rm, wait.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <functional>
@@ -103,9 +105,8 @@ Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path
   return failures;
 }
 
-Result<int> list(const ContainerListOptions& options, const Session& session) {
+Result<int> list(const ContainerListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::string path = "/containers/json?filters=" + filters;
   if (options.all) path += "&all=1";
   const int64_t limit = options.latest ? 1 : options.last.value_or(-1);
@@ -127,36 +128,13 @@ Result<int> list(const ContainerListOptions& options, const Session& session) {
   return 0;
 }
 
-// Runs `act` for each name, prints the names that succeeded, and collects the errors.
-Result<int> for_each(const Words& names, const Session& session,
-                     const std::function<Status(const Daemon&, const std::string&)>& act) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  std::string failures;
-  for (const std::string& name : names) {
-    const Status done = act(daemon, name);
-    if (done) {
-      std::printf("%s\n", name.c_str());
-      std::fflush(stdout);
-    } else {
-      model::append_item(failures, "\n", done.error().message);
-    }
-  }
-  if (!failures.empty()) return fail(ErrorKind::conflict, failures);
-  return 0;
-}
-
 std::string container_path(const std::string& name) {
   return "/containers/" + url_escape(name);
 }
 
-Status done(const Result<Json>& answer) {
-  if (!answer) return fail(answer.error());
-  return {};
-}
-
 const std::string_view kContainers = "CONTAINER [CONTAINER...]";
 
-void add_stop(const Command& parent, const Session& session) {
+void add_stop(const Command& parent, const Daemon& daemon) {
   struct Options {
     std::optional<std::string> signal;
     std::optional<int64_t> timeout;
@@ -167,17 +145,17 @@ void add_stop(const Command& parent, const Session& session) {
   command.text("-s,--signal", options.signal, "string", "Signal to send to the container");
   command.integer("-t,--timeout", options.timeout, "Seconds to wait before killing the container");
   command.run([&](const Words& names) {
-    return for_each(names, session, [&](const Daemon& daemon, const std::string& name) {
+    return request_each(names, [&](const std::string& name) {
       std::string query;
       if (options.timeout) query += "?t=" + std::to_string(*options.timeout);
       if (options.signal)
         query += (query.empty() ? "?" : "&") + ("signal=" + url_escape(*options.signal));
-      return done(daemon.post_without_timeout(container_path(name) + "/stop" + query));
+      return daemon.post_without_timeout(container_path(name) + "/stop" + query);
     });
   });
 }
 
-void add_remove(const Command& parent, const Session& session) {
+void add_remove(const Command& parent, const Daemon& daemon) {
   struct Options {
     bool force = false;
     bool volumes = false;
@@ -190,15 +168,13 @@ void add_remove(const Command& parent, const Session& session) {
   command.flag("-v,--volumes", options.volumes,
                "Remove anonymous volumes associated with the container");
   command.run([&](const Words& names) {
-    return for_each(names, session, [&](const Daemon& daemon, const std::string& name) {
-      return done(daemon.del(container_path(name) + "?force=" + (options.force ? "1" : "0") +
-                             "&v=" + (options.volumes ? "1" : "0")));
-    });
+    return remove_each(
+        daemon, "/containers", names,
+        fmt::format("?force={}&v={}", options.force ? 1 : 0, options.volumes ? 1 : 0));
   });
 }
 
-Result<int> wait_for(const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> wait_for(const Words& names, const Daemon& daemon) {
   for (const std::string& name : names) {
     SKEP_TRY_ASSIGN(const Json ended, daemon.post_without_timeout(container_path(name) + "/wait"));
     std::printf("%lld\n", static_cast<long long>(integer_at(ended, "/StatusCode")));
@@ -209,7 +185,7 @@ Result<int> wait_for(const Words& names, const Session& session) {
 
 }  // namespace
 
-void add_container_list(Command parent, std::string_view name, const Session& session) {
+void add_container_list(Command parent, std::string_view name, const Daemon& daemon) {
   const Command command = parent.command(name, "List containers");
   if (name == "ls") command.alias("list").alias("ps");
   ContainerListOptions& options = command.own<ContainerListOptions>();
@@ -221,25 +197,25 @@ void add_container_list(Command parent, std::string_view name, const Session& se
   command.integer("-n,--last", options.last, "Show n last created containers");
   command.filters(options.filters);
   command.list_format(options.listing.format);
-  command.run([&](const Words&) { return list(options, session); });
+  command.run([&](const Words&) { return list(options, daemon); });
 }
 
-void add_container_commands(Command parent, const Session& session) {
-  add_stop(parent, session);
-  add_remove(parent, session);
+void add_container_commands(Command parent, const Daemon& daemon) {
+  add_stop(parent, daemon);
+  add_remove(parent, daemon);
   const Command kill = parent.command("kill", "Kill one or more running containers", kContainers);
   auto& signal = kill.own<std::optional<std::string>>();
   kill.text("-s,--signal", signal, "string", "Signal to send to the container");
   kill.run([&](const Words& names) {
-    return for_each(names, session, [&](const Daemon& daemon, const std::string& name) {
+    return request_each(names, [&](const std::string& name) {
       const std::string query = signal ? "?signal=" + url_escape(*signal) : "";
-      return done(daemon.post(container_path(name) + "/kill" + query));
+      return daemon.post(container_path(name) + "/kill" + query);
     });
   });
   parent
       .command("wait", "Block until one or more containers stop, then print their exit codes",
                kContainers)
-      .run([&](const Words& names) { return wait_for(names, session); });
+      .run([&](const Words& names) { return wait_for(names, daemon); });
 }
 
 }  // namespace skep::cli

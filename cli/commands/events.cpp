@@ -32,7 +32,7 @@ std::string event_line(const Json& event) {
          text_at(event, "/Actor/ID") + (attributes.empty() ? "" : " (" + attributes + ")");
 }
 
-Result<int> watch(const EventsOptions& options, const Session& session) {
+Result<int> watch(const EventsOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   std::string path = "/events?filters=" + filters;
   for (const auto& [name, value] :
@@ -45,7 +45,6 @@ Result<int> watch(const EventsOptions& options, const Session& session) {
   if (options.format && *options.format != "json") {
     SKEP_TRY_ASSIGN(layout, Format::parse(*options.format));
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Status printed;
   SKEP_TRY(daemon.stream_lines(Method::get, path, [&](std::string_view text) {
     const Json event = parse_json<Json>(text);
@@ -69,14 +68,14 @@ Result<int> watch(const EventsOptions& options, const Session& session) {
 
 }  // namespace
 
-void add_event_commands(Command root, const Session& session) {
+void add_event_commands(Command root, const Daemon& daemon) {
   const Command command = root.command("events", "Get real time events from the server");
   EventsOptions& options = command.own<EventsOptions>();
   command.filters(options.filters);
   command.text("--since", options.since, "string", "Show all events created since timestamp");
   command.text("--until", options.until, "string", "Stream events until this timestamp");
   command.text("--format", options.format, "string", "Format output: 'json' or a Go template");
-  command.run([&](const Words&) { return watch(options, session); });
+  command.run([&](const Words&) { return watch(options, daemon); });
 }
 
 }  // namespace skep::cli

@@ -37,7 +37,7 @@ Result<std::string> read_file_data(const model::FileKind& kind, const std::strin
   return fail(ErrorKind::invalid, "can't read " + path + ": " + std::strerror(errno));
 }
 
-void add_file_create(const Command& group, const model::FileKind& kind, const Session& session) {
+void add_file_create(const Command& group, const model::FileKind& kind, const Daemon& daemon) {
   struct Options {
     Words labels;
     std::optional<std::string> templating;
@@ -54,7 +54,6 @@ void add_file_create(const Command& group, const model::FileKind& kind, const Se
     Json spec = {{"Name", words[0]}, {"Data", model::to_base64(data)}};
     add_pairs(spec["Labels"], options.labels);
     if (options.templating) spec["Templating"]["Name"] = *options.templating;
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json made, daemon.post(files_path(kind) + "/create", spec));
     std::printf("%s\n", text_at(made, "/ID").c_str());
     return 0;
@@ -73,7 +72,7 @@ Json file_row(const Json& file) {
           {"UpdatedAt", age("/UpdatedAt")}};
 }
 
-void add_file_list(const Command& group, const model::FileKind& kind, const Session& session) {
+void add_file_list(const Command& group, const model::FileKind& kind, const Daemon& daemon) {
   struct Options {
     ListingOptions listing;
     Words filters;
@@ -85,7 +84,6 @@ void add_file_list(const Command& group, const model::FileKind& kind, const Sess
   command.list_format(options.listing.format);
   command.run([&](const Words&) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json files, daemon.get(files_path(kind) + "?filters=" + filters));
     std::vector<Json> rows;
     for (const Json& file : files) rows.push_back(file_row(file));
@@ -98,14 +96,11 @@ void add_file_list(const Command& group, const model::FileKind& kind, const Sess
   });
 }
 
-void add_file_remove(const Command& group, const model::FileKind& kind, const Session& session) {
+void add_file_remove(const Command& group, const model::FileKind& kind, const Daemon& daemon) {
   const Command command =
       group.command("rm", "Remove one or more " + std::string(kind.noun) + "s", "NAME [NAME...]")
           .alias("remove");
-  command.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-    return remove_each(daemon, files_path(kind), names);
-  });
+  command.run([&](const Words& names) { return remove_each(daemon, files_path(kind), names); });
 }
 
 // "0444" is octal and "292" decimal, as for docker.
@@ -152,13 +147,13 @@ Status edit_references(const model::FileKind& kind, const ListChange& change, co
 
 }  // namespace
 
-void add_file_commands(Command root, const Session& session) {
+void add_file_commands(Command root, const Daemon& daemon) {
   for (const model::FileKind* kind : model::kFileKinds) {
     const Command group = root.group(kind->noun, "Manage " + std::string(kind->noun) + "s");
-    add_file_create(group, *kind, session);
-    add_inspect_of(group, kind->noun, session);
-    add_file_list(group, *kind, session);
-    add_file_remove(group, *kind, session);
+    add_file_create(group, *kind, daemon);
+    add_inspect_of(group, kind->noun, daemon);
+    add_file_list(group, *kind, daemon);
+    add_file_remove(group, *kind, daemon);
   }
 }
 

@@ -88,7 +88,7 @@ Status push_image(const Daemon& daemon, const std::string& from, const std::stri
   return {};
 }
 
-void add_image_push(const Command& group, const Session& session) {
+void add_image_push(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("push", "Give an image to the managers, for all nodes", "NAME[:TAG]");
   ImagePushOptions& options = command.own<ImagePushOptions>();
@@ -102,7 +102,6 @@ void add_image_push(const Command& group, const Session& session) {
       return fail(ErrorKind::invalid, "--input and --from exclude each other");
     }
     SKEP_TRY(model::parse_image_reference(words[0]));
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     const std::string name = model::familiar_image_name(model::full_image_name(words[0]));
     SKEP_TRY_ASSIGN(const Json pushed, push_to_managers(daemon, options, name));
     std::printf("%s@%s\n", text_at(pushed, "/Name").c_str(), text_at(pushed, "/Digest").c_str());
@@ -110,8 +109,7 @@ void add_image_push(const Command& group, const Session& session) {
   });
 }
 
-Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json images, daemon.get(kHeldImagesPath));
   std::vector<Json> rows;
   for (const Json& image : images) {

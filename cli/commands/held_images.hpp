@@ -16,8 +16,8 @@ inline constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
 // Gives the managers an image of the Docker at the address `from`.
 Status push_image(const Daemon& daemon, const std::string& from, const std::string& image);
 
-void add_image_push(const Command& group, const Session& session);
+void add_image_push(const Command& group, const Daemon& daemon);
 
-Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Session& session);
+Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const Daemon& daemon);
 
 }  // namespace skep::cli

@@ -43,17 +43,16 @@ struct ImageListOptions {
   Words filters;
 };
 
-Result<int> list(const ImageListOptions& options, const Words& words, const Session& session) {
+Result<int> list(const ImageListOptions& options, const Words& words, const Daemon& daemon) {
   if (options.cluster) {
     if (words.empty() && options.filters.empty()) {
-      return list_held_images(options.listing, options.no_trunc, session);
+      return list_held_images(options.listing, options.no_trunc, daemon);
     }
     return fail(ErrorKind::invalid, "--cluster takes no name and no filter");
   }
   Words wanted = options.filters;
   if (!words.empty()) wanted.push_back("reference=" + words[0]);
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(wanted));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json images, daemon.get(std::string("/images/json?all=") +
                                                 (options.all ? "1" : "0") + "&filters=" + filters));
   std::vector<Json> rows;
@@ -174,15 +173,13 @@ Status pull_image(const Daemon& daemon, const PullOptions& options, const std::s
   return {};
 }
 
-Result<int> pull(const PullOptions& options, const std::string& text, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> pull(const PullOptions& options, const std::string& text, const Daemon& daemon) {
   SKEP_TRY(pull_image(daemon, options, text));
   std::printf("%s\n", model::full_image_name(text).c_str());
   return 0;
 }
 
-Result<int> remove(bool force, bool no_prune, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> remove(bool force, bool no_prune, const Words& names, const Daemon& daemon) {
   std::string failures;
   for (const std::string& name : names) {
     const Result<Json> gone =
@@ -203,7 +200,7 @@ Result<int> remove(bool force, bool no_prune, const Words& names, const Session&
   return 0;
 }
 
-void add_list(const Command& parent, std::string_view name, const Session& session) {
+void add_list(const Command& parent, std::string_view name, const Daemon& daemon) {
   const Command command = parent.command(name, "List images", "[REPOSITORY[:TAG]]");
   ImageListOptions& options = command.own<ImageListOptions>();
   command.flag("-a,--all", options.all, "Show all images (default hides intermediate images)");
@@ -212,10 +209,10 @@ void add_list(const Command& parent, std::string_view name, const Session& sessi
   command.flag("--cluster", options.cluster, "List the images that the managers hold");
   command.filters(options.filters);
   command.list_format(options.listing.format);
-  command.run([&](const Words& words) { return list(options, words, session); });
+  command.run([&](const Words& words) { return list(options, words, daemon); });
 }
 
-void add_pull(const Command& parent, const Session& session) {
+void add_pull(const Command& parent, const Daemon& daemon) {
   const Command command =
       parent.command("pull", "Download an image from a registry", "NAME[:TAG|@DIGEST]");
   PullOptions& options = command.own<PullOptions>();
@@ -224,10 +221,10 @@ void add_pull(const Command& parent, const Session& session) {
   command.text("--platform", options.platform, "string",
                "Set platform if server is multi-platform capable");
   command.hide_options({"--all-tags", "--platform"});
-  command.run([&](const Words& words) { return pull(options, words[0], session); });
+  command.run([&](const Words& words) { return pull(options, words[0], daemon); });
 }
 
-void add_remove(const Command& parent, std::string_view name, const Session& session) {
+void add_remove(const Command& parent, std::string_view name, const Daemon& daemon) {
   struct Options {
     bool force = false;
     bool no_prune = false;
@@ -239,8 +236,7 @@ void add_remove(const Command& parent, std::string_view name, const Session& ses
   command.flag("--no-prune", options.no_prune, "Do not delete untagged parents");
   command.flag("--cluster", options.cluster, "Remove images that the managers hold");
   command.run([&](const Words& names) -> Result<int> {
-    if (!options.cluster) return remove(options.force, options.no_prune, names, session);
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    if (!options.cluster) return remove(options.force, options.no_prune, names, daemon);
     return remove_each(daemon, kHeldImagesPath, names, options.force ? "?force=1" : "");
   });
 }
@@ -254,17 +250,17 @@ Status pull_missing_image(const Daemon& daemon, const std::string& text) {
   return pull_image(daemon, options, text);
 }
 
-void add_image_commands(Command root, const Session& session) {
-  add_list(root, "images", session);
-  add_pull(root, session);
-  add_remove(root, "rmi", session);
+void add_image_commands(Command root, const Daemon& daemon) {
+  add_list(root, "images", daemon);
+  add_pull(root, daemon);
+  add_remove(root, "rmi", daemon);
   const Command group = root.group("image", "Manage images");
   group.leave_to_docker("build history import load prune save tag");
-  add_list(group, "ls", session);
-  add_pull(group, session);
-  add_image_push(group, session);
-  add_remove(group, "rm", session);
-  add_inspect_of(group, "image", session);
+  add_list(group, "ls", daemon);
+  add_pull(group, daemon);
+  add_image_push(group, daemon);
+  add_remove(group, "rm", daemon);
+  add_inspect_of(group, "image", daemon);
 }
 
 }  // namespace skep::cli

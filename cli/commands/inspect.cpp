@@ -55,8 +55,7 @@ struct InspectOptions {
   std::optional<std::string> type;
 };
 
-Result<int> inspect(const InspectOptions& options, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> inspect(const InspectOptions& options, const Words& names, const Daemon& daemon) {
   std::vector<Json> objects;
   std::string failures;
   for (const std::string& name : names) {
@@ -74,7 +73,7 @@ Result<int> inspect(const InspectOptions& options, const Words& names, const Ses
 
 }  // namespace
 
-void add_inspect_of(Command parent, std::string_view kind_word, const Session& session) {
+void add_inspect_of(Command parent, std::string_view kind_word, const Daemon& daemon) {
   const std::string kind(kind_word);
   std::string word = kind;
   for (char& c : word) c = static_cast<char>(c - 32);
@@ -84,16 +83,16 @@ void add_inspect_of(Command parent, std::string_view kind_word, const Session& s
   InspectOptions& options = command.own<InspectOptions>();
   options.type = kind;
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
-  command.run([&](const Words& names) { return inspect(options, names, session); });
+  command.run([&](const Words& names) { return inspect(options, names, daemon); });
 }
 
-void add_inspect_commands(Command root, const Session& session) {
+void add_inspect_commands(Command root, const Daemon& daemon) {
   const Command command =
       root.command("inspect", "Return low-level information on objects", "NAME|ID [NAME|ID...]");
   InspectOptions& options = command.own<InspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.text("--type", options.type, "string", "Only inspect objects of the given type");
-  command.run([&](const Words& names) { return inspect(options, names, session); });
+  command.run([&](const Words& names) { return inspect(options, names, daemon); });
 }
 
 }  // namespace skep::cli

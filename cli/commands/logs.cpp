@@ -84,9 +84,8 @@ Status copy_logs(const Daemon& daemon, const std::string& path, bool framed,
 }
 
 Result<int> container_logs(const LogOptions& options, const std::string& name,
-                           const Session& session) {
+                           const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string query, options.query());
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   const std::string path = "/containers/" + url_escape(name);
   SKEP_TRY_ASSIGN(const Json container, daemon.get(path + "/json"));
   SKEP_TRY(
@@ -137,10 +136,8 @@ class ServiceLogPrinter {
   std::string begun_;
 };
 
-Result<int> service_logs(const LogOptions& options, const std::string& name,
-                         const Session& session) {
+Result<int> service_logs(const LogOptions& options, const std::string& name, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string query, options.query());
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::string path = "/services/" + url_escape(name);
   Result<Json> subject = daemon.get(path);
   if (!subject && subject.error().kind == ErrorKind::not_found) {
@@ -167,22 +164,22 @@ Result<int> service_logs(const LogOptions& options, const std::string& name,
 
 }  // namespace
 
-void add_log_command(Command parent, const Session& session) {
+void add_log_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("logs", "Fetch the logs of a container", "CONTAINER");
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.text("--until", options.until, "string",
                "Show logs before a timestamp or relative (e.g. \"42m\" for 42 minutes)");
-  command.run([&](const Words& words) { return container_logs(options, words[0], session); });
+  command.run([&](const Words& words) { return container_logs(options, words[0], daemon); });
 }
 
-void add_service_logs(const Command& group, const Session& session) {
+void add_service_logs(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("logs", "Fetch the logs of a service or task", "SERVICE|TASK");
-  command.run(declare_service_logs(command, session));
+  command.run(declare_service_logs(command, daemon));
 }
 
-Action declare_service_logs(const Command& command, const Session& session) {
+Action declare_service_logs(const Command& command, const Daemon& daemon) {
   LogOptions& options = command.own<LogOptions>();
   options.declare(command);
   command.flag("--raw", options.raw, "Do not put the task and node before each line");
@@ -190,12 +187,12 @@ Action declare_service_logs(const Command& command, const Session& session) {
   command.flag("--no-task-ids", options.no_task_ids, "Leave out the tasks' ids");
   command.flag("--no-trunc", options.no_trunc, "Don't shorten the tasks' ids");
   return [&](const Words& names) -> Result<int> {
-    if (names.size() == 1) return service_logs(options, names[0], session);
+    if (names.size() == 1) return service_logs(options, names[0], daemon);
     std::atomic<int> code = 0;
     std::vector<std::jthread> readers;
     for (const std::string& name : names) {
       readers.emplace_back([&] {
-        const Result<int> shown = service_logs(options, name, session);
+        const Result<int> shown = service_logs(options, name, daemon);
         if (shown) return;
         std::fprintf(stderr, "%s: %s\n", name.c_str(), shown.error().message.c_str());
         code = 1;

@@ -50,8 +50,7 @@ void print_flow_tables(const Json& nodes) {
   std::puts(format_table(rows).c_str());
 }
 
-Result<int> net_check(const NetCheckOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> net_check(const NetCheckOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.post("/skep/v1/net/check"));
   Json nodes = array_at(answer, "/nodes");
   std::sort(nodes.begin(), nodes.end(), [](const Json& a, const Json& b) {
@@ -87,8 +86,7 @@ Result<int> net_check(const NetCheckOptions& options, const Session& session) {
   return 0;
 }
 
-Result<int> net_trace(const Session& session, const Words& ends) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> net_trace(const Daemon& daemon, const Words& ends) {
   SKEP_TRY_ASSIGN(const Json trace, daemon.post("/skep/v1/net/trace?from=" + url_escape(ends[0]) +
                                                 "&to=" + url_escape(ends[1])));
   for (const Json& step : array_at(trace, "/steps")) {
@@ -107,17 +105,17 @@ Result<int> net_trace(const Session& session, const Words& ends) {
 
 }  // namespace
 
-void add_net_commands(Command root, const Session& session) {
+void add_net_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("net", "Diagnose the cluster's networks");
   const Command check =
       group.command("check", "Compare the nodes' networks with the store, and repair them");
   NetCheckOptions& options = check.own<NetCheckOptions>();
   check.flag("--flows", options.flows, "Also show how full the balancers' tables of flows are");
-  check.run([&](const Words&) { return net_check(options, session); });
+  check.run([&](const Words&) { return net_check(options, daemon); });
   group
       .command("trace", "Say where a connection goes and where it ends",
                "SERVICE|TASK|NODE HOST[:PORT]|PORT")
-      .run([&](const Words& ends) { return net_trace(session, ends); });
+      .run([&](const Words& ends) { return net_trace(daemon, ends); });
 }
 
 }  // namespace skep::cli

@@ -80,13 +80,12 @@ Result<Json> ipam_request(const NetworkCreateOptions& options) {
 }
 
 Result<int> create(const NetworkCreateOptions& options, const std::string& name,
-                   const Session& session) {
+                   const Daemon& daemon) {
   Json request = {{"Name", name}, {"Driver", "bridge"}};
   SKEP_TRY_ASSIGN(request["IPAM"], ipam_request(options));
   request["Options"] = Json::object();
   add_pairs(request["Labels"], options.labels);
   SKEP_TRY(options.table.apply(request));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/networks/create", request));
   const std::string warning = text_at(made, "/Warning");
   if (!warning.empty()) std::fprintf(stderr, "WARNING: %s\n", warning.c_str());
@@ -94,7 +93,7 @@ Result<int> create(const NetworkCreateOptions& options, const std::string& name,
   return 0;
 }
 
-void add_network_create(const Command& group, const Session& session) {
+void add_network_create(const Command& group, const Daemon& daemon) {
   const Command command = group.command("create", "Create a network", "NETWORK");
   NetworkCreateOptions& options = command.own<NetworkCreateOptions>();
   options.table.declare(command, kNetworkOptions);
@@ -105,16 +104,15 @@ void add_network_create(const Command& group, const Session& session) {
   command.list("--aux-address", options.aux_addresses, "map", "Addresses to keep unallocated");
   command.hide_options(
       {"--ipam-driver", "--ipam-opt", "--ipv4", "--ipv6", "--config-only", "--config-from"});
-  command.run([&](const Words& names) { return create(options, names[0], session); });
+  command.run([&](const Words& names) { return create(options, names[0], daemon); });
 }
 
-void add_network_remove(const Command& group, const Session& session) {
+void add_network_remove(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("rm", "Remove one or more networks", kSomeNetworks).alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Ignore networks that don't exist");
   command.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     int exit_code = 0;
     for (const std::string& name : names) {
       const Result<Json> gone = daemon.del("/networks/" + url_escape(name));
@@ -130,7 +128,7 @@ void add_network_remove(const Command& group, const Session& session) {
   });
 }
 
-void add_network_prune(const Command& group, const Session& session) {
+void add_network_prune(const Command& group, const Daemon& daemon) {
   const Command command = group.command("prune", "Remove all unused networks");
   bool& force = command.own<bool>();
   Words& filters = command.own<Words>();
@@ -141,7 +139,6 @@ void add_network_prune(const Command& group, const Session& session) {
     if (!force && !confirmed("This will remove all custom networks that no service uses.")) {
       return fail(ErrorKind::cancelled, "network prune has been cancelled");
     }
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json report,
                     daemon.post_without_timeout("/networks/prune?filters=" + value));
     std::string lines;
@@ -159,9 +156,8 @@ struct NetworkListOptions {
   Words filters;
 };
 
-Result<int> list(const NetworkListOptions& options, const Session& session) {
+Result<int> list(const NetworkListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(Json networks, daemon.get("/networks?filters=" + filters));
   std::sort(networks.begin(), networks.end(), [](const Json& a, const Json& b) {
     return natural_less(text_at(a, "/Name"), text_at(b, "/Name"));
@@ -185,17 +181,17 @@ Result<int> list(const NetworkListOptions& options, const Session& session) {
   return 0;
 }
 
-void add_network_list(const Command& group, const Session& session) {
+void add_network_list(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List networks").alias("list");
   NetworkListOptions& options = ls.own<NetworkListOptions>();
   ls.flag("-q,--quiet", options.listing.quiet, "Only display network IDs");
   ls.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
   ls.filters(options.filters);
   ls.list_format(options.listing.format);
-  ls.run([&](const Words&) { return list(options, session); });
+  ls.run([&](const Words&) { return list(options, daemon); });
 }
 
-void add_network_inspect(const Command& group, const Session& session) {
+void add_network_inspect(const Command& group, const Daemon& daemon) {
   struct InspectOptions {
     std::optional<std::string> format;
     bool verbose = false;
@@ -206,7 +202,6 @@ void add_network_inspect(const Command& group, const Session& session) {
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
   show.flag("-v,--verbose", show_options.verbose, "Verbose output for diagnostics");
   show.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     std::vector<Json> networks;
     for (const std::string& name : names) {
       SKEP_TRY_ASSIGN(networks.emplace_back(),
@@ -220,14 +215,14 @@ void add_network_inspect(const Command& group, const Session& session) {
 
 }  // namespace
 
-void add_network_commands(Command root, const Session& session) {
+void add_network_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("network", "Manage networks");
   group.leave_to_docker("connect disconnect");
-  add_network_create(group, session);
-  add_network_inspect(group, session);
-  add_network_list(group, session);
-  add_network_prune(group, session);
-  add_network_remove(group, session);
+  add_network_create(group, daemon);
+  add_network_inspect(group, daemon);
+  add_network_list(group, daemon);
+  add_network_prune(group, daemon);
+  add_network_remove(group, daemon);
 }
 
 }  // namespace skep::cli

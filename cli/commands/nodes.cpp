@@ -51,8 +51,7 @@ struct NodeListOptions {
   Words filters;
 };
 
-Result<int> list(const NodeListOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list(const NodeListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   SKEP_TRY_ASSIGN(Json nodes, daemon.get("/nodes?filters=" + filters));
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
@@ -139,11 +138,10 @@ struct NodeInspectOptions {
   std::optional<std::string> format;
 };
 
-Result<int> inspect(const NodeInspectOptions& options, const Words& names, const Session& session) {
+Result<int> inspect(const NodeInspectOptions& options, const Words& names, const Daemon& daemon) {
   if (options.pretty && options.format) {
     return fail(ErrorKind::invalid, "--format is incompatible with human friendly format");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::vector<Json> nodes;
   std::string failures;
   for (const std::string& name : names) {
@@ -185,8 +183,7 @@ struct UpdateOptions {
   Words labels_removed;
 };
 
-Result<int> update(const UpdateOptions& options, const std::string& name, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> update(const UpdateOptions& options, const std::string& name, const Daemon& daemon) {
   SKEP_TRY(change_spec(daemon, name, [&](Json& spec) -> Status {
     if (options.availability) spec["Availability"] = *options.availability;
     if (options.role) spec["Role"] = *options.role;
@@ -202,8 +199,7 @@ Result<int> update(const UpdateOptions& options, const std::string& name, const 
   return 0;
 }
 
-Result<int> set_role(const std::string& role, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> set_role(const std::string& role, const Words& names, const Daemon& daemon) {
   for (const std::string& name : names) {
     SKEP_TRY_ASSIGN(const Json node, daemon.get("/nodes/" + url_escape(name)));
     if (text_at(node, "/Spec/Role") == role) {
@@ -223,8 +219,7 @@ Result<int> set_role(const std::string& role, const Words& names, const Session&
   return 0;
 }
 
-Result<int> list_node_tasks(const TaskListOptions& options, Words names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list_node_tasks(const TaskListOptions& options, Words names, const Daemon& daemon) {
   if (names.empty()) names.emplace_back("self");
   Json tasks = Json::array();
   for (const std::string& name : names) {
@@ -239,16 +234,16 @@ Result<int> list_node_tasks(const TaskListOptions& options, Words names, const S
   return 0;
 }
 
-void add_node_list(const Command& group, const Session& session) {
+void add_node_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List nodes in the swarm").alias("list");
   NodeListOptions& options = command.own<NodeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
   command.filters(options.filters);
   command.list_format(options.listing.format);
-  command.run([&](const Words&) { return list(options, session); });
+  command.run([&](const Words&) { return list(options, daemon); });
 }
 
-void add_update(const Command& group, const Session& session) {
+void add_update(const Command& group, const Daemon& daemon) {
   const Command command = group.command("update", "Update a node", "NODE");
   UpdateOptions& options = command.own<UpdateOptions>();
   command.text("--availability", options.availability, "string",
@@ -257,17 +252,16 @@ void add_update(const Command& group, const Session& session) {
   command.list("--label-add", options.labels_added, "list",
                "Add or update a node label (\"key=value\")");
   command.list("--label-rm", options.labels_removed, "list", "Remove a node label if exists");
-  command.run([&](const Words& words) { return update(options, words[0], session); });
+  command.run([&](const Words& words) { return update(options, words[0], daemon); });
 }
 
-void add_node_remove(const Command& group, const Session& session) {
+void add_node_remove(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("rm", "Remove one or more nodes from the swarm", "NODE [NODE...]")
           .alias("remove");
   bool& force = command.own<bool>();
   command.flag("-f,--force", force, "Force remove a node from the swarm");
   command.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     for (const std::string& name : names) {
       SKEP_TRY(daemon.del("/nodes/" + url_escape(name) + (force ? "?force=1" : "")));
       std::printf("%s\n", name.c_str());
@@ -278,30 +272,30 @@ void add_node_remove(const Command& group, const Session& session) {
 
 }  // namespace
 
-void add_node_commands(Command root, const Session& session) {
+void add_node_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("node", "Manage Swarm nodes");
-  add_node_list(group, session);
-  add_update(group, session);
-  add_node_remove(group, session);
+  add_node_list(group, daemon);
+  add_update(group, daemon);
+  add_node_remove(group, daemon);
 
   const Command show = group.command("inspect", "Display detailed information on one or more nodes",
                                      "self|NODE [NODE...]");
   NodeInspectOptions& show_options = show.own<NodeInspectOptions>();
   show.flag("--pretty", show_options.pretty, "Print the information in a human friendly format");
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
-  show.run([&](const Words& names) { return inspect(show_options, names, session); });
+  show.run([&](const Words& names) { return inspect(show_options, names, daemon); });
 
   const Command tasks = group.command(
       "ps", "List tasks running on one or more nodes, defaults to current node", "[NODE...]");
   TaskListOptions& task_options = tasks.own<TaskListOptions>();
   task_options.declare(tasks);
-  tasks.run([&](const Words& names) { return list_node_tasks(task_options, names, session); });
+  tasks.run([&](const Words& names) { return list_node_tasks(task_options, names, daemon); });
 
   const std::string_view nodes = "NODE [NODE...]";
   group.command("promote", "Promote one or more nodes to manager in the swarm", nodes)
-      .run([&](const Words& names) { return set_role("manager", names, session); });
+      .run([&](const Words& names) { return set_role("manager", names, daemon); });
   group.command("demote", "Demote one or more nodes from manager in the swarm", nodes)
-      .run([&](const Words& names) { return set_role("worker", names, session); });
+      .run([&](const Words& names) { return set_role("worker", names, daemon); });
 }
 
 }  // namespace skep::cli

@@ -60,14 +60,13 @@ Result<int> inspect_file(const PluginInspectOptions& options, const std::string&
 }
 
 Result<int> inspect_running(const PluginInspectOptions& options, const std::string& name,
-                            const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+                            const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json plugin, daemon.get("/skep/v1/plugins/" + url_escape(name)));
   SKEP_TRY(show(options, plugin, plugin_page(plugin)));
   return 0;
 }
 
-void add_plugin_inspect(const Command& group, const Session& session) {
+void add_plugin_inspect(const Command& group, const Daemon& daemon) {
   const Command command = group.command(
       "inspect", "Show details of a plugin file (without running it) or of a daemon's plugin",
       "FILE|NAME");
@@ -79,7 +78,7 @@ void add_plugin_inspect(const Command& group, const Session& session) {
       return fail(ErrorKind::invalid, "--json and --format exclude each other");
     }
     return names_a_file(words[0]) ? inspect_file(options, words[0])
-                                  : inspect_running(options, words[0], session);
+                                  : inspect_running(options, words[0], daemon);
   });
 }
 
@@ -253,8 +252,7 @@ struct PluginListOptions {
   bool no_trunc = false;
 };
 
-Result<int> list(const PluginListOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list(const PluginListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.get("/skep/v1/plugins"));
   std::vector<Json> rows = plugin_rows(answer);
   // Templates and programs need the full message.
@@ -274,42 +272,39 @@ Result<int> list(const PluginListOptions& options, const Session& session) {
   return 0;
 }
 
-void add_plugin_list(const Command& group, const Session& session) {
+void add_plugin_list(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("ls", "List the plugins of the node's daemon").alias("list");
   PluginListOptions& options = command.own<PluginListOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
   command.list_format(options.format);
-  command.run([&](const Words&) { return list(options, session); });
+  command.run([&](const Words&) { return list(options, daemon); });
 }
 
 std::string path_of(const std::string& name, const char* action) {
   return "/skep/v1/plugins/" + url_escape(name) + "/" + action;
 }
 
-Result<int> reload(const std::string& name, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> reload(const std::string& name, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json plugin, daemon.post_without_timeout(path_of(name, "reload")));
   std::printf("%s is %s %s now, %s\n", name.c_str(), text_at(plugin, "/id").c_str(),
               text_at(plugin, "/version").c_str(), plugin_state(plugin).c_str());
   return 0;
 }
 
-Result<int> reload_balancers(const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> reload_balancers(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.post_without_timeout("/skep/v1/plugins/reload"));
   std::printf("%s is the balancer in use\n", text_at(answer, "/lb/used").c_str());
   return 0;
 }
 
-Result<int> set_log_level(const Words& words, const Session& session) {
+Result<int> set_log_level(const Words& words, const Daemon& daemon) {
   constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
   if (std::find(kLevels.begin(), kLevels.end(), words[1]) == kLevels.end()) {
     return fail(ErrorKind::invalid,
                 "a log level is debug, info, warning or error, not '" + words[1] + "'");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json plugin,
                   daemon.post(path_of(words[0], "log-level"), {{"level", words[1]}}));
   std::printf("%s: %s\n", words[0].c_str(), text_at(plugin, "/log_level").c_str());
@@ -318,20 +313,20 @@ Result<int> set_log_level(const Words& words, const Session& session) {
 
 }  // namespace
 
-void add_plugin_commands(Command root, const Session& session) {
+void add_plugin_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("plugin", "Manage and develop plugins");
-  add_plugin_list(group, session);
-  add_plugin_inspect(group, session);
+  add_plugin_list(group, daemon);
+  add_plugin_inspect(group, daemon);
   group
       .command("reload",
                "Reload a plugin's file and configuration, or without NAME the list of balancers",
                "[NAME]")
       .run([&](const Words& words) {
-        return words.empty() ? reload_balancers(session) : reload(words[0], session);
+        return words.empty() ? reload_balancers(daemon) : reload(words[0], daemon);
       });
   group
       .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")
-      .run([&](const Words& words) { return set_log_level(words, session); });
+      .run([&](const Words& words) { return set_log_level(words, daemon); });
   add_plugin_new(group);
   add_plugin_run(group);
   add_plugin_test(group);

@@ -273,10 +273,9 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   return fail(ErrorKind::unavailable, "the connection ended before the container did");
 }
 
-Result<int> run_container(const RunOptions& options, const Words& words, const Session& session) {
+Result<int> run_container(const RunOptions& options, const Words& words, const Daemon& daemon) {
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, words));
   const std::string object = "/containers/" + url_escape(id);
   if (process.detach) {
@@ -298,7 +297,7 @@ Result<int> run_container(const RunOptions& options, const Words& words, const S
 
 }  // namespace
 
-void add_run_command(Command parent, const Session& session) {
+void add_run_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("run", "Create and run a new container from an image",
                                          "IMAGE [COMMAND] [ARG...]");
   RunOptions& options = command.own<RunOptions>();
@@ -311,7 +310,7 @@ void add_run_command(Command parent, const Session& session) {
   command.list("-p,--publish", options.ports, "list",
                "Publish a port of the container on the node");
   command.run([&](const Words& words) -> Result<int> {
-    const Result<int> code = run_container(options, words, session);
+    const Result<int> code = run_container(options, words, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
     return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
@@ -336,10 +335,9 @@ Result<Json> request_body(const ProcessOptions& options, const Words& words) {
   return body;
 }
 
-Result<int> exec(const ProcessOptions& options, const Words& words, const Session& session) {
+Result<int> exec(const ProcessOptions& options, const Words& words, const Daemon& daemon) {
   SKEP_TRY(options.check_terminal());
   SKEP_TRY_ASSIGN(const Json body, request_body(options, words));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json made,
                   daemon.post("/containers/" + url_escape(words[0]) + "/exec", body));
   const std::string exec_path = "/exec/" + url_escape(text_at(made, "/Id"));
@@ -361,12 +359,12 @@ Result<int> exec(const ProcessOptions& options, const Words& words, const Sessio
 
 }  // namespace
 
-void add_exec_command(Command parent, const Session& session) {
+void add_exec_command(Command parent, const Daemon& daemon) {
   const Command command = parent.command("exec", "Execute a command in a running container",
                                          "CONTAINER COMMAND [ARG...]");
   ProcessOptions& options = command.own<ProcessOptions>();
   options.declare(command);
-  command.run([&](const Words& words) { return exec(options, words, session); });
+  command.run([&](const Words& words) { return exec(options, words, daemon); });
 }
 
 }  // namespace skep::cli

@@ -55,7 +55,7 @@ Result<std::vector<Header>> login_headers(const ServiceOptions& options, const J
 Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& spec) {
   const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
   if (model::is_image_id(image)) return {};
-  const Result<Response> answer = daemon.client().call(
+  const Result<Response> answer = daemon.call(
       Method::get, "/distribution/" + url_escape(image) + "/json", {}, {.headers = login});
   if (!answer) return fail(answer.error().within("image " + image + " could not be looked up"));
   const Json found = parse_json<Json>(answer->body);
@@ -75,9 +75,8 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   return {};
 }
 
-Result<int> create(const ServiceOptions& options, const Words& words, const Session& session) {
+Result<int> create(const ServiceOptions& options, const Words& words, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(Json spec, options.make_spec(words));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY(edit_files(options.files, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options, spec));
   const Status pinned = options.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
@@ -119,8 +118,7 @@ struct ServiceListOptions {
   Words filters;
 };
 
-Result<int> list(const ServiceListOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list(const ServiceListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
   SKEP_TRY_ASSIGN(Json services, daemon.get("/services?status=true&filters=" + filters));
   std::sort(services.begin(), services.end(), [](const Json& a, const Json& b) {
@@ -144,8 +142,7 @@ Result<int> list(const ServiceListOptions& options, const Session& session) {
   return 0;
 }
 
-Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Daemon& daemon) {
   Words ids;
   std::string on_hold;  // such an update has no task that could say so
   std::string missing;
@@ -195,11 +192,10 @@ struct ServiceInspectOptions {
 };
 
 Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
-                    const Session& session) {
+                    const Daemon& daemon) {
   if (options.pretty && options.format) {
     return fail(ErrorKind::invalid, "--format is incompatible with human friendly format");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::vector<Json> services;
   std::string missing;
   for (const std::string& name : names) {
@@ -266,12 +262,11 @@ Status scale_one(const Daemon& daemon, const Scale& scale) {
   return {};
 }
 
-Result<int> scale(bool detach, const Words& words, const Session& session) {
+Result<int> scale(bool detach, const Words& words, const Daemon& daemon) {
   std::vector<Scale> wanted;
   for (const std::string& word : words) {
     SKEP_TRY_ASSIGN(wanted.emplace_back(), parse_scale(word));
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Words scaled;
   std::string failures;
   for (const Scale& one : wanted) {
@@ -336,8 +331,7 @@ Result<int> steer(const Daemon& daemon, Steering request, const std::string& nam
 
 // `given`: the long names of the options on the command line.
 Result<int> update(const ServiceOptions& options, const Words& given, const std::string& name,
-                   const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+                   const Daemon& daemon) {
   if (options.rollback) {
     const Words allowed = {"--rollback", "--detach", "--quiet"};
     for (const std::string& option : given) {
@@ -369,39 +363,34 @@ Result<int> update(const ServiceOptions& options, const Words& given, const std:
   return 0;
 }
 
-Result<int> remove(const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  return remove_each(daemon, "/services", names);
-}
-
-void add_looking(const Command& group, const Session& session) {
+void add_looking(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List services").alias("list");
   ServiceListOptions& list_options = ls.own<ServiceListOptions>();
   ls.flag("-q,--quiet", list_options.listing.quiet, "Only display IDs");
   ls.filters(list_options.filters);
   ls.list_format(list_options.listing.format);
-  ls.run([&](const Words&) { return list(list_options, session); });
+  ls.run([&](const Words&) { return list(list_options, daemon); });
 
   const std::string_view services = "SERVICE [SERVICE...]";
   const Command ps = group.command("ps", "List the tasks of one or more services", services);
   TaskListOptions& task_options = ps.own<TaskListOptions>();
   task_options.declare(ps);
-  ps.run([&](const Words& names) { return list_tasks(task_options, names, session); });
+  ps.run([&](const Words& names) { return list_tasks(task_options, names, daemon); });
 
   const Command show =
       group.command("inspect", "Display detailed information on one or more services", services);
   ServiceInspectOptions& show_options = show.own<ServiceInspectOptions>();
   show.flag("--pretty", show_options.pretty, "Print the information in a human friendly format");
   show.text("-f,--format", show_options.format, "string", "Format output: 'json' or a Go template");
-  show.run([&](const Words& names) { return inspect(show_options, names, session); });
+  show.run([&](const Words& names) { return inspect(show_options, names, daemon); });
 }
 
-void add_changing(const Command& group, const Session& session) {
+void add_changing(const Command& group, const Daemon& daemon) {
   const Command change = group.command("update", "Update a service", "SERVICE");
   ServiceOptions& edit = change.own<ServiceOptions>();
   edit.declare(change, ServiceOptions::For::update);
   change.run([&, change](const Words& words) {
-    return update(edit, change.options_given(), words[0], session);
+    return update(edit, change.options_given(), words[0], daemon);
   });
 
   const Command sizing = group.command("scale", "Scale one or multiple replicated services",
@@ -409,7 +398,7 @@ void add_changing(const Command& group, const Session& session) {
   bool& detach = sizing.own<bool>();
   sizing.flag("-d,--detach", detach,
               "Exit immediately instead of waiting for the service to converge");
-  sizing.run([&](const Words& words) { return scale(detach, words, session); });
+  sizing.run([&](const Words& words) { return scale(detach, words, daemon); });
 
   const auto add_steering = [&](std::string_view name, std::string_view about, Steering request) {
     const Command command = group.command(name, about, "SERVICE");
@@ -417,8 +406,7 @@ void add_changing(const Command& group, const Session& session) {
     command.flag("-d,--detach", options.detach,
                  "Exit immediately instead of waiting for the service to converge");
     command.flag("-q,--quiet", options.quiet, "Suppress progress output");
-    command.run([&session, &options, request](const Words& words) -> Result<int> {
-      SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+    command.run([&daemon, &options, request](const Words& words) -> Result<int> {
       return steer(daemon, request, words[0], options);
     });
   };
@@ -429,25 +417,25 @@ void add_changing(const Command& group, const Session& session) {
 
   group.command("rm", "Remove one or more services", "SERVICE [SERVICE...]")
       .alias("remove")
-      .run([&](const Words& names) { return remove(names, session); });
+      .run([&](const Words& names) { return remove_each(daemon, "/services", names); });
 }
 
 }  // namespace
 
 Result<int> list_services(const ListingOptions& listing, const Words& filters,
-                          const Session& session) {
-  return list(ServiceListOptions{listing, filters}, session);
+                          const Daemon& daemon) {
+  return list(ServiceListOptions{listing, filters}, daemon);
 }
 
-void add_service_commands(Command root, const Session& session) {
+void add_service_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("service", "Manage Swarm services");
   const Command make = group.command("create", "Create a new service", "IMAGE [COMMAND] [ARG...]");
   ServiceOptions& options = make.own<ServiceOptions>();
   options.declare(make, ServiceOptions::For::create);
-  make.run([&](const Words& words) { return create(options, words, session); });
-  add_looking(group, session);
-  add_changing(group, session);
-  add_service_logs(group, session);
+  make.run([&](const Words& words) { return create(options, words, daemon); });
+  add_looking(group, daemon);
+  add_changing(group, daemon);
+  add_service_logs(group, daemon);
 }
 
 }  // namespace skep::cli

@@ -87,8 +87,7 @@ Result<std::optional<std::string>> new_passphrase(const SecretOptions& options) 
 
 // --- save ----------------------------------------------------------------------------------
 
-Result<int> save(const SecretOptions& options, const std::string& path, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> save(const SecretOptions& options, const std::string& path, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::optional<std::string> passphrase, new_passphrase(options));
   Json body = Json::object();
   if (passphrase) body["passphrase"] = *passphrase;
@@ -125,9 +124,7 @@ struct RestoreOptions {
   std::optional<std::string> advertise;
 };
 
-Result<int> restore(const RestoreOptions& options, const std::string& path,
-                    const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> restore(const RestoreOptions& options, const std::string& path, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string file,
                   or_error(ErrorKind::invalid, os::read_file(path, {.bytes_max = SIZE_MAX})));
   if (file.empty()) return fail(ErrorKind::invalid, path + " is empty");
@@ -152,7 +149,7 @@ Result<int> restore(const RestoreOptions& options, const std::string& path,
 
 }  // namespace
 
-void add_snapshot_commands(Command root, const Session& session) {
+void add_snapshot_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("snapshot", "Save and restore the whole cluster");
 
   const Command saving = group.command("save", "Save the cluster's state to a file", "FILE");
@@ -161,7 +158,7 @@ void add_snapshot_commands(Command root, const Session& session) {
               "Take the passphrase from the first line of this file (- for standard input)");
   saving.flag("--plain", secret.plain,
               "Don't seal the file: anyone who reads it has the cluster's root key");
-  saving.run([&](const Words& words) { return save(secret, words[0], session); });
+  saving.run([&](const Words& words) { return save(secret, words[0], daemon); });
 
   const Command restoring =
       group.command("restore", "Make this machine the only manager of a saved cluster", "FILE");
@@ -172,7 +169,7 @@ void add_snapshot_commands(Command root, const Session& session) {
                  "Advertised address (format: \"<ip|interface>[:port]\")");
   restoring.text("--listen-addr", options.listen, "node-addr",
                  "Listen address (format: \"<ip|interface>[:port]\") (default 0.0.0.0:2377)");
-  restoring.run([&](const Words& words) { return restore(options, words[0], session); });
+  restoring.run([&](const Words& words) { return restore(options, words[0], daemon); });
 }
 
 }  // namespace skep::cli

@@ -65,8 +65,7 @@ Status print_stats(const Json& stats, const std::set<std::string>& names,
   return {};
 }
 
-Result<int> show_stats(const StatsOptions& options, const Words& services, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> show_stats(const StatsOptions& options, const Words& services, const Daemon& daemon) {
   std::set<std::string> names;
   std::string path = "/skep/v1/stats";
   for (const std::string& reference : services) {
@@ -85,13 +84,13 @@ Result<int> show_stats(const StatsOptions& options, const Words& services, const
 
 }  // namespace
 
-void add_stats_command(Command root, const Session& session) {
+void add_stats_command(Command root, const Daemon& daemon) {
   const Command command = root.command(
       "stats", "Display the live resource usage of services, over all nodes", "[SERVICE...]");
   StatsOptions& options = command.own<StatsOptions>();
   command.flag("--no-stream", options.no_stream, "Print one result and exit");
   command.text("--format", options.format, "string", "Pretty-print services using a Go template");
-  command.run([&](const Words& words) { return show_stats(options, words, session); });
+  command.run([&](const Words& words) { return show_stats(options, words, daemon); });
 }
 
 }  // namespace skep::cli

@@ -49,8 +49,7 @@ void print_checks(const Json& status, const StatusOptions& options) {
                 options.all ? "" : ": skep status --all");
 }
 
-Result<int> show_status(const StatusOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> show_status(const StatusOptions& options, const Daemon& daemon) {
   const RequestOptions brief{.timeout = std::chrono::seconds(9)};  // monitors give up after 10 s
   SKEP_TRY_ASSIGN(const Json status, daemon.exchange(Method::get, "/skep/v1/status", {}, brief));
   const std::string level = text_at(status, "/Level");
@@ -71,14 +70,14 @@ Result<int> show_status(const StatusOptions& options, const Session& session) {
 
 }  // namespace
 
-void add_status_command(Command root, const Session& session) {
+void add_status_command(Command root, const Daemon& daemon) {
   const Command command = root.command(
       "status", "Say what is wrong (exit code 0: nothing, 1: warning, 2: critical, 3: unknown)");
   StatusOptions& options = command.own<StatusOptions>();
   command.flag("-a,--all", options.all, "List all problems, not only each check's worst");
   command.text("--format", options.format, "string", "Format output: 'json', or a Go template");
   command.run([&](const Words&) -> Result<int> {
-    const Result<int> code = show_status(options, session);
+    const Result<int> code = show_status(options, daemon);
     if (!code)
       std::fprintf(options.format ? stderr : stdout, "UNKNOWN: %s\n", code.error().message.c_str());
     return code.value_or(kStatusUnknown);

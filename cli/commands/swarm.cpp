@@ -137,9 +137,8 @@ Status rotate(const Daemon& daemon, const CaOptions& options) {
   return {};
 }
 
-Result<int> ca(const CaOptions& options, const Session& session) {
+Result<int> ca(const CaOptions& options, const Daemon& daemon) {
   SKEP_TRY(check(options));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   if (options.rotate) {
     SKEP_TRY(rotate(daemon, options));
     if (options.detach) return 0;
@@ -153,7 +152,7 @@ Result<int> ca(const CaOptions& options, const Session& session) {
   return 0;
 }
 
-void add_swarm_ca(const Command& group, const Session& session) {
+void add_swarm_ca(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ca", "Display and rotate the root CA");
   CaOptions& options = command.own<CaOptions>();
   command.text("--ca-cert", options.certificate_file, "pem-file",
@@ -171,7 +170,7 @@ void add_swarm_ca(const Command& group, const Session& session) {
   command.flag("--rotate", options.rotate,
                "Rotate the swarm CA - if no certificate or key are provided, new ones will be "
                "generated");
-  command.run([&](const Words&) { return ca(options, session); });
+  command.run([&](const Words&) { return ca(options, daemon); });
 }
 
 // --- init, join, leave and update
@@ -261,8 +260,7 @@ Status print_join_line(const Daemon& daemon, const std::string& role, const std:
   return {};
 }
 
-Result<int> init(const OptionTable& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> init(const OptionTable& options, const Daemon& daemon) {
   if (options.sets("/Spec/EncryptionConfig/EncryptNetworks")) SKEP_TRY(require_skepd(daemon));
   Json body = default_addresses();
   body.update({{"DefaultAddrPool", Json::array()},
@@ -292,8 +290,7 @@ Result<int> init(const OptionTable& options, const Session& session) {
   return 0;
 }
 
-Result<int> join(const OptionTable& options, const std::string& remote, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> join(const OptionTable& options, const std::string& remote, const Daemon& daemon) {
   Json body = default_addresses();
   body["JoinToken"] = "";
   SKEP_TRY(options.apply(body));
@@ -313,12 +310,10 @@ struct TokenOptions {
   bool quiet = false;
 };
 
-Result<int> join_token(const TokenOptions& options, const std::string& role,
-                       const Session& session) {
+Result<int> join_token(const TokenOptions& options, const std::string& role, const Daemon& daemon) {
   if (role != "worker" && role != "manager") {
     return fail(ErrorKind::invalid, "unknown role " + role);
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   if (options.rotate) {
     SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
     const bool worker = role == "worker";
@@ -344,8 +339,7 @@ Result<int> join_token(const TokenOptions& options, const std::string& role,
   return 0;
 }
 
-Result<int> update(const OptionTable& settings, bool rotates_keys, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> update(const OptionTable& settings, bool rotates_keys, const Daemon& daemon) {
   if (rotates_keys || settings.sets("/EncryptionConfig/EncryptNetworks"))
     SKEP_TRY(require_skepd(daemon));
   SKEP_TRY_ASSIGN(Json swarm, daemon.get("/swarm"));
@@ -376,46 +370,45 @@ Result<int> update(const OptionTable& settings, bool rotates_keys, const Session
   return 0;
 }
 
-void add_init(const Command& group, const Session& session) {
+void add_init(const Command& group, const Daemon& daemon) {
   const Command command = group.command("init", "Initialize a swarm");
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kAddressOptions);
   options.declare(command, kClusterOptions, "/Spec");
   options.declare(command, kInitOptions);
   command.hide_options({"--max-snapshots"});
-  command.run([&](const Words&) { return init(options, session); });
+  command.run([&](const Words&) { return init(options, daemon); });
 }
 
-void add_join(const Command& group, const Session& session) {
+void add_join(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("join", "Join a swarm as a node and/or manager", "HOST:PORT");
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kJoinOptions);
   options.declare(command, kAddressOptions);
-  command.run([&](const Words& words) { return join(options, words[0], session); });
+  command.run([&](const Words& words) { return join(options, words[0], daemon); });
 }
 
 }  // namespace
 
-void add_swarm_commands(Command root, const Session& session) {
+void add_swarm_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("swarm", "Manage Swarm");
-  add_init(group, session);
-  add_join(group, session);
+  add_init(group, daemon);
+  add_join(group, daemon);
 
   const Command token = group.command("join-token", "Manage join tokens", "(worker|manager)");
   TokenOptions& token_options = token.own<TokenOptions>();
   token.flag("--rotate", token_options.rotate, "Rotate join token");
   token.flag("-q,--quiet", token_options.quiet, "Only display token");
-  token.run([&](const Words& words) { return join_token(token_options, words[0], session); });
+  token.run([&](const Words& words) { return join_token(token_options, words[0], daemon); });
 
-  add_swarm_ca(group, session);
-  add_swarm_lock(group, session);
+  add_swarm_ca(group, daemon);
+  add_swarm_lock(group, daemon);
 
   const Command leave = group.command("leave", "Leave the swarm");
   bool& force = leave.own<bool>();
   leave.flag("-f,--force", force, "Force this node to leave the swarm, ignoring warnings");
   leave.run([&](const Words&) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY(daemon.post(force ? "/swarm/leave?force=1" : "/swarm/leave"));
     std::printf("Node left the swarm.\n");
     return 0;
@@ -431,7 +424,7 @@ void add_swarm_commands(Command root, const Session& session) {
   change.run([&](const Words&) -> Result<int> {
     if (!settings.sets("") && !rotates_keys)
       return fail(ErrorKind::invalid, "no changes were asked for: see 'skep swarm update --help'");
-    return update(settings, rotates_keys, session);
+    return update(settings, rotates_keys, daemon);
   });
 }
 

@@ -34,8 +34,7 @@ Status rotate_key(const Daemon& daemon) {
   return {};
 }
 
-Result<int> unlock_key(const KeyOptions& options, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> unlock_key(const KeyOptions& options, const Daemon& daemon) {
   if (options.rotate) {
     SKEP_TRY(rotate_key(daemon));
     if (!options.quiet) std::printf("Successfully rotated manager unlock key.\n\n");
@@ -51,8 +50,7 @@ Result<int> unlock_key(const KeyOptions& options, const Session& session) {
 }
 
 // Doesn't prompt for a key unless it is needed.
-Result<int> unlock(const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> unlock(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string state = text_at(info, "/Swarm/LocalNodeState");
   if (state == "inactive") {
@@ -90,15 +88,15 @@ Result<std::string> read_unlock_key(int file) {
   return line->substr(first, line->find_last_not_of(kBlanks) - first + 1);
 }
 
-void add_swarm_lock(const Command& group, const Session& session) {
+void add_swarm_lock(const Command& group, const Daemon& daemon) {
   const Command open = group.command("unlock", "Unlock swarm");
-  open.run([&](const Words&) { return unlock(session); });
+  open.run([&](const Words&) { return unlock(daemon); });
 
   const Command key = group.command("unlock-key", "Manage the unlock key");
   KeyOptions& options = key.own<KeyOptions>();
   key.flag("--rotate", options.rotate, "Rotate unlock key");
   key.flag("-q,--quiet", options.quiet, "Only display token");
-  key.run([&](const Words&) { return unlock_key(options, session); });
+  key.run([&](const Words&) { return unlock_key(options, daemon); });
 }
 
 }  // namespace skep::cli

@@ -12,7 +12,7 @@
 
 namespace skep::cli {
 
-void add_swarm_lock(const Command& group, const Session& session);  // unlock, unlock-key
+void add_swarm_lock(const Command& group, const Daemon& daemon);  // unlock, unlock-key
 
 // The instructions printed with the key.
 std::string unlock_instructions(const std::string& key);

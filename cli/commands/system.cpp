@@ -23,10 +23,9 @@ std::string count(const Json& info, std::string_view path) {
   return std::to_string(integer_at(info, path));
 }
 
-Result<int> version(const std::optional<std::string>& format, const Session& session) {
+Result<int> version(const std::optional<std::string>& format, const Daemon& daemon) {
   const Json client = {{"Version", SKEP_VERSION}, {"DefaultAPIVersion", "1.47"}, {"Os", "linux"}};
   if (!format) std::printf("Client: skep\n Version:           %s\n", SKEP_VERSION);
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
   if (format) {
     SKEP_TRY(print_objects({Json{{"Client", client}, {"Server", server}}}, format));
@@ -64,8 +63,7 @@ void print_swarm(const Json& swarm) {
   for (const Json& one : managers) std::printf("   %s\n", text_at(one, "/Addr").c_str());
 }
 
-Result<int> info(const std::optional<std::string>& format, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> info(const std::optional<std::string>& format, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json all, daemon.get("/info"));
   if (format) {
     SKEP_TRY(print_objects({all}, format));
@@ -99,10 +97,10 @@ Result<int> info(const std::optional<std::string>& format, const Session& sessio
 }
 
 // Joins the standard input and output to the daemon's socket.
-Result<int> dial_stdio(const Session& session) {
-  if (session.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  SKEP_TRY_ASSIGN(HijackedConnection connection, daemon.client().connect());
+Result<int> dial_stdio(const Daemon& daemon) {
+  if (daemon.node) return fail(ErrorKind::invalid, "dial-stdio can't be combined with --node");
+  SKEP_TRY_ASSIGN(const EngineClient engine, daemon.client());
+  SKEP_TRY_ASSIGN(HijackedConnection connection, engine.connect());
   HijackedConnection::Pump pump;
   pump.input_file = STDIN_FILENO;
   pump.output_file = STDOUT_FILENO;
@@ -116,22 +114,22 @@ Result<int> dial_stdio(const Session& session) {
 
 }  // namespace
 
-void add_system_commands(Command root, const Session& session) {
+void add_system_commands(Command root, const Daemon& daemon) {
   const Command about = root.command("version", "Show the version information");
   auto& version_format = about.own<std::optional<std::string>>();
   about.text("-f,--format", version_format, "string", "Format output: 'json' or a Go template");
-  about.run([&](const Words&) { return version(version_format, session); });
+  about.run([&](const Words&) { return version(version_format, daemon); });
 
   const Command wide = root.command("info", "Display system-wide information");
   auto& info_format = wide.own<std::optional<std::string>>();
   wide.text("-f,--format", info_format, "string", "Format output: 'json' or a Go template");
-  wide.run([&](const Words&) { return info(info_format, session); });
+  wide.run([&](const Words&) { return info(info_format, daemon); });
 
   const Command group = root.group("system", "Commands for the docker client");
   group.hide();
   group.leave_to_docker("df events info prune");
   group.command("dial-stdio", "Connect the standard input and output to the daemon")
-      .run([&](const Words&) { return dial_stdio(session); });
+      .run([&](const Words&) { return dial_stdio(daemon); });
 }
 
 }  // namespace skep::cli

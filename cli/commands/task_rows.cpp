@@ -56,7 +56,7 @@ std::string task_ports(const Json& task) {
 // Stdout and stderr together.
 Result<std::string> last_output(const Daemon& daemon, const Json& task) {
   const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
-  SKEP_TRY_ASSIGN(const Response response, daemon.client().call(Method::get, path));
+  SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path));
   if (flag_at(task, "/Spec/ContainerSpec/TTY")) return response.body;
   std::string text;
   SKEP_TRY(FramedStream().feed(response.body,

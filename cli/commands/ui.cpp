@@ -46,7 +46,7 @@ Result<int> print_link(const Daemon& daemon, const UiOptions& options) {
 
 }  // namespace
 
-void add_ui_command(Command root, const Session& session) {
+void add_ui_command(Command root, const Daemon& daemon) {
   const Command command = root.command("ui", "Serve the web page, and print a link that logs in");
   UiOptions& options = command.own<UiOptions>();
   command.text("--role", options.role, "string", "Log in with a lower role: read or deploy");
@@ -54,7 +54,6 @@ void add_ui_command(Command root, const Session& session) {
   command.duration("--valid-for", options.valid_ns, "How long the login lasts (default 12h)");
   command.flag("--off", options.off, "Stop serving the page, and end all logins");
   command.run([&](const Words&) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     if (!options.off) return print_link(daemon, options);
     if (options.role || options.user || options.valid_ns) {
       return fail(ErrorKind::invalid, "--off ends all logins, and takes no other option");

@@ -55,7 +55,7 @@ Status write_docker_context(int file, const std::string& name, const Json& issue
                                        name + " and add it again");
 }
 
-void add_user_add(const Command& group, const Session& session) {
+void add_user_add(const Command& group, const Daemon& daemon) {
   struct Options {
     std::optional<std::string> role;
     std::optional<std::string> output;
@@ -72,7 +72,6 @@ void add_user_add(const Command& group, const Session& session) {
     if (!model::parse_role(options.role.value_or(""))) {
       return fail(ErrorKind::invalid, "--role must be read, deploy or admin");
     }
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     const std::string path = options.output.value_or(name + ".dockercontext");
     const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
     if (!file)
@@ -89,13 +88,12 @@ void add_user_add(const Command& group, const Session& session) {
   });
 }
 
-void add_user_list(const Command& group, const Session& session) {
+void add_user_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List users").alias("list");
   ListingOptions& options = command.own<ListingOptions>();
   command.flag("-q,--quiet", options.quiet, "Only display names");
   command.list_format(options.format);
   command.run([&](const Words&) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json users, daemon.get(kUsersPath));
     std::vector<Json> rows(users.begin(), users.end());
     for (Json& row : rows) {
@@ -112,17 +110,13 @@ void add_user_list(const Command& group, const Session& session) {
 
 }  // namespace
 
-void add_user_commands(Command root, const Session& session) {
+void add_user_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("user", "Manage the users of the API's TCP listener");
-  add_user_add(group, session);
-  add_user_list(group, session);
-  const Command command =
-      group.command("rm", "Remove users, and end their connections", "NAME [NAME...]")
-          .alias("remove");
-  command.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-    return remove_each(daemon, kUsersPath, names);
-  });
+  add_user_add(group, daemon);
+  add_user_list(group, daemon);
+  group.command("rm", "Remove users, and end their connections", "NAME [NAME...]")
+      .alias("remove")
+      .run([&](const Words& names) { return remove_each(daemon, kUsersPath, names); });
 }
 
 }  // namespace skep::cli

@@ -306,16 +306,15 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
 
 }  // namespace
 
-void add_volume_copy_commands(const Command& group, const Session& session) {
+void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
   CopyOptions& options = group.own<CopyOptions>();
   const auto add = [&](const char* name, const char* usage, auto action, const char* about) {
     const Command command = group.command(name, about, usage);
     command.text("--node", options.node, "string",
                  "The volume's node (default: the one that has it)");
-    command.run([&options, &session, action](const Words& words) -> Result<int> {
-      if (!options.node) options.node = session.node;
-      SKEP_TRY_ASSIGN(const Daemon daemon, Daemon::open(session.host));
-      return action(daemon, options, words);
+    command.run([&options, &daemon, action](const Words& words) -> Result<int> {
+      if (!options.node) options.node = daemon.node;
+      return action(Daemon{.host = daemon.host}, options, words);
     });
     return command;
   };

@@ -62,10 +62,9 @@ Result<Json> inspect_cluster_volume(const Daemon& daemon, const std::string& nam
 }
 
 Result<int> update_volume(const ClusterVolumeOptions& values, const std::string& name,
-                          const Session& session) {
+                          const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json spec, cluster_volume_spec(values));
   if (spec.is_null()) return fail(ErrorKind::invalid, "give --availability or --required-bytes");
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json volume, inspect_cluster_volume(daemon, name));
   const std::string version = std::to_string(integer_at(volume, "/ClusterVolume/Version/Index"));
   SKEP_TRY(daemon.put("/volumes/" + url_escape(name) + "?version=" + version, {{"Spec", spec}}));
@@ -73,20 +72,18 @@ Result<int> update_volume(const ClusterVolumeOptions& values, const std::string&
   return 0;
 }
 
-Result<int> release_volume(bool force, const std::string& name, const Session& session) {
+Result<int> release_volume(bool force, const std::string& name, const Daemon& daemon) {
   if (!force) {
     return fail(ErrorKind::invalid,
                 "a node that still writes to " + name +
                     " would damage it; make sure that its node is off, and add --force");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY(daemon.post("/skep/v1/volumes/" + url_escape(name) + "/release"));
   std::printf("%s\n", name.c_str());
   return 0;
 }
 
-Result<int> change_snapshot(Method method, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> change_snapshot(Method method, const Words& names, const Daemon& daemon) {
   const std::string path =
       "/skep/v1/volumes/" + url_escape(names[0]) + "/snapshots/" + url_escape(names[1]);
   SKEP_TRY(method == Method::post ? daemon.post(path) : daemon.del(path));
@@ -94,8 +91,7 @@ Result<int> change_snapshot(Method method, const Words& names, const Session& se
   return 0;
 }
 
-Result<int> list_snapshots(const std::string& name, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list_snapshots(const std::string& name, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json volume, inspect_cluster_volume(daemon, name));
   std::vector<Json> rows;
   for (const Json& snapshot : array_at(volume, "/Status/Snapshots"))
@@ -142,28 +138,28 @@ void add_cluster_columns(const Json& volume, Json& row) {
 }
 
 // Adds update, release and snapshot to the group `volume`.
-void add_cluster_volume_commands(const Command& group, const Session& session) {
+void add_cluster_volume_commands(const Command& group, const Daemon& daemon) {
   const std::string_view volume = "VOLUME";
   const Command update = group.command("update", "Update or expand a cluster volume", volume);
   ClusterVolumeOptions& values = update.own<ClusterVolumeOptions>();
   values.table.declare(update, std::span(kVolumeSpecOptions).first(2));
-  update.run([&](const Words& names) { return update_volume(values, names[0], session); });
+  update.run([&](const Words& names) { return update_volume(values, names[0], daemon); });
 
   const Command release =
       group.command("release", "Take a cluster volume from a node that can't give it back", volume);
   bool& force = release.own<bool>();
   release.flag("-f,--force", force, "Confirm that the node is off, or can't reach the storage");
-  release.run([&](const Words& names) { return release_volume(force, names[0], session); });
+  release.run([&](const Words& names) { return release_volume(force, names[0], daemon); });
 
   const Command snapshot = group.group("snapshot", "Manage the snapshots of a cluster volume");
   const std::string_view both = "VOLUME SNAPSHOT";
   snapshot.command("create", "Take a snapshot in the volume's storage", both)
-      .run([&](const Words& names) { return change_snapshot(Method::post, names, session); });
+      .run([&](const Words& names) { return change_snapshot(Method::post, names, daemon); });
   snapshot.command("ls", "List a volume's snapshots", volume).run([&](const Words& names) {
-    return list_snapshots(names[0], session);
+    return list_snapshots(names[0], daemon);
   });
   snapshot.command("rm", "Remove a snapshot", both).run([&](const Words& names) {
-    return change_snapshot(Method::del, names, session);
+    return change_snapshot(Method::del, names, daemon);
   });
 }
 
@@ -178,14 +174,13 @@ struct VolumeCreateOptions {
   ClusterVolumeOptions cluster;
 };
 
-Result<int> create(const VolumeCreateOptions& options, const Words& names, const Session& session) {
+Result<int> create(const VolumeCreateOptions& options, const Words& names, const Daemon& daemon) {
   for (const std::string& label : options.labels) {
     if (!label.starts_with('=')) continue;
     return fail(ErrorKind::invalid, "invalid argument \"" + label +
                                         "\" for \"--label\" flag: invalid label '" + label +
                                         "': empty name");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Json request = {{"Name", names.empty() ? "" : names[0]},
                   {"Driver", options.driver.value_or("local")}};
   add_pairs(request["DriverOpts"], options.options);
@@ -314,12 +309,11 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
   return rows;
 }
 
-Result<int> list(const VolumeListOptions& options, const Session& session) {
-  if (options.all_nodes && session.node)
+Result<int> list(const VolumeListOptions& options, const Daemon& daemon) {
+  if (options.all_nodes && daemon.node)
     return fail(ErrorKind::invalid,
                 "conflicting options: cannot specify both --node and --all-nodes");
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   std::string failures;
   SKEP_TRY_ASSIGN(std::vector<Json> rows, options.cluster ? cluster_volume_rows(daemon, filters)
                                           : options.all_nodes
@@ -345,31 +339,13 @@ Result<int> list(const VolumeListOptions& options, const Session& session) {
   return 0;
 }
 
-Result<int> remove(bool force, const Words& names, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
-  std::optional<Error> failure;
-  for (const std::string& name : names) {
-    const Result<Json> gone =
-        daemon.del("/volumes/" + url_escape(name) + (force ? "?force=1" : ""));
-    if (gone) {
-      std::printf("%s\n", name.c_str());
-    } else if (failure) {
-      failure->message += "\n" + gone.error().message;
-    } else {
-      failure = gone.error();
-    }
-  }
-  if (failure) return fail(*failure);
-  return 0;
-}
-
 struct PruneOptions {
   bool all = false;
   bool force = false;
   Words filters;
 };
 
-Result<int> prune(const PruneOptions& options, const Session& session) {
+Result<int> prune(const PruneOptions& options, const Daemon& daemon) {
   Words filters = options.filters;
   const bool says_all = std::any_of(filters.begin(), filters.end(), [](const std::string& filter) {
     return filter.starts_with("all=");
@@ -386,7 +362,6 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
   if (!options.force && !confirmed(question)) {
     return fail(ErrorKind::cancelled, "volume prune has been cancelled");
   }
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   SKEP_TRY_ASSIGN(const Json report,
                   daemon.post_without_timeout("/volumes/prune?filters=" + value));
   const Json& deleted = array_at(report, "/VolumesDeleted");
@@ -401,7 +376,7 @@ Result<int> prune(const PruneOptions& options, const Session& session) {
   return 0;
 }
 
-void add_create(const Command& group, const Session& session) {
+void add_create(const Command& group, const Daemon& daemon) {
   const Command command = group.command("create", "Create a volume", "[VOLUME]");
   VolumeCreateOptions& options = command.own<VolumeCreateOptions>();
   command.text("-d,--driver", options.driver, "string",
@@ -409,10 +384,10 @@ void add_create(const Command& group, const Session& session) {
   command.list("--label", options.labels, "list", "Set metadata for a volume");
   command.list("-o,--opt", options.options, "map", "Set driver specific options");
   add_cluster_volume_options(command, options.cluster);
-  command.run([&](const Words& names) { return create(options, names, session); });
+  command.run([&](const Words& names) { return create(options, names, daemon); });
 }
 
-void add_volume_list(const Command& group, const Session& session) {
+void add_volume_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List volumes").alias("list");
   VolumeListOptions& options = command.own<VolumeListOptions>();
   command.flag("-q,--quiet", options.listing.quiet, "Only display volume names");
@@ -421,13 +396,10 @@ void add_volume_list(const Command& group, const Session& session) {
                "List the volumes of every node, with their sizes and users");
   command.flag("--cluster", options.cluster, "List only cluster volumes, with their states");
   command.list_format(options.listing.format);
-  command.run([&](const Words&) { return list(options, session); });
+  command.run([&](const Words&) { return list(options, daemon); });
 }
 
-void add_volume_remove(const Command& group, const Session& session) {
-  struct Options {
-    bool force = false;
-  };
+void add_volume_remove(const Command& group, const Daemon& daemon) {
   const Command command =
       group
           .command("rm",
@@ -435,32 +407,34 @@ void add_volume_remove(const Command& group, const Session& session) {
                    "container.",
                    "VOLUME [VOLUME...]")
           .alias("remove");
-  Options& options = command.own<Options>();
-  command.flag("-f,--force", options.force, "Force the removal of one or more volumes");
-  command.run([&](const Words& names) { return remove(options.force, names, session); });
+  bool& force = command.own<bool>();
+  command.flag("-f,--force", force, "Force the removal of one or more volumes");
+  command.run([&](const Words& names) {
+    return remove_each(daemon, "/volumes", names, force ? "?force=1" : "");
+  });
 }
 
-void add_prune(const Command& group, const Session& session) {
+void add_prune(const Command& group, const Daemon& daemon) {
   const Command command = group.command("prune", "Remove unused local volumes");
   PruneOptions& options = command.own<PruneOptions>();
   command.flag("-a,--all", options.all, "Remove all unused volumes, not just anonymous ones");
   command.flag("-f,--force", options.force, "Do not prompt for confirmation");
   command.list("--filter", options.filters, "filter",
                "Provide filter values (e.g. \"label=<label>\")");
-  command.run([&](const Words&) { return prune(options, session); });
+  command.run([&](const Words&) { return prune(options, daemon); });
 }
 
 }  // namespace
 
-void add_volume_commands(Command root, const Session& session) {
+void add_volume_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("volume", "Manage volumes");
-  add_volume_copy_commands(group, session);
-  add_create(group, session);
-  add_inspect_of(group, "volume", session);
-  add_volume_list(group, session);
-  add_prune(group, session);
-  add_volume_remove(group, session);
-  add_cluster_volume_commands(group, session);
+  add_volume_copy_commands(group, daemon);
+  add_create(group, daemon);
+  add_inspect_of(group, "volume", daemon);
+  add_volume_list(group, daemon);
+  add_prune(group, daemon);
+  add_volume_remove(group, daemon);
+  add_cluster_volume_commands(group, daemon);
 }
 
 }  // namespace skep::cli

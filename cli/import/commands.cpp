@@ -222,8 +222,8 @@ class Import {
     const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
     SKEP_TRY_ASSIGN(const std::string login, login_for(image));
     const Result<Response> found =
-        skep_.client().call(Method::get, "/distribution/" + url_escape(image) + "/json", {},
-                            {.headers = {{"X-Registry-Auth", login}}});
+        skep_.call(Method::get, "/distribution/" + url_escape(image) + "/json", {},
+                   {.headers = {{"X-Registry-Auth", login}}});
     if (!found)
       return fail(found.error().within(
           "skep can't find its image, which may need --with-registry-auth or `skep image push`"));
@@ -304,7 +304,7 @@ Status update_spec(const Daemon& skep, const std::string& kind, const Json& obje
   return {};
 }
 
-void add_import_commands(Command root, const Session& session) {
+void add_import_commands(Command root, const Daemon& skep) {
   const Command command = root.command("import", "Move a running Docker Swarm to this cluster");
   ImportOptions& options = command.own<ImportOptions>();
   command.text("--from", options.from, "string", "Docker's socket (default /var/run/docker.sock)");
@@ -328,9 +328,9 @@ void add_import_commands(Command root, const Session& session) {
     if (!options.take_over && !(options.assured.stopped.empty() && options.assured.lost.empty()))
       return fail(ErrorKind::invalid, "--stopped-in-swarm and --lost need --take-over");
     SKEP_TRY_ASSIGN(const Daemon docker, Daemon::open(options.from.value_or(kLocalDockerSocket)));
-    SKEP_TRY_ASSIGN(const Daemon skep, session.daemon());
+    SKEP_TRY_ASSIGN(const EngineClient engine, skep.client());
     if (const Result<Json> answer = skep.get(kManagerProbe); !answer)
-      return fail(ErrorKind::precondition, skep.client().address() +
+      return fail(ErrorKind::precondition, engine.address() +
                                                " isn't a manager of skep; name one with -H (" +
                                                answer.error().message + ")");
     if (!options.take_over) return Import(docker, skep, options).run();

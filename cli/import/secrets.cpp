@@ -40,8 +40,7 @@ Status read_each(const Daemon& swarm, const std::string& service, Json& secrets)
     exec["Cmd"] += "/run/secrets/" + text_at(secret, "/ID");
     SKEP_TRY_ASSIGN(const Json made, swarm.post("/containers/" + container + "/exec", exec));
     const std::string path = "/exec/" + text_at(made, "/Id");
-    SKEP_TRY_ASSIGN(const Response output,
-                    swarm.client().call(Method::post, path + "/start", "{}"));
+    SKEP_TRY_ASSIGN(const Response output, swarm.call(Method::post, path + "/start", "{}"));
     std::string data;
     FramedStream frames;
     SKEP_TRY(

@@ -24,11 +24,10 @@ struct FoundStack {
 };
 
 // Makes `action` the command's, for the stack that its first argument or the folder names.
-void run_on_stack(const Command& command, const Session& session,
+void run_on_stack(const Command& command, const Daemon& daemon,
                   std::function<Result<int>(const FoundStack&)> action) {
-  command.run([&session, action](const Words& words) -> Result<int> {
+  command.run([&daemon, action](const Words& words) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
     if (services.empty())
       return fail(ErrorKind::not_found, "nothing found in stack: " + name +
@@ -69,8 +68,7 @@ void add_config(const Command& group) {
   });
 }
 
-Result<int> list_stacks(const ListingOptions& listing, const Session& session) {
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
+Result<int> list_stacks(const ListingOptions& listing, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json services, daemon.get("/services"));
   std::map<std::string, int> counts;
   for (const Json& service : services)
@@ -112,21 +110,21 @@ Result<int> export_found(const FoundStack& stack) {
 
 }  // namespace
 
-void add_stack_commands(Command root, const Session& session) {
+void add_stack_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("stack", "Manage stacks, from Compose files");
   const std::string_view one = "[STACK]";
-  add_stack_changes(group, session);
+  add_stack_changes(group, daemon);
   add_config(group);
-  run_on_stack(group.command("export", "Print a running stack as a Compose file", one), session,
+  run_on_stack(group.command("export", "Print a running stack as a Compose file", one), daemon,
                &export_found);
 
   const Command ls = group.command("ls", "List stacks");
-  ls.alias("list").run([&session, &listing = declare_format(ls)](const Words&) {
-    return list_stacks(listing, session);
+  ls.alias("list").run([&daemon, &listing = declare_format(ls)](const Words&) {
+    return list_stacks(listing, daemon);
   });
 
   const Command history = group.command("history", "List a stack's revisions", one);
-  run_on_stack(history, session, [&listing = declare_format(history)](const FoundStack& stack) {
+  run_on_stack(history, daemon, [&listing = declare_format(history)](const FoundStack& stack) {
     return list_revisions(listing, stack);
   });
 
@@ -135,15 +133,15 @@ void add_stack_commands(Command root, const Session& session) {
   Words& filters = services.own<Words>();
   services.flag("-q,--quiet", listing.quiet, "Only display IDs");
   services.filters(filters);
-  run_on_stack(services, session, [&](const FoundStack& stack) {
+  run_on_stack(services, daemon, [&](const FoundStack& stack) {
     filters.push_back(stack_filter(stack.name));
-    return list_services(listing, filters, session);
+    return list_services(listing, filters, daemon);
   });
 
   const Command ps = group.command("ps", "List a stack's tasks", one);
   TaskListOptions& options = ps.own<TaskListOptions>();
   options.declare(ps);
-  run_on_stack(ps, session, [&](const FoundStack& stack) -> Result<int> {
+  run_on_stack(ps, daemon, [&](const FoundStack& stack) -> Result<int> {
     SKEP_TRY_ASSIGN(const Json tasks,
                     stack_objects(stack.daemon, stack.name, "tasks", options.filters));
     SKEP_TRY(print_tasks(stack.daemon, tasks, options));
@@ -153,16 +151,15 @@ void add_stack_commands(Command root, const Session& session) {
 
   const Command logs =
       group.command("logs", "Fetch the logs of a stack's services", "[STACK [SERVICE...]]");
-  run_on_stack(
-      logs, session, [print = declare_service_logs(logs, session)](const FoundStack& stack) {
-        std::set<std::string> names;
-        for (const std::string& name : stack.rest)
-          names.insert(name.starts_with(stack.name + "_") ? name : stack.name + "_" + name);
-        for (const Json& service : stack.services) {
-          if (stack.rest.empty()) names.insert(text_at(service, "/Spec/Name"));
-        }
-        return print({names.begin(), names.end()});
-      });
+  run_on_stack(logs, daemon, [print = declare_service_logs(logs, daemon)](const FoundStack& stack) {
+    std::set<std::string> names;
+    for (const std::string& name : stack.rest)
+      names.insert(name.starts_with(stack.name + "_") ? name : stack.name + "_" + name);
+    for (const Json& service : stack.services) {
+      if (stack.rest.empty()) names.insert(text_at(service, "/Spec/Name"));
+    }
+    return print({names.begin(), names.end()});
+  });
 }
 
 }  // namespace skep::cli

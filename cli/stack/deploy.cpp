@@ -288,12 +288,10 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   return {};
 }
 
-Result<int> deploy_project(const DeployOptions& options, const Words& words,
-                           const Session& session) {
+Result<int> deploy_project(const DeployOptions& options, const Words& words, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(words));
   SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
   for (const std::string& note : translation.notes) say("note: " + note, stderr);
-  SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
   Json body = parse_json<Json>(translation.deploy), logins;
   for (const Json& spec : body["Services"]) {
     SKEP_TRY_ASSIGN(logins[text_at(spec, "/Name")],
@@ -320,7 +318,7 @@ Result<int> deploy_project(const DeployOptions& options, const Words& words,
                   (undone ? *undone : "the rollback failed too: " + undone.error().message));
 }
 
-void add_deploy(const Command& group, const Session& session) {
+void add_deploy(const Command& group, const Daemon& daemon) {
   const Command command =
       group.command("deploy", "Deploy a Compose file, or roll it back if it fails", "[STACK]");
   command.alias("up");
@@ -337,13 +335,13 @@ void add_deploy(const Command& group, const Session& session) {
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
                "The Docker that builds (default unix:///var/run/docker.sock)");
-  command.run([&](const Words& words) { return deploy_project(options, words, session); });
+  command.run([&](const Words& words) { return deploy_project(options, words, daemon); });
 }
 
 }  // namespace
 
-void add_stack_changes(const Command& group, const Session& session) {
-  add_deploy(group, session);
+void add_stack_changes(const Command& group, const Daemon& daemon) {
+  add_deploy(group, daemon);
   const Command rollback =
       group.command("rollback", "Return a stack to an earlier revision", "[STACK]");
   WaitOptions& options = rollback.own<WaitOptions>();
@@ -353,7 +351,6 @@ void add_stack_changes(const Command& group, const Session& session) {
   rollback.number("--to", to, "A revision of `stack history` (default: the state before this one)");
   rollback.run([&](const Words& words) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
     return stack.watch(Rollout::Kind::rollback);
@@ -364,7 +361,6 @@ void add_stack_changes(const Command& group, const Session& session) {
   remove.alias("remove").alias("down");
   options.declare(remove);
   remove.run([&](const Words& names) -> Result<int> {
-    SKEP_TRY_ASSIGN(const Daemon daemon, session.daemon());
     int worst = 0;
     for (const std::string& name : names) {
       SKEP_TRY_ASSIGN(const int code, StackClient(daemon, name, options).remove());

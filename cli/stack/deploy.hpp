@@ -6,8 +6,8 @@
 
 namespace skep::cli {
 
-// `session` must outlive the grammar.
-void add_stack_changes(const Command& group, const Session& session);
+// `daemon` must outlive the grammar.
+void add_stack_changes(const Command& group, const Daemon& daemon);
 
 // "label=...", which selects a stack's objects.
 std::string stack_filter(const std::string& stack);

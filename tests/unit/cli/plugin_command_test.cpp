@@ -16,10 +16,10 @@ namespace {
 
 // A command's stderr when there is no daemon.
 std::string stderr_without_daemon(Words words) {
-  Session session;
-  session.host = "unix:///no/daemon/here.sock";
+  Daemon daemon;
+  daemon.host = "unix:///no/daemon/here.sock";
   Grammar grammar("skep", "test", "skep version 0");
-  add_plugin_commands(grammar.root(), session);
+  add_plugin_commands(grammar.root(), daemon);
   words.insert(words.begin(), "skep");
   std::vector<char*> raw;
   for (std::string& word : words) raw.push_back(word.data());
