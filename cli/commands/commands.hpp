@@ -8,6 +8,18 @@
 
 namespace skep::cli {
 
+// The options that every `ls` has: --quiet, --filter and --format.
+struct LsOptions {
+  ListingOptions listing;
+  Words filters;
+
+  void declare(const Command& command, std::string_view about_quiet = "Only display IDs") {
+    command.flag("-q,--quiet", listing.quiet, about_quiet);
+    command.filters(filters);
+    command.list_format(listing.format);
+  }
+};
+
 void add_system_commands(Command root, const Daemon& daemon);    // version, info
 void add_swarm_commands(Command root, const Daemon& daemon);     // swarm ...
 void add_snapshot_commands(Command root, const Daemon& daemon);  // snapshot save, restore
@@ -35,9 +47,8 @@ void add_log_command(Command parent, const Daemon& daemon);
 void add_service_logs(const Command& group, const Daemon& daemon);  // service logs
 // Gives `command` the options of `service logs`. The action prints those of all services that it gets.
 Action declare_service_logs(const Command& command, const Daemon& daemon);
-// As `service ls`. Returns the exit code.
-Result<int> list_services(const ListingOptions& listing, const Words& filters,
-                          const Daemon& daemon);
+// Prints services as `service ls` does. Returns the exit code.
+Result<int> list_services(const LsOptions& options, const Daemon& daemon);
 void add_stats_command(Command root, const Daemon& daemon);
 void add_status_command(Command root, const Daemon& daemon);
 void add_exec_command(Command parent, const Daemon& daemon);

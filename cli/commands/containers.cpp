@@ -18,14 +18,12 @@
 namespace skep::cli {
 namespace {
 
-struct ContainerListOptions {
-  ListingOptions listing;
+struct ContainerListOptions : LsOptions {
   bool all = false;
   bool all_nodes = false;
   bool latest = false;
   bool no_trunc = false;
   std::optional<int64_t> last;
-  Words filters;
 };
 
 std::string names_of(const Json& container) {
@@ -99,9 +97,7 @@ Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path
       }
     }
   }
-  std::stable_sort(rows.begin(), rows.end(), [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Node"), text_at(b, "/Node"));
-  });
+  sort_rows(rows, "/Node");
   return failures;
 }
 
@@ -191,12 +187,10 @@ void add_container_list(Command parent, std::string_view name, const Daemon& dae
   ContainerListOptions& options = command.own<ContainerListOptions>();
   command.flag("-a,--all", options.all, "Show all containers (default shows just running)");
   command.flag("--all-nodes", options.all_nodes, "Show the containers of all nodes");
-  command.flag("-q,--quiet", options.listing.quiet, "Only display container IDs");
+  options.declare(command, "Only display container IDs");
   command.flag("-l,--latest", options.latest, "Show the latest created container");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.integer("-n,--last", options.last, "Show n last created containers");
-  command.filters(options.filters);
-  command.list_format(options.listing.format);
   command.run([&](const Words&) { return list(options, daemon); });
 }
 

@@ -73,21 +73,15 @@ Json file_row(const Json& file) {
 }
 
 void add_file_list(const Command& group, const model::FileKind& kind, const Daemon& daemon) {
-  struct Options {
-    ListingOptions listing;
-    Words filters;
-  };
   const Command command = group.command("ls", "List " + std::string(kind.noun) + "s").alias("list");
-  Options& options = command.own<Options>();
-  command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
-  command.filters(options.filters);
-  command.list_format(options.listing.format);
+  LsOptions& options = command.own<LsOptions>();
+  options.declare(command);
   command.run([&](const Words&) -> Result<int> {
     SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
     SKEP_TRY_ASSIGN(const Json files, daemon.get(files_path(kind) + "?filters=" + filters));
     std::vector<Json> rows;
     for (const Json& file : files) rows.push_back(file_row(file));
-    std::ranges::sort(rows, natural_less, [](const Json& row) { return text_at(row, "/Name"); });
+    sort_rows(rows, "/Name");
     std::vector<Column> columns = {
         {"ID", "ID"}, {"NAME", "Name"}, {"CREATED", "CreatedAt"}, {"UPDATED", "UpdatedAt"}};
     if (kind.confidential) columns.insert(columns.begin() + 2, {"DRIVER", "Driver"});

@@ -35,12 +35,10 @@ Reference split_reference(const std::string& text) {
   return {text.substr(0, colon), text.substr(colon + 1)};
 }
 
-struct ImageListOptions {
-  ListingOptions listing;
+struct ImageListOptions : LsOptions {
   bool all = false;
   bool no_trunc = false;
   bool cluster = false;
-  Words filters;
 };
 
 Result<int> list(const ImageListOptions& options, const Words& words, const Daemon& daemon) {
@@ -204,11 +202,9 @@ void add_list(const Command& parent, std::string_view name, const Daemon& daemon
   const Command command = parent.command(name, "List images", "[REPOSITORY[:TAG]]");
   ImageListOptions& options = command.own<ImageListOptions>();
   command.flag("-a,--all", options.all, "Show all images (default hides intermediate images)");
-  command.flag("-q,--quiet", options.listing.quiet, "Only show image IDs");
+  options.declare(command, "Only show image IDs");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
   command.flag("--cluster", options.cluster, "List the images that the managers hold");
-  command.filters(options.filters);
-  command.list_format(options.listing.format);
   command.run([&](const Words& words) { return list(options, words, daemon); });
 }
 

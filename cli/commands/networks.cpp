@@ -150,18 +150,13 @@ void add_network_prune(const Command& group, const Daemon& daemon) {
   });
 }
 
-struct NetworkListOptions {
-  ListingOptions listing;
+struct NetworkListOptions : LsOptions {
   bool no_trunc = false;
-  Words filters;
 };
 
 Result<int> list(const NetworkListOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(Json networks, daemon.get("/networks?filters=" + filters));
-  std::sort(networks.begin(), networks.end(), [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Name"), text_at(b, "/Name"));
-  });
+  SKEP_TRY_ASSIGN(const Json networks, daemon.get("/networks?filters=" + filters));
   std::vector<Json> rows;
   for (const Json& network : networks) {
     const std::string id = text_at(network, "/Id");
@@ -175,6 +170,7 @@ Result<int> list(const NetworkListOptions& options, const Daemon& daemon) {
                     {"Internal", flag_at(network, "/Internal") ? "true" : "false"},
                     {"CreatedAt", text_at(network, "/Created")}});
   }
+  sort_rows(rows, "/Name");
   const std::vector<Column> columns = {
       {"NETWORK ID", "ID"}, {"NAME", "Name"}, {"DRIVER", "Driver"}, {"SCOPE", "Scope"}};
   SKEP_TRY(print_listing(columns, rows, options.listing));
@@ -184,10 +180,8 @@ Result<int> list(const NetworkListOptions& options, const Daemon& daemon) {
 void add_network_list(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List networks").alias("list");
   NetworkListOptions& options = ls.own<NetworkListOptions>();
-  ls.flag("-q,--quiet", options.listing.quiet, "Only display network IDs");
+  options.declare(ls, "Only display network IDs");
   ls.flag("--no-trunc", options.no_trunc, "Do not truncate the output");
-  ls.filters(options.filters);
-  ls.list_format(options.listing.format);
   ls.run([&](const Words&) { return list(options, daemon); });
 }
 

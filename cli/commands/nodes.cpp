@@ -46,19 +46,11 @@ std::string tls_status(const Json& node, const Json& info) {
   return theirs == value_at(info, "/Swarm/Cluster/TLSInfo") ? "Ready" : "Needs Rotation";
 }
 
-struct NodeListOptions {
-  ListingOptions listing;
-  Words filters;
-};
-
-Result<int> list(const NodeListOptions& options, const Daemon& daemon) {
+Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(Json nodes, daemon.get("/nodes?filters=" + filters));
+  SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes?filters=" + filters));
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string self = text_at(info, "/Swarm/NodeID");
-  std::sort(nodes.begin(), nodes.end(), [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Description/Hostname"), text_at(b, "/Description/Hostname"));
-  });
   std::vector<Json> rows;
   bool any_trouble = false;
   for (const Json& node : nodes) {
@@ -78,6 +70,7 @@ Result<int> list(const NodeListOptions& options, const Daemon& daemon) {
                     {"TLSStatus", tls_status(node, info)}});
     if (!trouble.empty()) rows.back()["Trouble"] = trouble;
   }
+  sort_rows(rows, "/Hostname");
   std::vector<Column> columns = {{"ID", "ID"},
                                  {"HOSTNAME", "Hostname"},
                                  {"STATUS", "Status"},
@@ -236,11 +229,9 @@ Result<int> list_node_tasks(const TaskListOptions& options, Words names, const D
 
 void add_node_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List nodes in the swarm").alias("list");
-  NodeListOptions& options = command.own<NodeListOptions>();
-  command.flag("-q,--quiet", options.listing.quiet, "Only display IDs");
-  command.filters(options.filters);
-  command.list_format(options.listing.format);
-  command.run([&](const Words&) { return list(options, daemon); });
+  LsOptions& options = command.own<LsOptions>();
+  options.declare(command);
+  command.run([&](const Words&) { return list_nodes(options, daemon); });
 }
 
 void add_update(const Command& group, const Daemon& daemon) {

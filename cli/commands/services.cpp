@@ -113,35 +113,6 @@ std::string replica_counts(const Json& service) {
   return counts;
 }
 
-struct ServiceListOptions {
-  ListingOptions listing;
-  Words filters;
-};
-
-Result<int> list(const ServiceListOptions& options, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
-  SKEP_TRY_ASSIGN(Json services, daemon.get("/services?status=true&filters=" + filters));
-  std::sort(services.begin(), services.end(), [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Spec/Name"), text_at(b, "/Spec/Name"));
-  });
-  std::vector<Json> rows;
-  for (const Json& service : services) {
-    const std::string image =
-        model::without_needless_digest(text_at(service, "/Spec/TaskTemplate/ContainerSpec/Image"));
-    rows.push_back({{"ID", short_id(text_at(service, "/ID"))},
-                    {"Name", text_at(service, "/Spec/Name")},
-                    {"Mode", mode_name(service)},
-                    {"Replicas", replica_counts(service)},
-                    {"Image", image},
-                    {"Ports", ingress_ports_text(array_at(service, "/Endpoint/Ports"))}});
-  }
-  const std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},
-                                       {"MODE", "Mode"},   {"REPLICAS", "Replicas"},
-                                       {"IMAGE", "Image"}, {"PORTS", "Ports"}};
-  SKEP_TRY(print_listing(columns, rows, options.listing));
-  return 0;
-}
-
 Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Daemon& daemon) {
   Words ids;
   std::string on_hold;  // such an update has no task that could say so
@@ -365,11 +336,9 @@ Result<int> update(const ServiceOptions& options, const Words& given, const std:
 
 void add_looking(const Command& group, const Daemon& daemon) {
   const Command ls = group.command("ls", "List services").alias("list");
-  ServiceListOptions& list_options = ls.own<ServiceListOptions>();
-  ls.flag("-q,--quiet", list_options.listing.quiet, "Only display IDs");
-  ls.filters(list_options.filters);
-  ls.list_format(list_options.listing.format);
-  ls.run([&](const Words&) { return list(list_options, daemon); });
+  LsOptions& list_options = ls.own<LsOptions>();
+  list_options.declare(ls);
+  ls.run([&](const Words&) { return list_services(list_options, daemon); });
 
   const std::string_view services = "SERVICE [SERVICE...]";
   const Command ps = group.command("ps", "List the tasks of one or more services", services);
@@ -422,9 +391,26 @@ void add_changing(const Command& group, const Daemon& daemon) {
 
 }  // namespace
 
-Result<int> list_services(const ListingOptions& listing, const Words& filters,
-                          const Daemon& daemon) {
-  return list(ServiceListOptions{listing, filters}, daemon);
+Result<int> list_services(const LsOptions& options, const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const std::string filters, filters_value(options.filters));
+  SKEP_TRY_ASSIGN(const Json services, daemon.get("/services?status=true&filters=" + filters));
+  std::vector<Json> rows;
+  for (const Json& service : services) {
+    const std::string image =
+        model::without_needless_digest(text_at(service, "/Spec/TaskTemplate/ContainerSpec/Image"));
+    rows.push_back({{"ID", short_id(text_at(service, "/ID"))},
+                    {"Name", text_at(service, "/Spec/Name")},
+                    {"Mode", mode_name(service)},
+                    {"Replicas", replica_counts(service)},
+                    {"Image", image},
+                    {"Ports", ingress_ports_text(array_at(service, "/Endpoint/Ports"))}});
+  }
+  sort_rows(rows, "/Name");
+  const std::vector<Column> columns = {{"ID", "ID"},       {"NAME", "Name"},
+                                       {"MODE", "Mode"},   {"REPLICAS", "Replicas"},
+                                       {"IMAGE", "Image"}, {"PORTS", "Ports"}};
+  SKEP_TRY(print_listing(columns, rows, options.listing));
+  return 0;
 }
 
 void add_service_commands(Command root, const Daemon& daemon) {

@@ -192,9 +192,7 @@ Result<int> create(const VolumeCreateOptions& options, const Words& names, const
   return 0;
 }
 
-struct VolumeListOptions {
-  ListingOptions listing;
-  Words filters;
+struct VolumeListOptions : LsOptions {
   bool all_nodes = false;
   bool cluster = false;
 };
@@ -319,10 +317,8 @@ Result<int> list(const VolumeListOptions& options, const Daemon& daemon) {
                                           : options.all_nodes
                                               ? all_volume_rows(daemon, filters, failures)
                                               : volume_rows(daemon, filters));
-  std::sort(rows.begin(), rows.end(), [](const Json& a, const Json& b) {
-    const char* const key = a["Name"] == b["Name"] ? "/Node" : "/Name";
-    return natural_less(text_at(a, key), text_at(b, key));
-  });
+  sort_rows(rows, "/Node");
+  sort_rows(rows, "/Name");
   std::vector<Column> columns = {{"DRIVER", "Driver"}, {"VOLUME NAME", "Name"}};
   if (options.all_nodes)
     columns.insert(columns.end(), {{"NODE", "Node"}, {"SIZE", "Size"}, {"USED BY", "Users"}});
@@ -390,12 +386,10 @@ void add_create(const Command& group, const Daemon& daemon) {
 void add_volume_list(const Command& group, const Daemon& daemon) {
   const Command command = group.command("ls", "List volumes").alias("list");
   VolumeListOptions& options = command.own<VolumeListOptions>();
-  command.flag("-q,--quiet", options.listing.quiet, "Only display volume names");
-  command.filters(options.filters);
+  options.declare(command, "Only display volume names");
   command.flag("--all-nodes", options.all_nodes,
                "List the volumes of every node, with their sizes and users");
   command.flag("--cluster", options.cluster, "List only cluster volumes, with their states");
-  command.list_format(options.listing.format);
   command.run([&](const Words&) { return list(options, daemon); });
 }
 

@@ -2,11 +2,13 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/listing.hpp"
 
+#include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "cli/output/format.hpp"
 #include "cli/output/table.hpp"
+#include "cli/values.hpp"
 #include "core/model/printable.hpp"
 #include "core/model/words.hpp"
 #include "sdk/os/json.hpp"
@@ -30,6 +32,12 @@ void print_columns(const std::vector<Column>& columns, const std::vector<Json>& 
 }
 
 }  // namespace
+
+void sort_rows(std::vector<Json>& rows, std::string_view path) {
+  std::stable_sort(rows.begin(), rows.end(), [path](const Json& a, const Json& b) {
+    return natural_less(text_at(a, path), text_at(b, path));
+  });
+}
 
 Status print_listing(const std::vector<Column>& columns, const std::vector<Json>& rows,
                      const ListingOptions& options) {

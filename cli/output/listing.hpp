@@ -25,6 +25,9 @@ struct ListingOptions {
   std::optional<std::string> format;
 };
 
+// Sorts rows by the text at `path`, so that "web2" precedes "web10". Equal rows keep their order.
+void sort_rows(std::vector<Json>& rows, std::string_view path);
+
 // Prints `rows` to stdout.
 Status print_listing(const std::vector<Column>& columns, const std::vector<Json>& rows,
                      const ListingOptions& options);

@@ -7,8 +7,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "cli/output/listing.hpp"
 #include "cli/output/table.hpp"
-#include "cli/values.hpp"
 #include "core/model/words.hpp"
 
 namespace skep::cli {
@@ -124,9 +124,7 @@ std::vector<Json> plugin_rows(const Json& answer) {
                     {"State", std::move(state)},
                     {"Restarts", std::to_string(integer_at(plugin, "/restarts"))}});
   }
-  std::ranges::sort(rows, [](const Json& a, const Json& b) {
-    return natural_less(text_at(a, "/Name"), text_at(b, "/Name"));
-  });
+  sort_rows(rows, "/Name");
   return rows;
 }
 

@@ -135,7 +135,7 @@ void add_stack_commands(Command root, const Daemon& daemon) {
   services.filters(filters);
   run_on_stack(services, daemon, [&](const FoundStack& stack) {
     filters.push_back(stack_filter(stack.name));
-    return list_services(listing, filters, daemon);
+    return list_services({listing, filters}, daemon);
   });
 
   const Command ps = group.command("ps", "List a stack's tasks", one);
