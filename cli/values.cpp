@@ -4,6 +4,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/values.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <cctype>
@@ -37,10 +39,6 @@ std::string scaled_bytes(uint64_t bytes, double base, const std::array<std::stri
   return std::string(buffer.data(), static_cast<size_t>(length)) + std::string(units[unit]);
 }
 
-std::string plural(int64_t count, std::string_view noun) {
-  return std::to_string(count) + " " + std::string(noun);
-}
-
 std::string without_final_zeros(std::string text) {
   if (text.find('.') == std::string::npos) return text;
   while (text.ends_with('0')) text.pop_back();
@@ -68,10 +66,8 @@ std::string format_binary_bytes(uint64_t bytes) {
 }
 
 std::optional<bool> parse_boolean(std::string_view text) {
-  constexpr std::array<std::string_view, 6> kYes = {"1", "t", "T", "true", "TRUE", "True"};
-  constexpr std::array<std::string_view, 6> kNo = {"0", "f", "F", "false", "FALSE", "False"};
-  if (std::ranges::find(kYes, text) != kYes.end()) return true;
-  if (std::ranges::find(kNo, text) != kNo.end()) return false;
+  if (model::is_among(text, "1 t T true TRUE True")) return true;
+  if (model::is_among(text, "0 f F false FALSE False")) return false;
   return std::nullopt;
 }
 
@@ -94,15 +90,15 @@ std::string human_duration(model::Nanoseconds length) {
   const int64_t hours = (seconds + 1800) / 3600;  // rounded, as docker does
   if (seconds < 1) return "Less than a second";
   if (seconds == 1) return "1 second";
-  if (seconds < 60) return plural(seconds, "seconds");
+  if (seconds < 60) return fmt::format("{} seconds", seconds);
   if (minutes == 1) return "About a minute";
-  if (minutes < 60) return plural(minutes, "minutes");
+  if (minutes < 60) return fmt::format("{} minutes", minutes);
   if (hours == 1) return "About an hour";
-  if (hours < 48) return plural(hours, "hours");
-  if (hours < 24 * 7 * 2) return plural(hours / 24, "days");
-  if (hours < 24 * 30 * 2) return plural(hours / 24 / 7, "weeks");
-  if (hours < 24 * 365 * 2) return plural(hours / 24 / 30, "months");
-  return plural(seconds / 3600 / 24 / 365, "years");
+  if (hours < 48) return fmt::format("{} hours", hours);
+  if (hours < 24 * 7 * 2) return fmt::format("{} days", hours / 24);
+  if (hours < 24 * 30 * 2) return fmt::format("{} weeks", hours / 24 / 7);
+  if (hours < 24 * 365 * 2) return fmt::format("{} months", hours / 24 / 30);
+  return fmt::format("{} years", seconds / 3600 / 24 / 365);
 }
 
 std::string format_time(model::WallTime time) {
@@ -145,6 +141,17 @@ std::string short_id(std::string_view id) {
   constexpr std::string_view kDigest = "sha256:";
   if (id.starts_with(kDigest)) id.remove_prefix(kDigest.size());
   return std::string(id.substr(0, kShortIdCharacters));
+}
+
+std::string capitalized(std::string text) {
+  if (!text.empty() && text[0] >= 'a' && text[0] <= 'z') text[0] = static_cast<char>(text[0] - 32);
+  return text;
+}
+
+std::string_view stripped(std::string_view text) {
+  constexpr std::string_view kBlanks = " \t\r";
+  text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
+  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
 }
 
 std::string ellipsis(std::string_view text, size_t characters) {

@@ -46,6 +46,10 @@ Result<std::string> parse_moment(std::string_view text, model::WallTime now);
 
 // The first 12 characters.
 std::string short_id(std::string_view id);
+// Converts the first letter to upper case.
+std::string capitalized(std::string text);
+// Removes spaces, tabs and carriage returns from both ends.
+std::string_view stripped(std::string_view text);
 
 // Truncates to `characters`, ending with "…".
 std::string ellipsis(std::string_view text, size_t characters);

@@ -14,13 +14,9 @@ const Json& value_at(const Json& in, std::string_view path) {
     const size_t end = std::min(path.find('/'), path.size());
     const std::string key(path.substr(0, end));
     path.remove_prefix(end);
-    if (at->is_object()) {
-      const auto found = at->find(key);
-      if (found == at->end()) return kNull;
-      at = &*found;
-    } else {
-      return kNull;
-    }
+    const auto found = at->find(key);  // finds nothing in a value that is no object
+    if (found == at->end()) return kNull;
+    at = &*found;
   }
   return *at;
 }

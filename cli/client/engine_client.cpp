@@ -102,19 +102,8 @@ size_t on_upload(char* data, size_t size, size_t count, void* context) {
 }
 
 const char* name_of(Method method) {
-  switch (method) {
-    case Method::get:
-      return "GET";
-    case Method::head:
-      return "HEAD";
-    case Method::post:
-      return "POST";
-    case Method::put:
-      return "PUT";
-    case Method::del:
-      return "DELETE";
-  }
-  return "GET";
+  constexpr const char* kNames[] = {"GET", "HEAD", "POST", "PUT", "DELETE"};  // in Method's order
+  return kNames[static_cast<size_t>(method)];
 }
 
 HeaderList header_list(std::string_view body, const RequestOptions& options) {
@@ -163,7 +152,11 @@ void set_method(CURL* handle, Method method, std::string_view body) {
 Error error_of(CURLcode code, const Exchange& exchange, Method method, const std::string& address) {
   long os_error = 0;
   curl_easy_getinfo(exchange.handle, CURLINFO_OS_ERRNO, &os_error);
-  if (code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST) {
+  curl_off_t connect_us = 0;
+  curl_easy_getinfo(exchange.handle, CURLINFO_CONNECT_TIME_T, &connect_us);
+  const bool timed_out = code == CURLE_OPERATION_TIMEDOUT;
+  if (code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST ||
+      (timed_out && connect_us == 0)) {
     if (os_error == EACCES || os_error == EPERM) {
       return {ErrorKind::denied,
               "permission denied while connecting to the skep daemon at " + address};
@@ -179,13 +172,7 @@ Error error_of(CURLcode code, const Exchange& exchange, Method method, const std
   if (code == CURLE_ABORTED_BY_CALLBACK)
     return {ErrorKind::invalid, "the input can't be read, or was silent for two minutes"};
   const std::string reason = curl_easy_strerror(code);
-  if (code == CURLE_OPERATION_TIMEDOUT) {
-    curl_off_t connect_us = 0;
-    curl_easy_getinfo(exchange.handle, CURLINFO_CONNECT_TIME_T, &connect_us);
-    if (connect_us == 0) {
-      return {ErrorKind::unavailable,
-              "Cannot connect to the skep daemon at " + address + ". Is skepd running?"};
-    }
+  if (timed_out) {
     return {ErrorKind::deadline, "the skep daemon at " + address + " did not answer in time"};
   }
   const bool changes_something = method != Method::get && method != Method::head;

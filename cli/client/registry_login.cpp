@@ -66,7 +66,7 @@ Result<Json> login_from_helper(const std::string& helper, const std::string& ser
 
 }  // namespace
 
-Result<Json> read_docker_config() {
+Result<std::string> stored_login(const std::string& image) {
   const char* folder = std::getenv("DOCKER_CONFIG");
   const char* home = std::getenv("HOME");
   const std::string path =
@@ -74,9 +74,8 @@ Result<Json> read_docker_config() {
                          : std::string(home != nullptr ? home : "") + "/.docker") +
       "/config.json";
   const std::string text = os::read_or_empty(path);
-  if (text.empty()) return Json::object();
-  Json config = Json::parse(text, nullptr, /*allow_exceptions=*/false);
-  if (config.is_object()) return config;
+  const Json config = Json::parse(text.empty() ? "{}" : text, nullptr, /*allow_exceptions=*/false);
+  if (config.is_object()) return registry_login(config, image);
   return fail(ErrorKind::invalid, path + " is not a JSON object");
 }
 

@@ -14,11 +14,11 @@
 
 namespace skep::cli {
 
-// Returns docker's configuration, or an empty object if the file is missing or empty.
-Result<Json> read_docker_config();
-
 // The header's value for `image`, from docker's configuration. Blocks while a helper runs. Errors:
 // precondition if the helper is missing or fails.
 Result<std::string> registry_login(const Json& config, const std::string& image);
+
+// Calls registry_login() with the user's config.json, which may be missing or empty.
+Result<std::string> stored_login(const std::string& image);
 
 }  // namespace skep::cli

@@ -29,7 +29,7 @@ struct ContainerListOptions : LsOptions {
 std::string names_of(const Json& container) {
   std::string out;
   for (const Json& name : array_at(container, "/Names")) {
-    std::string text = name.is_string() ? name.get<std::string>() : std::string();
+    std::string text = text_at(name, "");
     if (text.starts_with('/')) text.erase(0, 1);
     model::append_item(out, ",", text);
   }
@@ -54,12 +54,6 @@ Json row_of(const Json& container, bool truncate) {
   const std::string image = text_at(container, "/Image");
   const std::string command = text_at(container, "/Command");
   const model::WallTime created{integer_at(container, "/Created") * kSecondNs};
-  std::string labels;
-  const Json& label_map = value_at(container, "/Labels");
-  for (const auto& [key, value] : label_map.items()) {
-    if (!value.is_string()) continue;
-    model::append_item(labels, ",", key + "=" + value.get<std::string>());
-  }
   return {{"ID", truncate ? short_id(id) : id},
           {"Image", truncate ? model::without_needless_digest(image) : image},
           {"Command", compact(truncate ? ellipsis(command, kCommandCharactersMax) : command)},
@@ -69,7 +63,7 @@ Json row_of(const Json& container, bool truncate) {
           {"State", text_at(container, "/State")},
           {"Ports", ports_of(container)},
           {"Names", names_of(container)},
-          {"Labels", labels}};
+          {"Labels", labels_text(value_at(container, "/Labels"))}};
 }
 
 // Appends the rows of every node, each with its field Node. Returns a line for each node that gave none.

@@ -40,7 +40,7 @@ Result<PortRange> parse_port_range(std::string_view text) {
 }
 
 Result<std::string> parse_protocol(const std::string& text) {
-  std::string protocol = lowered(text);
+  std::string protocol = model::lower_case(text);
   if (protocol == "tcp" || protocol == "udp" || protocol == "sctp") return protocol;
   return fail(ErrorKind::invalid, "invalid protocol value '" + text + "'");
 }
@@ -80,7 +80,7 @@ Result<std::vector<Json>> parse_short_ports(std::string text) {
 }
 
 Result<Json> parse_long_port(const std::string& text) {
-  SKEP_TRY_ASSIGN(const std::vector<OptionPair> pairs, pairs_of(lowered(text)));
+  SKEP_TRY_ASSIGN(const std::vector<OptionPair> pairs, pairs_of(model::lower_case(text)));
   Json port = default_port();
   for (const auto& [key, value] : pairs) {
     if (key == "protocol") {

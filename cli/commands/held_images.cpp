@@ -17,7 +17,8 @@
 #include "cli/values.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/time_text.hpp"
-#include "sdk/os/descriptor.hpp"
+#include "sdk/os/fail.hpp"
+#include "sdk/os/sockets.hpp"
 
 namespace skep::cli {
 namespace {
@@ -27,33 +28,19 @@ struct ImagePushOptions {
   std::optional<std::string> from;
 };
 
-// Returns false if the reader has gone.
-bool send_whole_chunk(int socket, std::string_view chunk) {
-  while (!chunk.empty()) {
-    const ssize_t sent = ::send(socket, chunk.data(), chunk.size(), MSG_NOSIGNAL);
-    if (sent < 0 && errno != EINTR) return false;
-    if (sent > 0) chunk.remove_prefix(static_cast<size_t>(sent));
-  }
-  return true;
-}
-
 Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
                               const std::string& address, const std::string& name) {
   SKEP_TRY_ASSIGN(const Daemon engine, Daemon::open(address));
-  int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {
-    return fail(ErrorKind::internal, std::string("socketpair: ") + std::strerror(errno));
-  }
-  Descriptor reader(ends[0]);
+  SKEP_TRY_ASSIGN(os::SocketPair ends, os::socket_pair(SOCK_STREAM));
   Status saved;
   std::thread saving([&] {
-    const Descriptor writer(ends[1]);
+    const HijackedConnection writer(std::move(ends.theirs));
     saved = engine.stream("/images/get?names=" + url_escape(name), [&](std::string_view chunk) {
-      return send_whole_chunk(writer.get(), chunk);
+      return writer.send(chunk).has_value();  // false once the upload has ended
     });
   });
-  Result<Json> pushed = daemon.upload_file(path, reader.get());
-  reader.reset();
+  Result<Json> pushed = daemon.upload_file(path, ends.ours.get());
+  ends.ours.reset();
   saving.join();
   if (!saved) return fail(saved.error().within("reading the image from " + address));
   return pushed;

@@ -66,7 +66,7 @@ Result<int> list(const ImageListOptions& options, const Words& words, const Daem
       tags.push_back(name.substr(0, name.find('@')) + ":<none>");
     }
     for (const Json& tag : tags) {
-      const Reference name = split_reference(tag.is_string() ? tag.get<std::string>() : "");
+      const Reference name = split_reference(text_at(tag, ""));
       rows.push_back(
           {{"ID", options.no_trunc ? id : short_id(id)},
            {"Repository", name.repository},
@@ -104,34 +104,22 @@ class PullDisplay {
     if (!id.empty()) text.insert(0, id + ": ");
     if (!terminal_ || id.empty()) {
       std::printf("%s\n", text.c_str());
-      rows_.clear();
+      rows_ = {};
     } else {
-      redraw(id, text);
+      rows_.draw(id, text);
     }
     std::fflush(stdout);
   }
 
  private:
-  void redraw(const std::string& id, const std::string& text) {
-    auto row = std::ranges::find(rows_, id);
-    if (row == rows_.end()) {
-      rows_.push_back(id);
-      row = rows_.end() - 1;
-      std::printf("\n");
-    }
-    const int up = static_cast<int>(rows_.end() - row);
-    redraw_line(up, text);
-  }
-
   bool quiet_;
   bool terminal_;
-  std::vector<std::string> rows_;
+  TerminalRows rows_;
 };
 
 // Unreadable credentials don't stop the pull: the image may not need any.
 std::vector<Header> login_header(const std::string& image) {
-  const Result<std::string> login = read_docker_config().and_then(
-      [&](const Json& config) { return registry_login(config, image); });
+  const Result<std::string> login = stored_login(image);
   if (login) return std::vector<Header>{{"X-Registry-Auth", *login}};
   std::fprintf(stderr, "%s; pulling without a login\n", login.error().message.c_str());
   return {};
@@ -241,9 +229,7 @@ void add_remove(const Command& parent, std::string_view name, const Daemon& daem
 
 Status pull_missing_image(const Daemon& daemon, const std::string& text) {
   std::fprintf(stderr, "Unable to find image '%s' locally, so it is pulled\n", text.c_str());
-  PullOptions options;
-  options.quiet = true;
-  return pull_image(daemon, options, text);
+  return pull_image(daemon, {.quiet = true}, text);
 }
 
 void add_image_commands(Command root, const Daemon& daemon) {

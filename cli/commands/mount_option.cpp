@@ -54,7 +54,7 @@ Json mount_value(MountValue kind, const std::string& text, Json present) {
     case MountValue::text:
       return text;
     case MountValue::keyword:
-      return lowered(text);
+      return model::lower_case(text);
     case MountValue::source: {
       if (text != "." && !text.starts_with("./")) return text;
       std::error_code error;
@@ -97,7 +97,7 @@ Status set_recursion(const std::string& value, Json& mount) {
 // `field` is "key=value", or the key of a flag alone.
 Status set_mount_field(const std::string& field, Json& mount) {
   const size_t equals = field.find('=');
-  const std::string key = lowered(field.substr(0, equals));
+  const std::string key = model::lower_case(field.substr(0, equals));
   const MountKey* row = std::ranges::find(kMountKeys, key, &MountKey::key);
   const bool known = row != std::end(kMountKeys);
   if (equals == field.npos && !(known && row->value == MountValue::flag))
@@ -139,9 +139,9 @@ Result<Json> parse_mount(const std::string& text) {
   if (type.empty()) return fail(ErrorKind::invalid, "type is required");
   if (text_at(mount, "/Target").empty()) return fail(ErrorKind::invalid, "target is required");
   for (const std::string other : {"Volume", "Bind", "Image", "Tmpfs"}) {
-    if (!mount.contains(other + "Options") || type == lowered(other)) continue;
-    return fail(ErrorKind::invalid,
-                "cannot mix '" + lowered(other) + "-*' options with mount type '" + type + "'");
+    if (!mount.contains(other + "Options") || type == model::lower_case(other)) continue;
+    return fail(ErrorKind::invalid, "cannot mix '" + model::lower_case(other) +
+                                        "-*' options with mount type '" + type + "'");
   }
   SKEP_TRY(check_recursion(mount));
   return mount;

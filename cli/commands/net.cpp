@@ -32,10 +32,6 @@ size_t print_findings(const Json& nodes, std::string_view state, TableRow headin
   return rows.size() - 1;
 }
 
-struct NetCheckOptions {
-  bool flows = false;
-};
-
 void print_flow_tables(const Json& nodes) {
   std::vector<TableRow> rows = {TableRow{"NODE", "TABLE", "USED", "CAPACITY", "EVICTED"}};
   for (const Json& node : nodes) {
@@ -50,13 +46,13 @@ void print_flow_tables(const Json& nodes) {
   std::puts(format_table(rows).c_str());
 }
 
-Result<int> net_check(const NetCheckOptions& options, const Daemon& daemon) {
+Result<int> net_check(bool with_flows, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json answer, daemon.post("/skep/v1/net/check"));
   Json nodes = array_at(answer, "/nodes");
   std::sort(nodes.begin(), nodes.end(), [](const Json& a, const Json& b) {
     return natural_less(text_at(a, "/name"), text_at(b, "/name"));
   });
-  if (options.flows) print_flow_tables(nodes);
+  if (with_flows) print_flow_tables(nodes);
   const size_t present = print_findings(nodes, "present", {"NODE", "NETWORK", "DIFFERENCE"});
   print_findings(nodes, "repaired", {"NODE", "NETWORK", "REPAIRED", "WHEN"});
   const size_t unchecked = print_findings(nodes, "unchecked", {"NODE", "NETWORK", "NOT CHECKED"});
@@ -109,9 +105,9 @@ void add_net_commands(Command root, const Daemon& daemon) {
   const Command group = root.group("net", "Diagnose the cluster's networks");
   const Command check =
       group.command("check", "Compare the nodes' networks with the store, and repair them");
-  NetCheckOptions& options = check.own<NetCheckOptions>();
-  check.flag("--flows", options.flows, "Also show how full the balancers' tables of flows are");
-  check.run([&](const Words&) { return net_check(options, daemon); });
+  bool& with_flows = check.own<bool>();
+  check.flag("--flows", with_flows, "Also show how full the balancers' tables of flows are");
+  check.run([&](const Words&) { return net_check(with_flows, daemon); });
   group
       .command("trace", "Say where a connection goes and where it ends",
                "SERVICE|TASK|NODE HOST[:PORT]|PORT")

@@ -15,11 +15,6 @@
 namespace skep::cli {
 namespace {
 
-std::string capitalized(std::string word) {
-  if (!word.empty() && word[0] >= 'a' && word[0] <= 'z') word[0] = static_cast<char>(word[0] - 32);
-  return word;
-}
-
 // "self" is the node whose daemon we are talking to; /info has a manager's own id.
 Result<std::string> node_id(const Daemon& daemon, const std::string& name) {
   if (name != "self") return name;

@@ -4,13 +4,9 @@
 
 #include <algorithm>
 
-namespace skep::cli {
+#include "core/model/words.hpp"
 
-std::string lowered(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(),
-                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c; });
-  return text;
-}
+namespace skep::cli {
 
 Result<std::vector<std::string>> fields_of(const std::string& text) {
   std::vector<std::string> fields(1);
@@ -47,7 +43,7 @@ Result<std::vector<OptionPair>> pairs_of(const std::string& text) {
   for (const std::string& field : fields) {
     const size_t equals = field.find('=');
     if (equals == std::string::npos) return fail(ErrorKind::invalid, "invalid field: " + field);
-    pairs.push_back({lowered(field.substr(0, equals)), field.substr(equals + 1)});
+    pairs.push_back({model::lower_case(field.substr(0, equals)), field.substr(equals + 1)});
   }
   return pairs;
 }

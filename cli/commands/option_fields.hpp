@@ -12,9 +12,6 @@
 
 namespace skep::cli {
 
-// Converts ASCII letters to lower case.
-std::string lowered(std::string text);
-
 // The fields of the record, without their quotes. Errors: invalid, for a misplaced quote.
 Result<std::vector<std::string>> fields_of(const std::string& text);
 

@@ -24,6 +24,7 @@
 #include "sdk/conformance/kit.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
+#include "sdk/os/process.hpp"
 
 namespace skep::cli {
 namespace {
@@ -86,13 +87,8 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
 //
 // `skep plugin new`: creates a project that builds and passes the tests, and prints the next steps.
 
-struct PluginNewOptions {
-  std::optional<std::string> language;
-};
-
-Result<int> make(const PluginNewOptions& options, const Words& words) {
-  const NewPlugin wanted{
-      .kind = words[0], .language = options.language.value_or("cpp"), .name = words[1]};
+Result<int> make(const std::optional<std::string>& language, const Words& words) {
+  const NewPlugin wanted{.kind = words[0], .language = language.value_or("cpp"), .name = words[1]};
   SKEP_TRY(make_plugin_project(wanted, ".", plugin_template_files()));
   const char* const name = wanted.name.c_str();
   std::printf(
@@ -107,9 +103,9 @@ Result<int> make(const PluginNewOptions& options, const Words& words) {
 void add_plugin_new(const Command& group) {
   const Command command = group.command(
       "new", "Create a project for a new plugin, in a folder named after it", "KIND NAME");
-  PluginNewOptions& options = command.own<PluginNewOptions>();
-  command.text("--lang", options.language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
-  command.run([&](const Words& words) { return make(options, words); });
+  auto& language = command.own<std::optional<std::string>>();
+  command.text("--lang", language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
+  command.run([&](const Words& words) { return make(language, words); });
 }
 
 // --- run
@@ -204,15 +200,13 @@ int start_kit(const PluginTestOptions& given, Words words) {
   }
   if (given.in_process) words.emplace_back("--in-process");
   if (given.list) words.emplace_back("--list");
-  std::vector<char*> arguments;
-  for (std::string& word : words) arguments.push_back(word.data());
-  arguments.push_back(nullptr);
+  const std::vector<char*> pointers = os::pointers_to(words);
 
   std::error_code error;
   const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
   errno = ENOENT;
-  if (!error) execv((self.parent_path() / kKitProgram).c_str(), arguments.data());
-  if (errno == ENOENT) execvp(kKitProgram, arguments.data());
+  if (!error) execv((self.parent_path() / kKitProgram).c_str(), pointers.data());
+  if (errno == ENOENT) execvp(kKitProgram, pointers.data());
   if (errno == ENOENT) {
     std::fprintf(stderr, "%s is neither beside skep nor in PATH; `./dev build %s` builds it\n",
                  kKitProgram, kKitProgram);

@@ -248,9 +248,7 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
     created = daemon.post_without_timeout(path, compact(body));
   }
   SKEP_TRY_ASSIGN(const Json made, std::move(created));
-  for (const Json& warning : array_at(made, "/Warnings")) {
-    std::fprintf(stderr, "WARNING: %s\n", text_at(warning, "").c_str());
-  }
+  print_warnings_of(made);
   return text_at(made, "/Id");
 }
 

@@ -20,6 +20,7 @@
 #include "cli/commands/mount_option.hpp"
 #include "cli/grammar/grammar.hpp"
 #include "cli/json.hpp"
+#include "compose/fields.hpp"
 #include "core/model/image_reference.hpp"
 #include "core/model/result.hpp"
 #include "core/model/words.hpp"
@@ -153,13 +154,9 @@ Result<Json> parse_search_domain(const std::string& text) {
 Words without_hosts(const Words& lines, const Words& removed) {
   Words kept;
   for (const std::string& line : lines) {
-    const size_t space = std::min(line.find(' '), line.size());
-    const std::string address = line.substr(0, space);
+    const std::string address = line.substr(0, line.find(' '));
     std::string names;
-    for (size_t start = space; start < line.size();) {
-      const size_t end = std::min(line.find(' ', start + 1), line.size());
-      const std::string name = line.substr(start + 1, end - start - 1);
-      start = end;
+    for (const std::string& name : model::split(line.substr(address.size()), ' ')) {
       const bool gone = std::ranges::any_of(removed, [&](const std::string& word) {
         return word == name || word == name + ":" + address;
       });
@@ -212,11 +209,7 @@ Result<Json> parse_swap(const std::string& text) {
 }
 
 Result<Json> parse_mode(const std::string& mode) {
-  constexpr std::pair<const char*, const char*> kModes[] = {{"replicated", "Replicated"},
-                                                            {"global", "Global"},
-                                                            {"replicated-job", "ReplicatedJob"},
-                                                            {"global-job", "GlobalJob"}};
-  for (const auto& [name, key] : kModes) {
+  for (const auto& [name, key] : compose::kModes) {
     if (mode == name) return Json{{key, Json::object()}};
   }
   return fail(

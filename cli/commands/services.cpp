@@ -1,5 +1,7 @@
 // `skep service`: create, ls, ps, inspect, scale, update, rollback, promote, abort, rebalance and rm.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -23,10 +25,6 @@
 namespace skep::cli {
 namespace {
 
-std::string version_query(const Json& service) {
-  return "?version=" + std::to_string(integer_at(service, "/Version/Index"));
-}
-
 std::string service_path(const std::string& name) {
   return "/services/" + url_escape(name);
 }
@@ -37,16 +35,15 @@ void print_warnings(const Json& answer, const Status& pinned) {
     std::fprintf(stderr, "%s\n", pinned.error().message.c_str());
   }
   for (const Json& warning : array_at(answer, "/Warnings")) {
-    std::fprintf(stderr, "%s\n", warning.is_string() ? warning.get<std::string>().c_str() : "");
+    std::fprintf(stderr, "%s\n", text_at(warning, "").c_str());
   }
 }
 
 // The request headers that let the nodes pull `spec`'s image with the user's credentials.
 Result<std::vector<Header>> login_headers(const ServiceOptions& options, const Json& spec) {
   if (!options.with_registry_auth) return std::vector<Header>{};
-  SKEP_TRY_ASSIGN(const Json config, read_docker_config());
   const std::string image = text_at(spec, "/TaskTemplate/ContainerSpec/Image");
-  SKEP_TRY_ASSIGN(const std::string login, registry_login(config, image));
+  SKEP_TRY_ASSIGN(const std::string login, stored_login(image));
   return std::vector<Header>{{"X-Registry-Auth", login}};
 }
 
@@ -75,6 +72,15 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   return {};
 }
 
+// Prints the service's name or id. Then waits until the service has converged, unless `detach` is set.
+Result<int> report_service(const Daemon& daemon, const std::string& service, bool detach,
+                           const ConvergeOptions& options) {
+  std::printf("%s\n", service.c_str());
+  std::fflush(stdout);
+  if (!detach) SKEP_TRY(wait_until_converged(daemon, service, options));
+  return 0;
+}
+
 Result<int> create(const ServiceOptions& options, const Words& words, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(Json spec, options.make_spec(words));
   SKEP_TRY(edit_files(options.files, daemon, spec));
@@ -82,12 +88,7 @@ Result<int> create(const ServiceOptions& options, const Words& words, const Daem
   const Status pinned = options.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
   SKEP_TRY_ASSIGN(const Json made, daemon.post("/services/create", spec, headers));
   print_warnings(made, pinned);
-  const std::string id = text_at(made, "/ID");
-  std::printf("%s\n", id.c_str());
-  std::fflush(stdout);
-  if (options.detach) return 0;
-  SKEP_TRY(wait_until_converged(daemon, id, {.quiet = options.quiet}));
-  return 0;
+  return report_service(daemon, text_at(made, "/ID"), options.detach, {.quiet = options.quiet});
 }
 
 std::string mode_name(const Json& service) {
@@ -194,10 +195,10 @@ Result<int> inspect(const ServiceInspectOptions& options, const Words& names,
 Status send_update(const Daemon& daemon, const Json& service, const Json& spec,
                    const std::string& extra_query, const std::vector<Header>& headers = {},
                    const Status& pinned = {}) {
-  const std::string id = text_at(service, "/ID");
-  SKEP_TRY_ASSIGN(const Json answer,
-                  daemon.post(service_path(id) + "/update" + version_query(service) + extra_query,
-                              spec, headers));
+  const std::string path =
+      fmt::format("{}/update?version={}{}", service_path(text_at(service, "/ID")),
+                  integer_at(service, "/Version/Index"), extra_query);
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post(path, spec, headers));
   print_warnings(answer, pinned);
   return {};
 }
@@ -293,11 +294,7 @@ Result<int> steer(const Daemon& daemon, Steering request, const std::string& nam
                   SteeringOptions options) {
   SKEP_TRY_ASSIGN(const Json service, daemon.get(service_path(name)));
   SKEP_TRY_ASSIGN(const bool begun, request(daemon, service));
-  std::printf("%s\n", name.c_str());
-  std::fflush(stdout);
-  if (options.detach || !begun) return 0;
-  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = options.quiet}));
-  return 0;
+  return report_service(daemon, name, options.detach || !begun, {.quiet = options.quiet});
 }
 
 // `given`: the long names of the options on the command line.
@@ -327,11 +324,7 @@ Result<int> update(const ServiceOptions& options, const Words& given, const std:
   std::string query = headers.empty() ? "&registryAuthFrom=spec" : "";
   if (options.canary) query += "&canary=" + std::to_string(*options.canary);
   SKEP_TRY(send_update(daemon, service, spec, query, headers, pinned));
-  std::printf("%s\n", name.c_str());
-  std::fflush(stdout);
-  if (options.detach) return 0;
-  SKEP_TRY(wait_until_converged(daemon, name, {.quiet = options.quiet}));
-  return 0;
+  return report_service(daemon, name, options.detach, {.quiet = options.quiet});
 }
 
 void add_looking(const Command& group, const Daemon& daemon) {

@@ -46,16 +46,15 @@ Result<std::string> as_text(std::string line) {
 // Reads the first line; "-" is standard input.
 Result<std::string> passphrase_from(const std::string& path) {
   std::string line;
-  bool read = false;
   if (path == "-") {
-    read = static_cast<bool>(std::getline(std::cin, line));
+    std::getline(std::cin, line);
   } else {
     std::ifstream file(path);
     if (!file) return fail(ErrorKind::invalid, "can't open " + path);
-    read = static_cast<bool>(std::getline(file, line));
+    std::getline(file, line);
   }
   if (line.ends_with('\r')) line.pop_back();
-  if (!read || line.empty()) return fail(ErrorKind::invalid, "there is no passphrase in " + path);
+  if (line.empty()) return fail(ErrorKind::invalid, "there is no passphrase in " + path);
   return as_text(std::move(line));
 }
 

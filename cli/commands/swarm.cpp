@@ -129,12 +129,7 @@ Status rotate(const Daemon& daemon, const CaOptions& options) {
   } else {
     config["ForceRotate"] = integer_at(swarm, "/Spec/CAConfig/ForceRotate") + 1;
   }
-  SKEP_TRY(
-      daemon.post("/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
-                      "&rotateWorkerToken=false&rotateManagerToken=false"
-                      "&rotateManagerUnlockKey=false",
-                  spec));
-  return {};
+  return update_swarm(daemon, swarm, spec);
 }
 
 Result<int> ca(const CaOptions& options, const Daemon& daemon) {
@@ -240,11 +235,6 @@ Status require_skepd(const Daemon& daemon) {
                                            name + "; name skepd's socket with -H");
 }
 
-Result<Json> local_node_info(const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(Json all, daemon.get("/info"));
-  return Json(value_at(all, "/Swarm"));
-}
-
 // Prints the command to paste on the next machine.
 Status print_join_line(const Daemon& daemon, const std::string& role, const std::string& node) {
   SKEP_TRY_ASSIGN(const Json self, daemon.get("/nodes/" + url_escape(node)));
@@ -277,7 +267,7 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
     const bool ambiguous = why.find("could not choose an IP address to advertise") != why.npos;
     return fail(made.error().kind, why + (ambiguous ? " - specify one with --advertise-addr" : ""));
   }
-  const std::string node = made->is_string() ? made->get<std::string>() : std::string();
+  const std::string node = text_at(*made, "");
   std::printf("Swarm initialized: current node (%s) is now a manager.\n\n", node.c_str());
   SKEP_TRY(print_join_line(daemon, "worker", node));
   std::printf(
@@ -316,12 +306,8 @@ Result<int> join_token(const TokenOptions& options, const std::string& role, con
   }
   if (options.rotate) {
     SKEP_TRY_ASSIGN(const Json swarm, daemon.get("/swarm"));
-    const bool worker = role == "worker";
-    SKEP_TRY(daemon.post(
-        "/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
-            "&rotateWorkerToken=" + (worker ? "true" : "false") +
-            "&rotateManagerToken=" + (worker ? "false" : "true") + "&rotateManagerUnlockKey=false",
-        value_at(swarm, "/Spec")));
+    const Rotate token = role == "worker" ? Rotate::worker_token : Rotate::manager_token;
+    SKEP_TRY(update_swarm(daemon, swarm, value_at(swarm, "/Spec"), token));
     if (!options.quiet) std::printf("Successfully rotated %s join token.\n\n", role.c_str());
   }
   if (options.quiet) {
@@ -331,8 +317,8 @@ Result<int> join_token(const TokenOptions& options, const std::string& role, con
     std::printf("%s\n", token.c_str());
     return 0;
   }
-  SKEP_TRY_ASSIGN(const Json info, local_node_info(daemon));
-  const std::string node = text_at(info, "/NodeID");
+  SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
+  const std::string node = text_at(info, "/Swarm/NodeID");
   // Outside a cluster, the daemon's own error message is clearer.
   if (node.empty()) SKEP_TRY(daemon.get("/swarm"));
   SKEP_TRY(print_join_line(daemon, role, node));
@@ -351,11 +337,7 @@ Result<int> update(const OptionTable& settings, bool rotates_keys, const Daemon&
     const int64_t present = integer_at(spec, "/EncryptionConfig/NetworkKeyGeneration");
     spec["EncryptionConfig"]["NetworkKeyGeneration"] = present + 1;
   }
-  SKEP_TRY(
-      daemon.post("/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
-                      "&rotateWorkerToken=false&rotateManagerToken=false"
-                      "&rotateManagerUnlockKey=false",
-                  spec));
+  SKEP_TRY(update_swarm(daemon, swarm, spec));
   std::printf("Swarm updated.\n");
   // The managers can't tell whether a worker's NAT passes the clear tunnel. Only probes show that.
   if (was_encrypted && !flag_at(spec, "/EncryptionConfig/EncryptNetworks")) {

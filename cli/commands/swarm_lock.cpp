@@ -2,12 +2,14 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/swarm_lock.hpp"
 
+#include <fmt/core.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
 #include "cli/output/terminal.hpp"
+#include "cli/values.hpp"
 
 namespace skep::cli {
 namespace {
@@ -27,11 +29,7 @@ Status rotate_key(const Daemon& daemon) {
   if (!flag_at(swarm, "/Spec/EncryptionConfig/AutoLockManagers")) {
     return fail(ErrorKind::precondition, "cannot rotate because autolock is not turned on");
   }
-  SKEP_TRY(daemon.post(
-      "/swarm/update?version=" + std::to_string(integer_at(swarm, "/Version/Index")) +
-          "&rotateWorkerToken=false&rotateManagerToken=false&rotateManagerUnlockKey=true",
-      value_at(swarm, "/Spec")));
-  return {};
+  return update_swarm(daemon, swarm, value_at(swarm, "/Spec"), Rotate::unlock_key);
 }
 
 Result<int> unlock_key(const KeyOptions& options, const Daemon& daemon) {
@@ -64,6 +62,16 @@ Result<int> unlock(const Daemon& daemon) {
 
 }  // namespace
 
+Status update_swarm(const Daemon& daemon, const Json& swarm, const Json& spec, Rotate rotated) {
+  const auto is = [rotated](Rotate which) { return rotated == which ? "true" : "false"; };
+  const std::string query =
+      fmt::format("version={}&rotateWorkerToken={}&rotateManagerToken={}&rotateManagerUnlockKey={}",
+                  integer_at(swarm, "/Version/Index"), is(Rotate::worker_token),
+                  is(Rotate::manager_token), is(Rotate::unlock_key));
+  SKEP_TRY(daemon.post("/swarm/update?" + query, spec));
+  return {};
+}
+
 std::string unlock_instructions(const std::string& key) {
   return "To unlock a swarm manager after it restarts, run the `skep swarm unlock`\n"
          "command and provide the following key:\n\n    " +
@@ -82,10 +90,7 @@ Result<std::string> read_unlock_key(int file) {
   const Result<std::string> line =
       is_terminal(file) ? read_hidden_line(file, "Enter unlock key: ") : read_line(file);
   if (!line) return line;
-  constexpr std::string_view kBlanks = " \t\r";
-  const size_t first = line->find_first_not_of(kBlanks);
-  if (first == std::string::npos) return std::string();
-  return line->substr(first, line->find_last_not_of(kBlanks) - first + 1);
+  return std::string(stripped(*line));
 }
 
 void add_swarm_lock(const Command& group, const Daemon& daemon) {

@@ -14,6 +14,11 @@ namespace skep::cli {
 
 void add_swarm_lock(const Command& group, const Daemon& daemon);  // unlock, unlock-key
 
+// Replaces the spec of the inspected `swarm`, and has the managers rotate at most one credential.
+enum class Rotate : uint8_t { nothing, worker_token, manager_token, unlock_key };
+Status update_swarm(const Daemon& daemon, const Json& swarm, const Json& spec,
+                    Rotate rotated = Rotate::nothing);
+
 // The instructions printed with the key.
 std::string unlock_instructions(const std::string& key);
 

@@ -20,18 +20,11 @@
 namespace skep::cli {
 namespace {
 
-std::string title(std::string word) {
-  if (!word.empty() && word[0] >= 'a' && word[0] <= 'z') word[0] = static_cast<char>(word[0] - 32);
-  return word;
-}
-
 std::string current_state(const Json& task) {
-  const std::string state = title(text_at(task, "/Status/State"));
+  const std::string state = capitalized(text_at(task, "/Status/State"));
   const auto since = model::time_or_unset(text_at(task, "/Status/Timestamp"));
   if (!since) return state;
-  std::string age = human_duration(now() - since);
-  if (age[0] >= 'A' && age[0] <= 'Z') age[0] = static_cast<char>(age[0] + 32);
-  return state + " " + age + " ago";
+  return state + " " + model::lower_case(human_duration(now() - since)) + " ago";
 }
 
 std::string shown_error(const Json& task, bool truncate) {
@@ -125,7 +118,7 @@ Status print_tasks(const Daemon& daemon, const Json& tasks, const TaskListOption
                     {"Name", line.name},
                     {"Image", truncate ? model::without_needless_digest(image) : image},
                     {"Node", names.node(text_at(task, "/NodeID"))},
-                    {"DesiredState", title(text_at(task, "/DesiredState"))},
+                    {"DesiredState", capitalized(text_at(task, "/DesiredState"))},
                     {"CurrentState", current_state(task)},
                     {"Error", shown_error(task, truncate)},
                     {"Ports", task_ports(task)}});

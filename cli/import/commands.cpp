@@ -161,8 +161,7 @@ class Import {
 
   Result<std::string> login_for(const std::string& image) const {
     if (!options_.with_login) return "";
-    SKEP_TRY_ASSIGN(const Json config, read_docker_config());
-    return registry_login(config, image);
+    return stored_login(image);
   }
 
   Result<Json> network_spec(const Json& network) const {

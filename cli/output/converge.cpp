@@ -70,7 +70,7 @@ class Display {
       if (known != shown_.end() && known->second == line) continue;
       shown_[line.name] = line;
       if (bars_) {
-        redraw(line);
+        rows_.draw(line.name, line.name + ": " + line.text + bar(line));
       } else if (!line.done_of_nine) {
         std::printf("%s: %s\n", line.name.c_str(), line.text.c_str());
       }
@@ -79,18 +79,6 @@ class Display {
   }
 
  private:
-  // Each name has a fixed row: move up to it, clear it, write without wrapping, and move back down.
-  void redraw(const ProgressLine& line) {
-    auto row = std::ranges::find(rows_, line.name);
-    if (row == rows_.end()) {
-      rows_.push_back(line.name);
-      row = rows_.end() - 1;
-      std::printf("\n");
-    }
-    const int up = static_cast<int>(rows_.end() - row);
-    redraw_line(up, line.name + ": " + line.text + bar(line));
-  }
-
   static std::string bar(const ProgressLine& line) {
     constexpr int kBarCharacters = 50;
     constexpr int kFull = 9;
@@ -105,7 +93,7 @@ class Display {
 
   bool quiet_;
   bool bars_;
-  std::vector<std::string> rows_;
+  TerminalRows rows_;
   std::map<std::string, ProgressLine> shown_;
 };
 

@@ -4,23 +4,13 @@
 
 #include <nlohmann/json.hpp>
 
+#include "core/model/words.hpp"
+
 namespace skep::cli {
 namespace {
 
 using templates::Object;
 using templates::Value;
-
-std::string unescaped(std::string_view text) {
-  std::string out;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '\\' && i + 1 < text.size() && (text[i + 1] == 't' || text[i + 1] == 'n')) {
-      out += text[++i] == 't' ? '\t' : '\n';
-    } else {
-      out += text[i];
-    }
-  }
-  return out;
-}
 
 // docker's heading for a field without a column: "CreatedAt" becomes "CREATED AT"; "ID" stays one
 // word.
@@ -55,9 +45,11 @@ Value template_value(const Json& json, Object::Kind kind = Object::Kind::loose_m
 }  // namespace
 
 Result<Format> Format::parse(std::string_view text) {
+  const std::string unescaped =
+      model::replace_all(model::replace_all(text, "\\t", "\t"), "\\n", "\n");
   Format made;
   SKEP_TRY_ASSIGN(made.template_,
-                  templates::Template::parse(unescaped(text), templates::format_functions()));
+                  templates::Template::parse(unescaped, templates::format_functions()));
   return made;
 }
 

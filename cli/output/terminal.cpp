@@ -6,6 +6,7 @@
 #include <termios.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
@@ -147,8 +148,14 @@ RawMode::~RawMode() {
   saved_file = -1;
 }
 
-void redraw_line(int up, const std::string& text) {
-  const std::string move = "\x1b[" + std::to_string(up);
+void TerminalRows::draw(const std::string& name, const std::string& text) {
+  auto row = std::ranges::find(names_, name);
+  if (row == names_.end()) {
+    row = names_.insert(row, name);
+    std::printf("\n");
+  }
+  // Move up to the row, clear it, write the text, and move back down.
+  const std::string move = "\x1b[" + std::to_string(names_.end() - row);
   print_raw(move + "A\x1b[2K\r\x1b[?7l" + model::printable(text) + "\x1b[?7h" + move + "B\r");
 }
 

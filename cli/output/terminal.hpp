@@ -11,6 +11,7 @@
 #include <string>
 
 #include <cstdio>
+#include <vector>
 #include "core/model/result.hpp"
 
 struct termios;
@@ -57,8 +58,15 @@ void escape_standard_streams();
 // Returns false if that fails.
 bool print_raw(std::string_view bytes, FILE* to = stdout);
 
-// Replaces the terminal's line that is `up` lines above the cursor, without wrapping.
-void redraw_line(int up, const std::string& text);
+// Lines of a terminal that are updated in place, such as progress bars.
+class TerminalRows {
+ public:
+  // Replaces the line called `name`, without wrapping. A new name gets a new line at the bottom.
+  void draw(const std::string& name, const std::string& text);
+
+ private:
+  std::vector<std::string> names_;
+};
 
 // Prints a line at once. It may quote a cluster, so it is made printable.
 void say(const std::string& line, FILE* to = stdout);

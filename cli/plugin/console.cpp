@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <memory>
@@ -123,17 +124,10 @@ std::string pretty(const std::string& document) {
   return parsed.is_discarded() ? document : indented(parsed);
 }
 
-std::optional<int32_t> level_number(std::string_view name) {
-  constexpr std::array<std::string_view, 4> kNames = {"debug", "info", "warning", "error"};
-  for (size_t i = 0; i < kNames.size(); ++i) {
-    if (kNames[i] == name) return static_cast<int32_t>(i);
-  }
-  return std::nullopt;
-}
+constexpr const char* kLevelNames[] = {"debug", "info", "warning", "error"};  // by SKEP_LOG_*
 
 const char* level_name(int32_t level) {
-  constexpr std::array<const char*, 4> kNames = {"debug", "info", "warning", "error"};
-  return level >= 0 && level < 4 ? kNames[static_cast<size_t>(level)] : "log";
+  return level >= 0 && level < std::ssize(kLevelNames) ? kLevelNames[level] : "log";
 }
 
 class Console {
@@ -319,11 +313,12 @@ class Console {
     return true;
   }
   void set_log_level(const std::string& name) {
-    const std::optional<int32_t> level = level_number(name);
-    if (!level) return complain("error: log needs debug, info, warning or error");
+    const auto level = std::find(std::begin(kLevelNames), std::end(kLevelNames), name);
+    if (level == std::end(kLevelNames))
+      return complain("error: log needs debug, info, warning or error");
     if (!is_up()) return complain("error: the driver's process is gone");
-    log_level_ = *level;
-    driver_->set_log_level(*level);
+    log_level_ = static_cast<int32_t>(level - kLevelNames);
+    driver_->set_log_level(log_level_);
   }
   void list_operations() {
     if (!is_up()) return complain("error: the driver's process is gone");

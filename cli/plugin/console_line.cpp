@@ -7,19 +7,13 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/grammar/grammar.hpp"
+#include "cli/values.hpp"
 
 namespace skep::cli {
 namespace {
 
 constexpr std::array<std::string_view, 7> kWords = {"help", "ops",     "log",    "kill",
                                                     "quit", "restart", "metrics"};
-
-std::string_view stripped(std::string_view text) {
-  constexpr std::string_view kBlanks = " \t\r";
-  const size_t first = text.find_first_not_of(kBlanks);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kBlanks) - first + 1);
-}
 
 // "skep.runtime.exec/1" as "runtime.exec".
 std::string_view short_interface(std::string_view id) {

@@ -79,10 +79,6 @@ void judge_symbols(PluginFileReport& report) {
   }
 }
 
-Json texts(const std::vector<std::string>& words) {
-  return words.empty() ? Json::array() : Json(words);
-}
-
 std::string abi_text(uint32_t minor) {
   return fmt::format("{}.{}", SKEP_ABI_MAJOR, minor);
 }
@@ -137,11 +133,11 @@ Json to_json(const PluginFileReport& report) {
     out["version"] = identity->version;
     out["abi"] = fmt::format("{}.{}", identity->abi_major, identity->abi_minor);
     out["host_needed"] = abi_text(identity->host_minor_needed);
-    out["interfaces"] = texts(identity->interfaces);
+    out["interfaces"] = identity->interfaces;
   }
   if (const auto& elf = report.elf) {
-    out["exported_symbols"] = texts(elf->exported);
-    out["needed_libraries"] = texts(elf->needed);
+    out["exported_symbols"] = elf->exported;
+    out["needed_libraries"] = elf->needed;
   }
   out["sha256"] = report.sha256;
   Json places = Json::array();
@@ -153,8 +149,8 @@ Json to_json(const PluginFileReport& report) {
     places.push_back(std::move(entry));
   }
   out["places"] = std::move(places);
-  out["problems"] = texts(report.problems);
-  out["warnings"] = texts(report.warnings);
+  out["problems"] = report.problems;
+  out["warnings"] = report.warnings;
   return out;
 }
 

@@ -32,17 +32,6 @@ Result<InputLines> InputLines::on(int descriptor) {
   return InputLines(descriptor, file);
 }
 
-InputLines::InputLines(InputLines&& other) noexcept
-    : descriptor_(other.descriptor_),
-      signals_(std::exchange(other.signals_, -1)),
-      buffer_(std::move(other.buffer_)),
-      text_(std::move(other.text_)),
-      ended_(other.ended_) {}
-
-InputLines::~InputLines() {
-  if (signals_ >= 0) ::close(signals_);
-}
-
 bool InputLines::take_line() {
   const size_t end = buffer_.find('\n');
   if (end == std::string::npos && (!ended_ || buffer_.empty())) return false;
@@ -53,12 +42,12 @@ bool InputLines::take_line() {
 
 bool InputLines::interrupted() {
   signalfd_siginfo told{};
-  return ::read(signals_, &told, sizeof told) == sizeof told;
+  return ::read(signals_.get(), &told, sizeof told) == sizeof told;
 }
 
 Result<Heard> InputLines::next(int patience_ms) {
   if (take_line()) return Heard::line;
-  std::array<pollfd, 2> files = {pollfd{signals_, POLLIN, 0}, pollfd{descriptor_, POLLIN, 0}};
+  std::array<pollfd, 2> files = {pollfd{signals_.get(), POLLIN, 0}, pollfd{descriptor_, POLLIN, 0}};
   // A pipe stays readable after EOF, so wait only for signals then.
   if (::poll(files.data(), ended_ ? 1 : 2, patience_ms) <= 0) {
     return ended_ ? Heard::end : Heard::nothing;

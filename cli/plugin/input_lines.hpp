@@ -10,6 +10,7 @@
 #include <string>
 
 #include "core/model/result.hpp"
+#include "sdk/os/descriptor.hpp"
 
 namespace skep::cli {
 
@@ -19,10 +20,6 @@ class InputLines {
  public:
   // The caller keeps ownership of `descriptor`. Requires: no other thread is running yet.
   static Result<InputLines> on(int descriptor);
-  InputLines(InputLines&& other) noexcept;
-  InputLines(const InputLines&) = delete;
-  InputLines& operator=(const InputLines&) = delete;
-  ~InputLines();
 
   // Waits for up to `patience_ms`. After `line`, `text()` is the line without its terminator. An
   // unterminated last line counts; every later call returns `end`. Errors: a line over 2 MiB.
@@ -36,7 +33,7 @@ class InputLines {
   bool take_line();
 
   int descriptor_;
-  int signals_;
+  Descriptor signals_;
   std::string buffer_;
   std::string text_;
   bool ended_ = false;

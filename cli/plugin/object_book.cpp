@@ -45,9 +45,7 @@ std::vector<std::string> ObjectBook::restore_requests() const {
   std::vector<std::string> requests;
   for (const auto& [id, object] : objects_) {
     Json request = {{"id", id}, {"handle", parse_json<Json>(object.handle)}};
-    if (object.holders) {
-      request["holders"] = object.holders->empty() ? Json::array() : Json(*object.holders);
-    }
+    if (object.holders) request["holders"] = *object.holders;
     requests.push_back(compact(request));
   }
   return requests;

@@ -14,6 +14,7 @@
 #include <filesystem>
 #include <set>
 
+#include "core/model/words.hpp"
 #include "sdk/os/fail.hpp"
 #include "sdk/os/files.hpp"
 
@@ -24,7 +25,6 @@ namespace fs = std::filesystem;
 
 // Leaves room in the identity note (256 bytes) for versions and interfaces.
 constexpr size_t kNameBytesMax = 64;
-constexpr std::string_view kPlaceholder = "@name@";
 
 Status check_name(const std::string& name) {
   const auto lower = [](char c) { return c >= 'a' && c <= 'z'; };
@@ -65,16 +65,6 @@ Status check_template(const NewPlugin& wanted, std::span<const PluginTemplateFil
   return fail(ErrorKind::invalid,
               fmt::format("there is no template for kind \"{}\" in {}; there are: {}", wanted.kind,
                           wanted.language == "c" ? "C" : "C++", fmt::join(kinds, ", ")));
-}
-
-std::string filled(std::string_view text, const std::string& name) {
-  std::string out;
-  for (size_t at; (at = text.find(kPlaceholder)) != std::string_view::npos;) {
-    out += text.substr(0, at);
-    out += name;
-    text.remove_prefix(at + kPlaceholder.size());
-  }
-  return out += text;
 }
 
 Status write_text(const fs::path& path, const std::string& text) {
@@ -135,8 +125,8 @@ Status make_plugin_project(const NewPlugin& wanted, const std::string& inside,
   const std::string project = wanted.kind + "-" + wanted.language;
   for (const PluginTemplateFile& file : files) {
     if (file.project != project) continue;
-    SKEP_TRY(
-        write_text(folder.path() / filled(file.path, wanted.name), filled(file.text, wanted.name)));
+    SKEP_TRY(write_text(folder.path() / model::replace_all(file.path, "@name@", wanted.name),
+                        model::replace_all(file.text, "@name@", wanted.name)));
   }
   // Use mkdir's usual mode, but never writable by others, or plugins could not be loaded from it.
   if (::chmod(folder.path().c_str(), 0755) != 0) {

@@ -219,8 +219,7 @@ class StackClient {
 
 Result<std::string> login_for(const DeployOptions& options, const std::string& image) {
   if (!options.with_login) return std::string();
-  SKEP_TRY_ASSIGN(const Json config, read_docker_config());
-  return registry_login(config, image);
+  return stored_login(image);
 }
 
 // As in Compose, an image is built if it can't be found, or with --build.
