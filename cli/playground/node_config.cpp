@@ -112,8 +112,7 @@ Status write_node_config(const Layout& layout, const Node& node) {
     fs::create_directories(folder, error);
     if (error) return fail(ErrorKind::internal, folder.string() + ": " + error.message());
   }
-  // The control socket in it can kill root's processes, and the Engine API socket is for root only
-  // too.
+  // Only root may reach the control socket and the Engine API socket in the node's folder.
   std::error_code error;
   fs::permissions(node.dir, fs::perms::owner_all, error);
   if (error) return fail(ErrorKind::internal, node.dir.string() + ": " + error.message());

@@ -126,7 +126,6 @@ class Init {
   void reap();
   std::string answer(const std::string& line);
   std::string start(const std::string& program);
-  std::string kill_child(const std::string& program);
 
   Node node_;
   std::map<std::string, std::vector<std::string>> commands_;
@@ -161,17 +160,6 @@ std::string Init::start(const std::string& program) {
   return "ok";
 }
 
-std::string Init::kill_child(const std::string& program) {
-  const auto child = children_.find(program);
-  if (child == children_.end()) return "ok";
-  const pid_t pid = child->second;
-  kill(pid, SIGKILL);
-  while (waitpid(pid, nullptr, 0) < 0 && errno == EINTR) {
-  }
-  children_.erase(program);
-  return "ok";
-}
-
 std::string Init::answer(const std::string& line) {
   reap();  // so "start" sees an exit that poll has not reported yet
   const size_t blank = line.find(' ');
@@ -179,7 +167,6 @@ std::string Init::answer(const std::string& line) {
   const std::string program = blank == std::string::npos ? "" : line.substr(blank + 1);
   if (!commands_.contains(program)) return "error unknown program \"" + program + "\"";
   if (verb == "start") return start(program);
-  if (verb == "kill") return kill_child(program);
   if (verb == "alive")
     return children_.contains(program) ? "ok" : "error " + program + " has ended";
   return "error unknown word \"" + verb + "\"";

@@ -1,13 +1,13 @@
 // A node's init process: PID 1 of its PID namespace, on which the whole node depends.
 //
 // It makes the node look like a freshly booted machine (its own /proc, hostname and hosts file, and
-// an empty /run). It then starts and kills containerd and skepd on request from the control socket,
-// and reaps orphans. It restarts nothing until the playground sends `start`, because tests need to
-// examine a node without its skepd. SIGKILL to this process simulates a power cut: the kernel kills
-// every process in the node, and its mounts disappear with its mount namespace.
+// an empty /run). It then starts containerd and skepd on request from the control socket, and reaps
+// orphans. It restarts nothing until the playground sends `start`, because tests need to examine a
+// node without its skepd. SIGKILL to this process simulates a power cut: the kernel kills every
+// process in the node, and its mounts disappear with its mount namespace.
 //
-// Control protocol, one line each way on DIR/NODE/control.sock: "start PROGRAM", "kill PROGRAM" or
-// "alive PROGRAM", where PROGRAM is containerd, rclone or skepd, answered by "ok" or "error REASON".
+// Control protocol, one line each way on DIR/NODE/control.sock: "start PROGRAM" or "alive PROGRAM",
+// where PROGRAM is containerd, rclone or skepd, answered by "ok" or "error REASON".
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
