@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/node_config.hpp"
 
+#include <fmt/core.h>
+
 #include <initializer_list>
 
 #include "cli/playground/shared_volumes.hpp"
@@ -18,27 +20,23 @@ std::string quoted(const fs::path& path) {
 // Disables containerd's unused snapshotters (probing them takes most of its startup time), tracing,
 // and `opt`, which would create /opt/containerd on the host.
 std::string containerd_toml(const Node& node) {
-  return "version = 2\n"
-         "root = " +
-         quoted(node.dir / "containerd") +
-         "\n"
-         "state = \"/run/containerd\"\n"
-         "disabled_plugins = [\n"
-         "  \"io.containerd.snapshotter.v1.aufs\", \"io.containerd.snapshotter.v1.btrfs\",\n"
-         "  \"io.containerd.snapshotter.v1.devmapper\", \"io.containerd.snapshotter.v1.zfs\",\n"
-         "  \"io.containerd.internal.v1.opt\",\n"
-         "  \"io.containerd.tracing.processor.v1.otlp\", \"io.containerd.internal.v1.tracing\"]\n"
-         "[grpc]\n"
-         "  address = " +
-         quoted(node.containerd_socket()) +
-         "\n"
-         "[plugins.\"io.containerd.grpc.v1.cri\".registry]\n"
-         "  config_path = " +
-         quoted(node.certs_dir()) +
-         "\n"
-         "[plugins.\"io.containerd.grpc.v1.cri\".cni]\n"
-         "  conf_dir = " +
-         quoted(node.dir / "cni") + "\n";
+  constexpr const char* kText = R"(version = 2
+root = "{0}/containerd"
+state = "/run/containerd"
+disabled_plugins = [
+  "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs",
+  "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.zfs",
+  "io.containerd.internal.v1.opt",
+  "io.containerd.tracing.processor.v1.otlp", "io.containerd.internal.v1.tracing"]
+[grpc]
+  address = {1}
+[plugins."io.containerd.grpc.v1.cri".registry]
+  config_path = {2}
+[plugins."io.containerd.grpc.v1.cri".cni]
+  conf_dir = "{0}/cni"
+)";
+  return fmt::format(kText, node.dir.string(), quoted(node.containerd_socket()),
+                     quoted(node.certs_dir()));
 }
 
 std::string hosts_toml(const Layout& layout) {
@@ -55,45 +53,35 @@ fs::path plugin_file(const Layout& layout, const std::string& name) {
 }
 
 std::string skepd_toml(const Layout& layout, const Node& node) {
-  return "data_dir = " + quoted(node.dir / "data") +
-         "\n"
-         "run_dir = " +
-         quoted(node.run_dir()) +
-         "\n"
-         "hostname = \"" +
-         node.name +
-         "\"\n"
-         "balancers = [\"ebpf\", \"ipvs\"]\n"
-         "[api]\n"
-         "socket = " +
-         quoted(node.api_socket()) +
-         "\n"
-         "group = \"root\"\n"
-         "[log]\n"
-         "level = \"info\"\n"
-         "[plugins.runtime-containerd]\n"
-         "path = " +
-         quoted(plugin_file(layout, "runtime-containerd")) +
-         "\n"
-         "[plugins.runtime-containerd.config]\n"
-         "address = " +
-         quoted(node.containerd_socket()) +
-         "\n"
-         "namespace = \"k8s.io\"\n"
-         "[plugins.net-bridge]\n"
-         "path = " +
-         quoted(plugin_file(layout, "net-bridge")) +
-         "\n"
-         "[plugins.net-bridge.config]\n"
-         "subnet = \"172.30.0.0/16\"\n"
-         "bridge = \"skep0\"\n"
-         "[plugins.net-vxlan]\n"
-         "path = " +
-         quoted(plugin_file(layout, "net-vxlan")) +
-         "\n"
-         "[plugins.volume-local]\n"
-         "path = " +
-         quoted(plugin_file(layout, "volume-local")) + "\n";
+  constexpr const char* kText = R"(data_dir = {}
+run_dir = {}
+hostname = "{}"
+balancers = ["ebpf", "ipvs"]
+[api]
+socket = {}
+group = "root"
+[log]
+level = "info"
+[plugins.runtime-containerd]
+path = {}
+[plugins.runtime-containerd.config]
+address = {}
+namespace = "k8s.io"
+[plugins.net-bridge]
+path = {}
+[plugins.net-bridge.config]
+subnet = "172.30.0.0/16"
+bridge = "skep0"
+[plugins.net-vxlan]
+path = {}
+[plugins.volume-local]
+path = {}
+)";
+  const auto plugin = [&](const char* name) { return quoted(plugin_file(layout, name)); };
+  return fmt::format(kText, quoted(node.dir / "data"), quoted(node.run_dir()), node.name,
+                     quoted(node.api_socket()), plugin("runtime-containerd"),
+                     quoted(node.containerd_socket()), plugin("net-bridge"), plugin("net-vxlan"),
+                     plugin("volume-local"));
 }
 
 std::string rbd_toml(const Layout& layout) {
