@@ -20,8 +20,7 @@ constexpr milliseconds kJoinLimit{30'000};
 Result<json> ask(const Node& node, Method method, const std::string& path, const json& body,
                  milliseconds limit) {
   SKEP_TRY_ASSIGN(const EngineClient client, EngineClient::open(node.api_socket().string()));
-  RequestOptions options;
-  options.timeout = limit;
+  RequestOptions options{.timeout = limit};
   const std::string text = body.is_null() ? "" : body.dump();
   const Result<Response> answer = client.call(method, path, text, options);
   if (!answer) return fail(answer.error().within(node.name + ": " + path));

@@ -50,7 +50,7 @@ constexpr const char* kClientScript =
     "printf 'Content-Type: text/plain\\r\\n\\r\\n%s\\n' \"${address%]}\"\n";
 
 struct Entry {
-  enum class Kind { file, folder, link };
+  enum class Kind : mode_t { file = AE_IFREG, folder = AE_IFDIR, link = AE_IFLNK };
   Kind kind;
   std::string path;  // without a leading slash
   std::string data;  // a file's content or a link's target
@@ -95,19 +95,11 @@ Result<std::string> tar(std::vector<Entry> entries) {
     archive_entry_set_pathname(header.get(), entry.path.c_str());
     archive_entry_set_perm(header.get(), static_cast<mode_t>(entry.mode));
     archive_entry_set_mtime(header.get(), 0, 0);
-    switch (entry.kind) {
-      case Entry::Kind::file:
-        archive_entry_set_filetype(header.get(), AE_IFREG);
-        archive_entry_set_size(header.get(), static_cast<la_int64_t>(entry.data.size()));
-        break;
-      case Entry::Kind::folder:
-        archive_entry_set_filetype(header.get(), AE_IFDIR);
-        break;
-      case Entry::Kind::link:
-        archive_entry_set_filetype(header.get(), AE_IFLNK);
-        archive_entry_set_symlink(header.get(), entry.data.c_str());
-        break;
-    }
+    archive_entry_set_filetype(header.get(), static_cast<mode_t>(entry.kind));
+    if (entry.kind == Entry::Kind::file)
+      archive_entry_set_size(header.get(), static_cast<la_int64_t>(entry.data.size()));
+    if (entry.kind == Entry::Kind::link)
+      archive_entry_set_symlink(header.get(), entry.data.c_str());
     state = archive_write_header(writer.get(), header.get());
     if (state == ARCHIVE_OK && entry.kind == Entry::Kind::file && !entry.data.empty() &&
         archive_write_data(writer.get(), entry.data.data(), entry.data.size()) < 0) {

@@ -126,6 +126,12 @@ Status write_file(const fs::path& path, std::string_view text) {
   return or_error(ErrorKind::internal, os::replace_file(path, text, {.mode = 0644, .sync = false}));
 }
 
+Status make_folders(const fs::path& path) {
+  std::error_code error;
+  fs::create_directories(path, error);
+  return error ? fail_errno(path.string(), error.value()) : Status();
+}
+
 Result<Layout> load_layout(const fs::path& dir) {
   Layout layout;
   layout.settings.dir = dir;

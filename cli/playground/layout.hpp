@@ -71,6 +71,7 @@ struct Layout {
   std::filesystem::path ceph_config() const { return ceph_dir() / "store/ceph.conf"; }
   std::filesystem::path forward_log() const { return settings.dir / "forward.log"; }
   std::string gateway() const { return settings.net + ".1"; }
+  std::string registry_address() const { return gateway() + ":" + std::to_string(kRegistryPort); }
 };
 
 // Rejects unusable settings: a relative folder, a folder under /run (each node has its own /run), a
@@ -89,5 +90,7 @@ Status save_layout(const Layout& layout);
 
 // Writes the file atomically, with mode 0644, by renaming os::draft_of(path).
 Status write_file(const std::filesystem::path& path, std::string_view text);
+// Creates the folder and its parents, unless they exist.
+Status make_folders(const std::filesystem::path& path);
 
 }  // namespace skep::cli::playground

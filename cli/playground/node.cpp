@@ -157,14 +157,6 @@ std::vector<LabelledProcess> node_processes(const Layout& layout, const Node& no
   return init ? members_of(*init, list_processes()) : std::vector<LabelledProcess>();
 }
 
-std::optional<Process> find_labelled(const Layout& layout, const Node& node,
-                                     std::string_view label) {
-  for (LabelledProcess& one : node_processes(layout, node)) {
-    if (one.label == label) return std::move(one.process);
-  }
-  return std::nullopt;
-}
-
 Status boot_node(const Layout& layout, const Node& node) {
   const std::optional<Process> init = find_init(layout, node);
   if (init && init->state == 'T') SKEP_TRY(resume_node(layout, node));
@@ -204,8 +196,7 @@ Status start_rclone(const Layout& layout, const Node& node) {
 Status start_skepd(const Node& node) {
   SKEP_TRY(ask_node_init(node, "start skepd"));
   SKEP_TRY_ASSIGN(const EngineClient client, EngineClient::open(node.api_socket().string()));
-  RequestOptions options;
-  options.timeout = milliseconds(2'000);
+  RequestOptions options{.timeout = milliseconds(2'000)};
   return await_program(node, "skepd", [&] {
     const Result<Response> pong = client.request(Method::get, "/_ping", {}, options);
     return pong && pong->status == 200;
@@ -237,9 +228,10 @@ Status crash_node(const Layout& layout, const Node& node) {
 }
 
 Status kill_skepd(const Layout& layout, const Node& node) {
-  const std::optional<Process> skepd = find_labelled(layout, node, "skepd");
-  if (!skepd) return fail(ErrorKind::conflict, node.name + " runs no skepd");
-  return kill_and_wait(*skepd, kKillLimit);
+  for (const LabelledProcess& one : node_processes(layout, node)) {
+    if (one.label == "skepd") return kill_and_wait(one.process, kKillLimit);
+  }
+  return fail(ErrorKind::conflict, node.name + " runs no skepd");
 }
 
 Status pause_node(const Layout& layout, const Node& node) {

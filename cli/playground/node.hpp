@@ -35,10 +35,6 @@ std::optional<Process> find_init(const Layout& layout, const Node& node);
 // Every process of the node, init first; empty when it is down.
 std::vector<LabelledProcess> node_processes(const Layout& layout, const Node& node);
 
-// The process with this label, if it is running.
-std::optional<Process> find_labelled(const Layout& layout, const Node& node,
-                                     std::string_view label);
-
 // Brings a node to "link up, init running". If init is not running, removes stale cgroups first.
 Status boot_node(const Layout& layout, const Node& node);
 

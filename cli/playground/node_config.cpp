@@ -40,7 +40,7 @@ disabled_plugins = [
 }
 
 std::string hosts_toml(const Layout& layout) {
-  const std::string registry = "http://" + layout.gateway() + ":" + std::to_string(kRegistryPort);
+  const std::string registry = "http://" + layout.registry_address();
   return "server = \"" + registry + "\"\n[host.\"" + registry +
          "\"]\n  capabilities = [\"pull\", \"resolve\"]\n";
 }
@@ -96,9 +96,7 @@ Status write_node_config(const Layout& layout, const Node& node) {
   const fs::path mirror = node.certs_dir() / "docker.io";
   for (const fs::path& folder :
        {node.dir, node.run_dir(), node.dir / "data", node.dir / "cni", mirror}) {
-    std::error_code error;
-    fs::create_directories(folder, error);
-    if (error) return fail(ErrorKind::internal, folder.string() + ": " + error.message());
+    SKEP_TRY(make_folders(folder));
   }
   // Only root may reach the control socket and the Engine API socket in the node's folder.
   std::error_code error;

@@ -36,35 +36,29 @@ constexpr const char* kBusybox = "/bin/busybox";
 // unlinked under the lock, so after acquiring it we check that the path still names the same file.
 class Lock {
  public:
-  Lock() = default;
-  Lock(const Lock&) = delete;
-  Lock& operator=(const Lock&) = delete;
   ~Lock() {
-    if (fd_ < 0) return;
-    unlink(kLockFile);
-    close(fd_);
+    if (file_) unlink(kLockFile);
   }
 
   Status take() {
     while (true) {
-      fd_ = open(kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-      if (fd_ < 0) return fail(ErrorKind::denied, "the playground needs root: it can't write /run");
-      if (!wait_until(kLockLimit, [&] { return flock(fd_, LOCK_EX | LOCK_NB) == 0; })) {
-        close(fd_);
-        fd_ = -1;
+      Descriptor file(open(kLockFile, O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+      if (!file) return fail(ErrorKind::denied, "the playground needs root: it can't write /run");
+      if (!wait_until(kLockLimit, [&] { return flock(file.get(), LOCK_EX | LOCK_NB) == 0; })) {
         return fail(ErrorKind::conflict,
                     "another playground command is running; try again when it has finished");
       }
-      struct stat held {
-      }, named{};
-      if (fstat(fd_, &held) == 0 && stat(kLockFile, &named) == 0 && held.st_ino == named.st_ino)
+      struct stat locked = {}, named = {};
+      if (fstat(file.get(), &locked) == 0 && stat(kLockFile, &named) == 0 &&
+          locked.st_ino == named.st_ino) {
+        file_ = std::move(file);
         return {};
-      close(fd_);
+      }
     }
   }
 
  private:
-  int fd_ = -1;
+  Descriptor file_;
 };
 
 void say(const std::string& line) {
@@ -100,10 +94,8 @@ Status install_programs(const Layout& layout, bool with_skepd) {
   std::error_code error;
   const fs::path self = fs::read_symlink("/proc/self/exe", error);
   const fs::path beside = self.parent_path();
-  for (const fs::path& folder : {layout.bin_dir(), layout.plugin_dir()}) {
-    fs::create_directories(folder, error);
-    if (error) return fail(ErrorKind::internal, folder.string() + ": " + error.message());
-  }
+  SKEP_TRY(make_folders(layout.bin_dir()));
+  SKEP_TRY(make_folders(layout.plugin_dir()));
   SKEP_TRY(install(self, layout.bin_dir() / "skep"));
   if (!with_skepd) return {};
   if (!fs::exists(beside / "skepd", error)) {
@@ -181,7 +173,7 @@ Status fill_registry(const Layout& layout) {
   SKEP_TRY(push_images(layout, images));
   std::string names;
   for (const Image& image : images) names += " " + image.repository + ":" + image.tags.front();
-  say("registry: " + layout.gateway() + ":" + std::to_string(kRegistryPort) + " serves" + names);
+  say("registry: " + layout.registry_address() + " serves" + names);
   return {};
 }
 

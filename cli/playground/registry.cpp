@@ -33,13 +33,13 @@ std::string registry_config(const Layout& layout) {
          "  delete:\n    enabled: true\n"
          "  maintenance:\n    uploadpurging:\n      enabled: false\n"
          "http:\n  addr: " +
-         layout.gateway() + ":" + std::to_string(kRegistryPort) +
+         layout.registry_address() +
          "\n"
          "  secret: playground\n";
 }
 
 Result<EngineClient> client_of(const Layout& layout) {
-  return EngineClient::open("tcp://" + layout.gateway() + ":" + std::to_string(kRegistryPort));
+  return EngineClient::open("tcp://" + layout.registry_address());
 }
 
 Error refused(const std::string& what, const Response& response) {
@@ -59,8 +59,7 @@ Status in_network(const std::function<Status()>& work) {
 }
 
 Status push_blob(const EngineClient& client, const std::string& repository, const Blob& blob) {
-  RequestOptions options;
-  options.timeout = kRequestLimit;
+  RequestOptions options{.timeout = kRequestLimit};
   const std::string base = "/v2/" + repository + "/blobs/";
   SKEP_TRY_ASSIGN(const Response known,
                   client.request(Method::head, base + blob.digest, {}, options));
@@ -82,8 +81,7 @@ Status push_blob(const EngineClient& client, const std::string& repository, cons
 
 Status push_image(const EngineClient& client, const Image& image) {
   for (const Blob& blob : image.blobs) SKEP_TRY(push_blob(client, image.repository, blob));
-  RequestOptions options;
-  options.timeout = kRequestLimit;
+  RequestOptions options{.timeout = kRequestLimit};
   options.headers = {{"Content-Type", image.manifest_type}};
   for (const std::string& tag : image.tags) {
     SKEP_TRY_ASSIGN(const Response done,
@@ -96,17 +94,10 @@ Status push_image(const EngineClient& client, const Image& image) {
 
 }  // namespace
 
-std::optional<Process> find_registry(const Layout& layout) {
-  return find_own_process(kNetworkNamespace, registry_arguments(layout));
-}
-
 Status start_registry(const Layout& layout) {
   const fs::path log = layout.registry_dir() / "registry.log";
-  if (!find_registry(layout)) {
-    std::error_code error;
-    fs::create_directories(layout.registry_dir() / "data", error);
-    if (error)
-      return fail(ErrorKind::internal, layout.registry_dir().string() + ": " + error.message());
+  if (!find_own_process(kNetworkNamespace, registry_arguments(layout))) {
+    SKEP_TRY(make_folders(layout.registry_dir() / "data"));
     SKEP_TRY(write_file(layout.registry_config(), registry_config(layout)));
     DetachedOptions options{
         .arguments = registry_arguments(layout), .log = log, .netns = kNetworkNamespace};
@@ -114,8 +105,7 @@ Status start_registry(const Layout& layout) {
     SKEP_TRY(spawn_detached(options));
   }
   SKEP_TRY_ASSIGN(const EngineClient client, client_of(layout));
-  RequestOptions options;
-  options.timeout = milliseconds(2'000);
+  RequestOptions options{.timeout = milliseconds(2'000)};
   const Status up = in_network([&]() -> Status {
     const bool answered = wait_until(kAnswerLimit, [&] {
       const Result<Response> answer = client.request(Method::get, "/v2/", {}, options);

@@ -16,8 +16,6 @@
 
 namespace skep::cli::playground {
 
-std::optional<Process> find_registry(const Layout& layout);
-
 // Starts the registry unless it is running, and waits until it responds. Requires: ensure_bridge.
 Status start_registry(const Layout& layout);
 
