@@ -107,10 +107,8 @@ std::string format_time(model::WallTime time) {
   gmtime_r(&seconds, &parts);
   std::array<char, 64> date;
   std::strftime(date.data(), date.size(), "%Y-%m-%d %H:%M:%S", &parts);
-  std::array<char, 16> fraction;
-  std::snprintf(fraction.data(), fraction.size(), ".%09lld",
-                static_cast<long long>(time.unix_ns % kSecondNs));
-  return without_final_zeros(std::string(date.data()) + fraction.data()) + " +0000 UTC";
+  return without_final_zeros(fmt::format("{}.{:09}", date.data(), time.unix_ns % kSecondNs)) +
+         " +0000 UTC";
 }
 
 Result<std::string> parse_moment(std::string_view text, model::WallTime now) {
@@ -129,11 +127,7 @@ Result<std::string> parse_moment(std::string_view text, model::WallTime now) {
     }
     time = model::WallTime{now.unix_ns - *ago};
   }
-  std::array<char, 48> buffer;
-  std::snprintf(buffer.data(), buffer.size(), "%lld.%09lld",
-                static_cast<long long>(time->unix_ns / kSecondNs),
-                static_cast<long long>(time->unix_ns % kSecondNs));
-  return std::string(buffer.data());
+  return fmt::format("{}.{:09}", time->unix_ns / kSecondNs, time->unix_ns % kSecondNs);
 }
 
 std::string short_id(std::string_view id) {

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/export.hpp"
 
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 
 #include "compose/fields.hpp"
@@ -91,11 +93,9 @@ class Exporter {
       read_fields(kMountFields, mount, entry);
       if (Json flags = value_at(mount, "/TmpfsOptions/Options");
           flags[0][0] == "exec") {  // only the short form has it
-        char options[64];
-        std::snprintf(options, sizeof options, ":exec,size=%lld,mode=%o",
-                      mount["TmpfsOptions"].value("SizeBytes", 0LL),
-                      mount["TmpfsOptions"].value("Mode", 0U));
-        out["tmpfs"] += mount.value("Target", "") + options;
+        const Json& options = mount["TmpfsOptions"];
+        out["tmpfs"] += fmt::format("{}:exec,size={},mode={:o}", mount.value("Target", ""),
+                                    options.value("SizeBytes", 0LL), options.value("Mode", 0U));
         continue;
       }
       for (const auto& [word, flag] : kRecursions) {

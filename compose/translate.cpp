@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/translate.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
@@ -261,9 +263,7 @@ Status translate_service(Translator& stack, const Node& node, std::vector<Build>
 std::string hash_suffix(const std::string& text) {
   uint32_t hash = 2166136261;  // FNV-1a
   for (const unsigned char c : text) hash = (hash ^ c) * 16777619;
-  char digits[8];
-  std::snprintf(digits, sizeof digits, "-%06x", hash >> 8);
-  return digits;
+  return fmt::format("-{:06x}", hash >> 8);
 }
 
 std::string Translator::fitted(const std::string& name) {
@@ -285,8 +285,8 @@ Result<Translation> translate(const Project& project, const Disk& disk) {
                                         ? "the file has no services"
                                         : "all services have a profile; choose one with --profile");
   if (services.children.size() > model::kStackServicesMax)
-    return services.at.refuse("a stack can have at most " +
-                              std::to_string(model::kStackServicesMax) + " services");
+    return services.at.refuse(
+        fmt::format("a stack can have at most {} services", model::kStackServicesMax));
   Json deploy;
   Translator stack{project, disk, deploy};
   Translation result{{}, {project.warnings.begin(), project.warnings.end()}, {}};

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/tree.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -18,8 +20,7 @@ constexpr size_t kSentenceBytesMax = 500;  // it may quote any part of a file
 }  // namespace
 
 std::string Position::say(const std::string& text) const {
-  const std::string place =
-      file ? *file + ":" + std::to_string(line) + ":" + std::to_string(column) + ": " : "";
+  const std::string place = file ? fmt::format("{}:{}:{}: ", *file, line, column) : "";
   return model::printable(place + text.substr(0, kSentenceBytesMax));
 }
 

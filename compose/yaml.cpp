@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/yaml.hpp"
 
+#include <fmt/core.h>
 #include <yaml.h>
 
 #include <charconv>
@@ -70,8 +71,7 @@ class YamlReader {
     if (yaml_parser_parse(&parser_, &event_) == 1) return {};
     std::string why = std::string("not valid YAML: ") + (parser_.problem ? parser_.problem : "");
     if (parser_.context)
-      why += std::string(" ") + parser_.context + " from line " +
-             std::to_string(parser_.context_mark.line + 1);
+      why += fmt::format(" {} from line {}", parser_.context, parser_.context_mark.line + 1);
     return at(parser_.problem_mark).refuse(why);
   }
 
@@ -129,8 +129,8 @@ class YamlReader {
         if (!key.is_scalar())
           return key.at.refuse("a key must be text; quote a value that starts with {");
         if (const Node* first = node.find(key.text))
-          return key.at.refuse("the key " + key.text + " is on line " +
-                               std::to_string(first->at.line) + " already");
+          return key.at.refuse(
+              fmt::format("the key {} is on line {} already", key.text, first->at.line));
         SKEP_TRY(advance());
       }
       SKEP_TRY(read(value, depth + 1));

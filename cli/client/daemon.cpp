@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/daemon.hpp"
 
+#include <fmt/core.h>
+
 #include <cstdio>
 #include <cstdlib>
 #include <nlohmann/json.hpp>
@@ -146,8 +148,8 @@ Result<HijackedConnection> hijack(const Daemon& daemon, const std::string& path,
   const Result<Response> response = engine.upgrade(connection, path, body);
   SKEP_TRY(accepted(response));
   if (response->status == 101 || response->status == 200) return connection;
-  return fail(ErrorKind::internal, "the daemon answered HTTP status " +
-                                       std::to_string(response->status) + " to an upgrade");
+  return fail(ErrorKind::internal,
+              fmt::format("the daemon answered HTTP status {} to an upgrade", response->status));
 }
 
 Result<int> request_each(const std::vector<std::string>& names,

@@ -9,6 +9,7 @@
 
 #include <curl/curl.h>
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -165,9 +166,9 @@ Error error_of(CURLcode code, const Exchange& exchange, Method method, const std
             "Cannot connect to the skep daemon at " + address + ". Is skepd running?"};
   }
   if (exchange.too_large) {
-    return {ErrorKind::too_large, "the answer of " + address + " is larger than " +
-                                      std::to_string(kKeptBodyBytesMax) +
-                                      " bytes; ask for less, as with --filter"};
+    return {ErrorKind::too_large,
+            fmt::format("the answer of {} is larger than {} bytes; ask for less, as with --filter",
+                        address, kKeptBodyBytesMax)};
   }
   if (code == CURLE_ABORTED_BY_CALLBACK)
     return {ErrorKind::invalid, "the input can't be read, or was silent for two minutes"};
@@ -207,8 +208,8 @@ Result<EngineClient> EngineClient::open(std::string_view address) {
                                         "\" is neither unix:///path, a path, nor tcp://host:port");
   }
   if (path.size() > kSocketPathBytesMax) {
-    return fail(ErrorKind::invalid, "the socket path " + std::string(path) + " is longer than " +
-                                        std::to_string(kSocketPathBytesMax) + " bytes");
+    return fail(ErrorKind::invalid, fmt::format("the socket path {} is longer than {} bytes", path,
+                                                kSocketPathBytesMax));
   }
   client.socket_path_ = std::string(path);
   client.address_ = std::string(kUnix) + client.socket_path_;

@@ -41,8 +41,8 @@ std::string ports_of(const Json& container) {
   for (const Json& port : array_at(container, "/Ports")) {
     if (!out.empty()) out += ", ";
     const int64_t published = integer_at(port, "/PublicPort");
-    if (published != 0) out += text_at(port, "/IP") + ":" + std::to_string(published) + "->";
-    out += std::to_string(integer_at(port, "/PrivatePort")) + "/" + text_at(port, "/Type");
+    if (published != 0) out += fmt::format("{}:{}->", text_at(port, "/IP"), published);
+    out += fmt::format("{}/{}", integer_at(port, "/PrivatePort"), text_at(port, "/Type"));
   }
   return out;
 }

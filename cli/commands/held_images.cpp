@@ -4,6 +4,7 @@
 #include "cli/commands/held_images.hpp"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -109,8 +110,8 @@ Result<int> list_held_images(const ListingOptions& listing, bool no_trunc, const
     row["Digest"] = no_trunc ? digest : short_id(digest);
     row["Pushed"] = human_duration(now() - pushed_at) + " ago";
     row["Size"] = format_decimal_bytes(static_cast<uint64_t>(integer_at(image, "/Size")));
-    row["Copies"] = std::to_string(integer_at(image, "/Copies")) + "/" +
-                    std::to_string(integer_at(image, "/Managers"));
+    row["Copies"] =
+        fmt::format("{}/{}", integer_at(image, "/Copies"), integer_at(image, "/Managers"));
   }
   const std::vector<Column> columns = {{"NAME", "Name"},
                                        {"DIGEST", "Digest"},

@@ -1,5 +1,7 @@
 // `skep node`: lists and configures the cluster's machines.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -156,10 +158,10 @@ Status change_spec(const Daemon& daemon, const std::string& name, Change change)
   SKEP_TRY_ASSIGN(const Json node, daemon.get("/nodes/" + url_escape(name)));
   Json spec = value_at(node, "/Spec");
   SKEP_TRY(change(spec));
-  SKEP_TRY_ASSIGN(const Json answer,
-                  daemon.post("/nodes/" + url_escape(text_at(node, "/ID")) + "/update?version=" +
-                                  std::to_string(integer_at(node, "/Version/Index")),
-                              spec));
+  const std::string path =
+      fmt::format("/nodes/{}/update?version={}", url_escape(text_at(node, "/ID")),
+                  integer_at(node, "/Version/Index"));
+  SKEP_TRY_ASSIGN(const Json answer, daemon.post(path, spec));
   print_warnings_of(answer);
   return {};
 }

@@ -1,5 +1,6 @@
 // `skep run` and `skep exec`: start a process in a container, with our input and output.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
 #include <signal.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -59,9 +60,7 @@ void send_size(const Daemon& daemon, const std::string& object) {
   const auto size = terminal_size(STDOUT_FILENO);
   if (!size || size->rows == 0) return;
   // A failed resize only affects the layout, so it doesn't fail the command.
-  const Result<Json> told = daemon.post(object + "/resize?h=" + std::to_string(size->rows) +
-                                        "&w=" + std::to_string(size->columns));
-  (void)told;
+  (void)daemon.post(fmt::format("{}/resize?h={}&w={}", object, size->rows, size->columns));
 }
 
 void send_signal(const Daemon& daemon, const std::string& object, uint32_t number) {

@@ -5,6 +5,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_pretty.hpp"
 
+#include <fmt/core.h>
+
 #include <array>
 #include <charconv>
 #include <map>
@@ -130,8 +132,8 @@ std::string policy(const char* heading, const Json& policy, const char* order) {
 std::string ulimits(const Json& limits) {
   Json by_name = Json::object();
   for (const Json& limit : limits) {
-    by_name[text_at(limit, "/Name")] = std::to_string(integer_at(limit, "/Soft")) + ":" +
-                                       std::to_string(integer_at(limit, "/Hard"));
+    by_name[text_at(limit, "/Name")] =
+        fmt::format("{}:{}", integer_at(limit, "/Soft"), integer_at(limit, "/Hard"));
   }
   return pairs("Ulimits:", by_name, " ", ": ");
 }

@@ -100,17 +100,16 @@ std::string mode_name(const Json& service) {
 
 std::string replica_counts(const Json& service) {
   const int64_t desired = integer_at(service, "/ServiceStatus/DesiredTasks");
-  std::string counts = std::to_string(integer_at(service, "/ServiceStatus/RunningTasks")) + "/" +
-                       std::to_string(desired);
+  std::string counts =
+      fmt::format("{}/{}", integer_at(service, "/ServiceStatus/RunningTasks"), desired);
   if (value_at(service, "/JobStatus").is_object()) {
     const int64_t completed = integer_at(service, "/ServiceStatus/CompletedTasks");
     const Json& total = value_at(service, "/Spec/Mode/ReplicatedJob/TotalCompletions");
-    return counts + " (" + std::to_string(completed) + "/" +
-           (total.is_number() ? compact(total) : std::to_string(desired + completed)) +
-           " completed)";
+    return fmt::format("{} ({}/{} completed)", counts, completed,
+                       total.is_number() ? total.get<int64_t>() : desired + completed);
   }
   const int64_t most = integer_at(service, "/Spec/TaskTemplate/Placement/MaxReplicas");
-  if (most > 0) counts += " (max " + std::to_string(most) + " per node)";
+  if (most > 0) counts += fmt::format(" (max {} per node)", most);
   return counts;
 }
 

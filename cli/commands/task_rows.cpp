@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/task_rows.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -39,9 +41,9 @@ std::string task_ports(const Json& task) {
   for (const Json& port : array_at(task, "/Status/PortStatus/Ports")) {
     if (!out.empty()) out += ",";
     const std::string address = text_at(port, "/HostIp");
-    out += (address.empty() ? "*" : address) + ":" +
-           std::to_string(integer_at(port, "/PublishedPort")) + "->" +
-           std::to_string(integer_at(port, "/TargetPort")) + "/" + text_at(port, "/Protocol");
+    out += fmt::format("{}:{}->{}/{}", address.empty() ? "*" : address,
+                       integer_at(port, "/PublishedPort"), integer_at(port, "/TargetPort"),
+                       text_at(port, "/Protocol"));
   }
   return out;
 }

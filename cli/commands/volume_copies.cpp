@@ -5,6 +5,7 @@
 // wherever a move stops, no data is deleted, and the next move may overwrite what this one has left.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <signal.h>
 
 #include <algorithm>
@@ -204,9 +205,8 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeH
     volumes.push_back({from, to, size.bytes});
     // Under a quota, the free space is only that volume's.
     const VolumeRead& needs = from.has_quota ? size : all;
-    const Result<Json> fits = to.daemon.post(to.path("check" + volumes.back().query()) +
-                                             "&bytes=" + std::to_string(needs.bytes) +
-                                             "&files=" + std::to_string(needs.files));
+    const std::string amounts = fmt::format("&bytes={}&files={}", needs.bytes, needs.files);
+    const Result<Json> fits = to.daemon.post(to.path("check" + volumes.back().query()) + amounts);
     if (!fits) return fail(volumes.back().at_target(fits.error()));
   }
   return volumes;

@@ -1,5 +1,7 @@
 // `skep volume`: manages the volumes of a node and of the cluster, with docker's syntax.
 // SPDX-License-Identifier: Apache-2.0
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <future>
@@ -125,8 +127,8 @@ void add_cluster_columns(const Json& volume, Json& row) {
   const size_t count = array_at(volume, "/ClusterVolume/PublishStatus").size();
   if (status == "creating") status = "pending creation";  // the words are Docker's
   if (status == "ready") {
-    status = count == 0 ? "created"
-                        : "in use (" + std::to_string(count) + (count == 1 ? " node)" : " nodes)");
+    status =
+        count == 0 ? "created" : fmt::format("in use ({} node{})", count, count == 1 ? "" : "s");
   }
   const int64_t bytes = integer_at(volume, "/ClusterVolume/Info/CapacityBytes");
   if (bytes > 0) row["Size"] = format_decimal_bytes(static_cast<uint64_t>(bytes));

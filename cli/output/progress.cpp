@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/progress.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <array>
 #include <string_view>
@@ -56,11 +58,6 @@ std::map<std::string, const ProgressTask*> tasks_by_slot(const ProgressView& vie
   return chosen;
 }
 
-std::string padded_state(std::string state) {
-  state.resize(std::max(state.size(), kLongestStateCharacters), ' ');
-  return state;
-}
-
 std::string one_line(std::string text) {
   constexpr size_t kErrorCharactersMax = 75;
   std::ranges::replace(text, '\n', ' ');
@@ -69,16 +66,13 @@ std::string one_line(std::string text) {
 }
 
 std::string line_name(uint64_t line, uint64_t of) {
-  const std::string total = std::to_string(of);
-  std::string name = std::to_string(line);
-  name.insert(0, total.size() - std::min(total.size(), name.size()), ' ');
-  return name + "/" + total;
+  return fmt::format("{:>{}}/{}", line, std::to_string(of).size(), of);
 }
 
 ProgressLine overall(uint64_t running, uint64_t of, bool rolling_back) {
   return {.name = "overall progress",
-          .text = (rolling_back ? "rolling back update: " : "") + std::to_string(running) +
-                  " out of " + std::to_string(of) + " tasks"};
+          .text = fmt::format("{}{} out of {} tasks", rolling_back ? "rolling back update: " : "",
+                              running, of)};
 }
 
 ProgressStep job_step(const ProgressView& view) {
@@ -98,8 +92,7 @@ ProgressStep job_step(const ProgressView& view) {
   }
   ProgressStep step;
   step.lines.push_back(
-      {.name = "job progress",
-       .text = std::to_string(done) + " out of " + std::to_string(total) + " complete"});
+      {.name = "job progress", .text = fmt::format("{} out of {} complete", done, total)});
   step.lines.push_back({.name = "active tasks", .text = std::to_string(active)});
   const auto troubled = std::ranges::find_if(view.tasks, [&](const ProgressTask& task) {
     return !task.error.empty() && !completed.contains(task_key(view, task));
@@ -176,7 +169,7 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
     } else if (!is_terminal(task->desired) && !is_terminal(task->state)) {
       const int number = state_number(task->state);
       lines.push_back({.name = line_name(line, wanted),
-                       .text = padded_state(task->state),
+                       .text = fmt::format("{:<{}}", task->state, kLongestStateCharacters),
                        .done_of_nine = number});
     }
   }
@@ -212,11 +205,10 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
     if (!converged_at_) converged_at_ = now;
     const int64_t wait_ns = (view.monitor - (now - *converged_at_)).count();
     if (wait_ns >= 0) {
+      const int64_t seconds = std::max<int64_t>(1, (wait_ns + kSecondNs - 1) / kSecondNs);
       step.lines.push_back(
           {.name = "verify",
-           .text = "Waiting " +
-                   std::to_string(std::max<int64_t>(1, (wait_ns + kSecondNs - 1) / kSecondNs)) +
-                   " seconds to verify that tasks are stable..."});
+           .text = fmt::format("Waiting {} seconds to verify that tasks are stable...", seconds)});
     }
   } else if (converged_at_) {
     step.lines.push_back({.name = "verify", .text = "Detected task failure"});

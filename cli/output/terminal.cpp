@@ -2,6 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/terminal.hpp"
 
+#include <fmt/core.h>
 #include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
@@ -49,9 +50,7 @@ ssize_t write_escaped(void* cookie, const char* bytes, size_t size) {
     const bool after_lead = std::exchange(stream.after_lead, byte == kLead);
     const bool is_c0 = byte < 0x20 && byte != '\n' && byte != '\t' && byte != 0;
     if (is_c0 || byte == 0x7f || (after_lead && byte >= 0x80 && byte < 0xa0)) {
-      char escape[7];
-      std::snprintf(escape, sizeof escape, "\\u%04x", byte);
-      text += escape;
+      text += fmt::format("\\u{:04x}", unsigned{byte});
       continue;
     }
     if (after_lead) text += static_cast<char>(kLead);

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/cluster.hpp"
 
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 
 #include "cli/client/engine_client.hpp"
@@ -84,8 +86,7 @@ Status form_cluster(const Layout& layout) {
   });
   if (all) return {};
   show_log_tail(manager.log("skepd"));
-  return fail(ErrorKind::deadline, "only " + std::to_string(ready) + " of " +
-                                       std::to_string(wanted) + " nodes became ready");
+  return fail(ErrorKind::deadline, fmt::format("only {} of {} nodes became ready", ready, wanted));
 }
 
 std::string cluster_state(const Node& node) {

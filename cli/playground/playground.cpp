@@ -3,6 +3,7 @@
 #include "cli/playground/playground.hpp"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -148,10 +149,10 @@ Status claim(const Layout& layout) {
     const Settings& was = old->settings;
     if (was.net != layout.settings.net || was.hostname_prefix != layout.settings.hostname_prefix ||
         was.nodes > layout.settings.nodes) {
-      return fail(ErrorKind::conflict, "the playground in " + dir +
-                                           " was made with other settings (net " + was.net + ", " +
-                                           std::to_string(was.nodes) + " nodes named " +
-                                           was.hostname_prefix + "...); take it down first");
+      return fail(ErrorKind::conflict,
+                  fmt::format("the playground in {} was made with other settings (net {}, {} nodes "
+                              "named {}...); take it down first",
+                              dir, was.net, was.nodes, was.hostname_prefix));
     }
     for (const auto& [flag, member] : {std::pair("--shared-volumes", &Settings::shared_volumes),
                                        std::pair("--ceph", &Settings::ceph)}) {
@@ -260,7 +261,7 @@ Status up(const Settings& settings, const UpOptions& options) {
   }
   if (options.with_skepd && options.form_cluster) {
     SKEP_TRY(form_cluster(layout));
-    say("cluster: all " + std::to_string(nodes.size()) + " nodes are ready");
+    say(fmt::format("cluster: all {} nodes are ready", nodes.size()));
   }
   say_what_next(layout, options);
   return {};

@@ -3,6 +3,7 @@
 #include "cli/playground/process.hpp"
 
 #include <fcntl.h>
+#include <fmt/core.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -153,9 +154,9 @@ Status kill_and_wait(const Process& process, milliseconds limit) {
   }
   pollfd wait{.fd = fd.get(), .events = POLLIN, .revents = 0};
   if (poll(&wait, 1, static_cast<int>(limit.count())) == 1) return {};
-  return fail(ErrorKind::deadline, "process " + std::to_string(process.pid) +
-                                       " was killed but has not ended after " +
-                                       std::to_string(limit.count()) + " ms");
+  return fail(ErrorKind::deadline,
+              fmt::format("process {} was killed but has not ended after {} ms", process.pid,
+                          limit.count()));
 }
 
 bool wait_until(milliseconds limit, const std::function<bool()>& state) {

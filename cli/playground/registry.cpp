@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/registry.hpp"
 
+#include <fmt/core.h>
+
 #include <functional>
 #include <system_error>
 
@@ -43,8 +45,8 @@ Result<EngineClient> client_of(const Layout& layout) {
 }
 
 Error refused(const std::string& what, const Response& response) {
-  return {ErrorKind::internal, what + ": the registry answered " + std::to_string(response.status) +
-                                   " " + response.body.substr(0, 300)};
+  return {ErrorKind::internal, fmt::format("{}: the registry answered {} {}", what, response.status,
+                                           response.body.substr(0, 300))};
 }
 
 // Runs `work` in a thread inside the bridge's namespace, and waits for it.

@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/rollout.hpp"
 
+#include <fmt/core.h>
+
 #include <nlohmann/json.hpp>
 
 #include "core/model/printable.hpp"
@@ -111,7 +113,7 @@ Rollout::Verdict Rollout::judge(const Json& service, const Json& tasks, Watched&
     running = confirmed;  // the manager doesn't count the tasks of a node that is down
     if (doing.empty()) doing = "waiting to hear from its node";
   }
-  const std::string counts = std::to_string(running + completed) + "/" + std::to_string(desired);
+  const std::string counts = fmt::format("{}/{}", running + completed, desired);
   const std::string state = counts + doing + std::to_string(failures);
   if (std::exchange(watched.last, state) != state) watched.since = now;
   if (fits_no_node && now - watched.since > kUnplacedMax) return {ProgressEnd::failed, doing};
