@@ -2,6 +2,8 @@
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/volume_data.hpp"
 
+#include <fmt/core.h>
+
 #include <algorithm>
 #include <climits>
 #include <condition_variable>
@@ -72,7 +74,8 @@ VolumeSite site_of(const Daemon& manager, const Json& node, const std::string& n
   return {manager.on_node(id), id, text_at(node, "/Description/Hostname"), name};
 }
 
-Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes) {
+Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
+                                const std::string& advice) {
   std::vector<VolumeSite> found;
   std::string hostnames;
   std::string doubt;  // why it may exist although it wasn't found
@@ -98,14 +101,15 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes) {
   }
   if (found.size() == 1) return found[0].node == own.node ? own : found[0];
   if (found.empty() && doubt.empty()) return own;
-  return fail(ErrorKind::conflict, "volume " + own.name + " " +
-                                       (found.empty() ? doubt : "is on " + hostnames) +
-                                       ": choose a node with --node");
+  return fail(
+      ErrorKind::conflict,
+      "volume " + own.name + " " + (found.empty() ? doubt : "is on " + hostnames) + ": " + advice);
 }
 
 // Other nodes may have older data under the same name, so only the user may choose one of those.
 Result<VolumeSite> search_homes(const VolumeSite& own,
-                                const std::map<std::string, std::string>& homes) {
+                                const std::map<std::string, std::string>& homes,
+                                const std::string& advice) {
   std::string where;
   for (const auto& [node, hostname] : homes) model::append_item(where, ", ", hostname);
   if (homes.size() == 1) {
@@ -117,8 +121,7 @@ Result<VolumeSite> search_homes(const VolumeSite& own,
     warn_of(site.error().message);
     where += ", which doesn't answer";
   }
-  return fail(ErrorKind::conflict,
-              "volume " + own.name + " is on " + where + ": choose a node with --node");
+  return fail(ErrorKind::conflict, "volume " + own.name + " is on " + where + ": " + advice);
 }
 
 }  // namespace
@@ -138,7 +141,8 @@ Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
 }
 
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
-                               const std::string& name, VolumeAccess access) {
+                               const std::string& name, VolumeAccess access,
+                               const std::string& advice) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const bool is_manager = flag_at(info, "/Swarm/ControlAvailable");
   const VolumeSite here{daemon, is_manager ? text_at(info, "/Swarm/NodeID") : "",
@@ -158,20 +162,20 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   for (const Json& home : homes)
     (text_at(home, "/User").empty() ? former : used)[text_at(home, "/Node")] =
         text_at(home, "/Hostname");
-  if (!used.empty()) return search_homes(own, used);
+  if (!used.empty()) return search_homes(own, used, advice);
   if (std::cmp_greater(integer_at(info, "/Swarm/Nodes"), model::kNodesAskedMax))
-    return fail(ErrorKind::too_large, "volume " + name + " isn't searched for among more than " +
-                                          std::to_string(model::kNodesAskedMax) +
-                                          " nodes: choose a node with --node");
+    return fail(ErrorKind::too_large,
+                fmt::format("volume {} isn't searched for among more than {} nodes: {}", name,
+                            model::kNodesAskedMax, advice));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
-  SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes));
+  SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes, advice));
   // Any worker can claim to have the volume. That gets it no data, and doesn't beat the managers' record.
   const bool only_claimed = found.node != own.node && !former.contains(found.node);
   if (only_claimed && (access == VolumeAccess::write || !former.empty()))
     return fail(ErrorKind::conflict,
                 found.hostname + " reports a volume " + name +
-                    ", but the managers have no record of it there: choose a node with --node");
-  return found.exists() || former.empty() ? found : search_homes(own, former);
+                    ", but the managers have no record of it there: " + advice);
+  return found.exists() || former.empty() ? found : search_homes(own, former, advice);
 }
 
 Result<VolumeHold> VolumeHold::take(const Daemon& manager, const Wish& wish) {

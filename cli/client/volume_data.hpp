@@ -45,12 +45,14 @@ struct VolumeSite {
 // Looks on `node`, a name or an id.
 Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);
-// Looks on `node`, else where a service has it, else on all nodes, ignoring spare copies. If none has
-// it, the site is where a service last had it, or the daemon's own node.
-// Errors: conflict if the user must name the node.
 enum class VolumeAccess : uint8_t { read, write };
+
+// Looks for the volume on `node`, else where a service uses it, else on all nodes, ignoring spare
+// copies. If no node has it, the site is where a service last had it, or the daemon's own node.
+// Errors: conflict, ending in `advice`, if the user must choose the node.
 Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::string>& node,
-                               const std::string& name, VolumeAccess access = VolumeAccess::read);
+                               const std::string& name, VolumeAccess access = VolumeAccess::read,
+                               const std::string& advice = "choose a node with --node");
 
 // A hold that lasts as long as this object: the manager ends it when its connection closes. A thread
 // renews it, so it expires if the process is suspended.

@@ -268,11 +268,10 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
           (policy == "share" && users.contains(name)) ||
           !users[name].insert(text_at(spec, "/Name")).second)
         continue;
-      const Result<VolumeSite> site = find_volume(daemon, {}, name);
-      if (!site)
-        say("WARNING: " + model::replace_all(site.error().message, "with --node",
-                                             "with a placement constraint, if it has data"),
-            stderr);
+      const Result<VolumeSite> site =
+          find_volume(daemon, {}, name, VolumeAccess::read,
+                      "choose a node with a placement constraint, if it has data");
+      if (!site) say("WARNING: " + site.error().message, stderr);
       if (!site || site->kind != VolumeSite::Kind::local) continue;
       const std::string found = "volume " + name + " is on " + site->hostname;
       const Result<Json> recorded = daemon.post(
