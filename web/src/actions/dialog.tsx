@@ -20,7 +20,7 @@ export interface Plan<Spec> {
   /** Absent for a removal. */
   after?: Spec;
   /** Returns warnings for the user. `lastError` is the one that the dialog has shown, if any. */
-  run(version: number, lastError?: string): Promise<string[] | void>;
+  run(version: number, lastError?: unknown): Promise<string[] | void>;
 }
 
 /** Something to do to a service or a node. */
@@ -42,14 +42,16 @@ interface ConfirmProps extends Children {
   destroys?: boolean;
   command?: string;
   /** Absent while there is nothing to confirm. As `Plan.run`. */
-  send?(lastError?: string): Promise<string[] | void>;
+  send?(lastError?: unknown): Promise<string[] | void>;
   onClose(): void;
 }
+
+type Outcome = { state?: "sending" | "done"; message?: string; thrown?: unknown };
 
 /** The frame of a dialog. It stays open until the answer has come, so that no error goes unseen. */
 export function Confirm({ verb, name, role, destroys, command, send, onClose, children }: ConfirmProps) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [{ state, message }, setOutcome] = useState<{ state?: "sending" | "done"; message?: string }>({});
+  const [{ state, message, thrown }, setOutcome] = useState<Outcome>({});
   useLayoutEffect(() => {
     dialog.current!.showModal();
     dialog.current!.querySelector("input")?.select();
@@ -60,11 +62,11 @@ export function Confirm({ verb, name, role, destroys, command, send, onClose, ch
     event.preventDefault();
     setOutcome({ state: "sending" });
     try {
-      const warnings = await send!(message);
+      const warnings = await send!(thrown);
       if (warnings?.length) setOutcome({ state: "done", message: `the change has begun, but ${warnings.join("; ")}` });
       else dialog.current?.close();
     } catch (error) {
-      setOutcome({ message: messageOf(error) });
+      setOutcome({ message: messageOf(error), thrown: error });
     }
   }
 
@@ -104,7 +106,7 @@ function Dialog<Spec>({ action, target, onClose }: { action: Action<Spec>; targe
   const planned = shown && action.plan(shown, value.trim());
   const plan = typeof planned === "object" ? planned : undefined;
 
-  async function send(lastError?: string) {
+  async function send(lastError?: unknown) {
     const now = await call<Inspected<Spec>>("GET", target.path);
     if ((["Spec", "PreviousSpec"] as const).some((key) => differences(now[key], shown![key]).length > 0)) {
       setNewer(now);

@@ -10,6 +10,9 @@ import type { Action } from "./dialog";
 type Maker = (service: Service) => Action<ServiceSpec>;
 type Distribution = { Descriptor: { digest: string }; Platforms?: { architecture: string; os: string }[] };
 
+/** An image couldn't be looked up in its registry. The error's `cause` is the image's name. */
+class LookupError extends Error {}
+
 const command = (...words: string[]) => shell("skep", "service", ...words);
 
 async function update({ ID }: Service, version: number, spec: ServiceSpec, query = ""): Promise<string[]> {
@@ -69,10 +72,10 @@ const changeImage: Maker = (service) => ({
       command: command("update", "--image", image, service.Name),
       async run(version, lastError) {
         // The page has no login for registries, so a private image fails just as a typo does.
-        const doubt = `the image ${image} can't be looked up`;
         await pinImage(after.TaskTemplate).catch((error) => {
-          if (!lastError?.startsWith(doubt))
-            throw new Error(`${doubt}: ${messageOf(error)}. Confirm again to use it anyway`);
+          if (lastError instanceof LookupError && lastError.cause === image) return;
+          const reason = `the image ${image} can't be looked up: ${messageOf(error)}`;
+          throw new LookupError(`${reason}. Confirm again to use it anyway`, { cause: image });
         });
         return update(service, version, after);
       },
