@@ -15,7 +15,7 @@ add_test(NAME unit-cli COMMAND cli_tests)
 add_executable(cli_command_tests fake_daemon.cpp plugin_network_test.cpp service_commands_test.cpp
   network_commands_test.cpp run_commands_test.cpp volume_commands_test.cpp)
 target_include_directories(cli_command_tests PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(cli_command_tests PRIVATE Threads::Threads skep_test_main)
+target_link_libraries(cli_command_tests PRIVATE skep_model skep_os Threads::Threads skep_test_main)
 target_compile_definitions(cli_command_tests PRIVATE SKEP_TEST_PROGRAM="$<TARGET_FILE:skep>"
   SKEP_TEST_NETWORK_PLUGIN="$<TARGET_FILE:net-ip>")
 add_dependencies(cli_command_tests skep skep-plugin-host net-ip)
@@ -26,7 +26,7 @@ add_test(NAME unit-cli-commands COMMAND cli_command_tests)
 add_executable(cli_plugin_tests plugin_console_test.cpp plugin_file_test.cpp plugin_project_test.cpp
   plugin_run_test.cpp plugin_view_test.cpp)
 target_include_directories(cli_plugin_tests PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(cli_plugin_tests PRIVATE skep_cli_plugin nlohmann_json::nlohmann_json skep_test_main)
+target_link_libraries(cli_plugin_tests PRIVATE skep_cli_plugin skep_os nlohmann_json::nlohmann_json skep_test_main)
 target_compile_definitions(cli_plugin_tests PRIVATE
   SKEP_TEST_PLUGINS="$<TARGET_FILE_DIR:fake-behaviour>"
   SKEP_TEST_NO_PLUGIN="$<TARGET_FILE:skep_fault_disk>"

@@ -3,14 +3,11 @@
 #include "tests/unit/cli/fake_daemon.hpp"
 
 #include <sys/socket.h>
-#include <sys/un.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
-#include <cstdio>
 #include <cstring>
-#include <filesystem>
+
+#include "sdk/os/process.hpp"
 
 namespace skep::cli::test {
 namespace {
@@ -47,34 +44,16 @@ std::string read_request(int connection) {
 
 }  // namespace
 
-FakeDaemon::FakeDaemon() {
-  char name[] = "/tmp/skep-fake-daemon-XXXXXX";
-  REQUIRE(::mkdtemp(name) != nullptr);
-  folder_ = name;
-  listener_ = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_un address = {};
-  address.sun_family = AF_UNIX;
-  std::snprintf(address.sun_path, sizeof address.sun_path, "%s/d.sock", name);
-  REQUIRE(::bind(listener_, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0);
-  REQUIRE(::listen(listener_, 8) == 0);
-  thread_ = std::thread([this] { serve(); });
-}
+FakeDaemon::FakeDaemon() : thread_([this] { serve(); }) {}
 
 FakeDaemon::~FakeDaemon() {
-  ::shutdown(listener_, SHUT_RDWR);  // ends accept()
+  ::shutdown(listener_.get(), SHUT_RDWR);  // ends accept()
   thread_.join();
-  ::close(listener_);
-  std::error_code ignored;  // a leftover folder in /tmp shouldn't abort the tests
-  std::filesystem::remove_all(folder_, ignored);
 }
 
 void FakeDaemon::serve() {
-  while (true) {
-    const int connection = ::accept(listener_, nullptr, nullptr);
-    if (connection < 0) return;
-    answer_one(connection);
-    ::close(connection);
-  }
+  while (const Descriptor connection{::accept(listener_.get(), nullptr, nullptr)})
+    answer_one(connection.get());
 }
 
 void FakeDaemon::answer(const std::string& call, int status, const std::string& body) {
@@ -118,15 +97,9 @@ void FakeDaemon::answer_one(int connection) {
 std::string run_skep(const FakeDaemon& daemon, const std::string& words, const std::string& input) {
   const std::string command = "printf '" + input + "' | '" SKEP_TEST_PROGRAM "' -H " +
                               daemon.host() + " " + words + " 2>&1";
-  FILE* const pipe = ::popen(command.c_str(), "r");
-  REQUIRE(pipe != nullptr);
-  std::string text;
-  char bytes[4096];
-  while (const size_t got = std::fread(bytes, 1, sizeof bytes, pipe)) text.append(bytes, got);
-  const int status = ::pclose(pipe);
-  REQUIRE(WIFEXITED(status));
-  if (WEXITSTATUS(status) != 0) text += "exit " + std::to_string(WEXITSTATUS(status)) + "\n";
-  return text;
+  const os::Exit ended =
+      os::must(os::run({.arguments = {"sh", "-c", command}, .output = os::kCaptured}));
+  return ended.output + (ended.status == 0 ? "" : "exit " + std::to_string(ended.status) + "\n");
 }
 
 }  // namespace skep::cli::test

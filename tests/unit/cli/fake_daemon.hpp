@@ -11,17 +11,18 @@
 #include <thread>
 #include <vector>
 
+#include "sdk/os/sockets.hpp"
+#include "tests/unit/temporary_folder.hpp"
+
 namespace skep::cli::test {
 
 class FakeDaemon {
  public:
   FakeDaemon();
   ~FakeDaemon();
-  FakeDaemon(const FakeDaemon&) = delete;
-  FakeDaemon& operator=(const FakeDaemon&) = delete;
 
   // For --host.
-  std::string host() const { return "unix://" + folder_ + "/d.sock"; }
+  std::string host() const { return "unix://" + folder_.file("d.sock"); }
 
   // `call` is "POST /volumes/prune": without version and query.
   void answer(const std::string& call, int status, const std::string& body);
@@ -40,8 +41,8 @@ class FakeDaemon {
   mutable std::mutex mutex_;
   std::map<std::string, Answer> answers_;
   std::vector<std::string> asked_;
-  std::string folder_;
-  int listener_ = -1;
+  testing::TemporaryFolder folder_;
+  Descriptor listener_ = os::must(os::listen_unix(folder_.file("d.sock"), SOCK_STREAM));
   std::thread thread_;
 };
 

@@ -4,6 +4,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "sdk/os/process.hpp"
+
 using namespace skep::cli;
 
 namespace {
@@ -52,9 +54,8 @@ Seen parse(Words arguments) {
   });
 
   arguments.insert(arguments.begin(), "skep");
-  std::vector<char*> raw;
-  for (std::string& word : arguments) raw.push_back(word.data());
-  seen.exit_code = grammar.parse_and_run(static_cast<int>(raw.size()), raw.data());
+  seen.exit_code = grammar.parse_and_run(static_cast<int>(arguments.size()),
+                                         skep::os::pointers_to(arguments).data());
   return seen;
 }
 

@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "cli/client/daemon.hpp"
+#include "sdk/os/files.hpp"
 #include "sdk/os/sockets.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
@@ -42,15 +43,13 @@ TEST_CASE("a program that writes a lot before reading does not deadlock") {
     }
     close(client);
   });
-  std::FILE* const input = std::tmpfile();
-  REQUIRE(std::fputs(std::string(kMuch, 'i').c_str(), input) >= 0);
-  std::rewind(input);
+  const skep::Descriptor input = skep::os::must(skep::os::memory_file(std::string(kMuch, 'i')));
 
   auto connection = hijack(skep::cli::Daemon::open(folder.file("d.sock")).value(), "/exec", "{}");
   REQUIRE(connection.has_value());
   size_t output = 0;
   skep::cli::HijackedConnection::Pump pump;
-  pump.input_file = fileno(input);
+  pump.input_file = input.get();
   pump.on_output = [&](std::string_view bytes) {
     output += bytes.size();
     return skep::Status();
@@ -58,7 +57,6 @@ TEST_CASE("a program that writes a lot before reading does not deadlock") {
   const skep::Status ended = connection->run(pump);
   daemon.join();
   close(listener);
-  std::fclose(input);
   CHECK(ended.has_value());
   CHECK(output == kMuch);
   CHECK(heard == kMuch);

@@ -16,6 +16,7 @@
 #include "cli/playground/node.hpp"
 #include "cli/playground/node_init.hpp"
 #include "cli/playground/playground.hpp"
+#include "sdk/os/process.hpp"
 #include "tests/unit/skip.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
@@ -35,20 +36,17 @@ bool hide(const char* folder) {
 
 // Runs `work` as process 1 of new PID, mount and network namespaces, and returns its result.
 bool on_another_machine(const std::function<bool()>& work) {
-  const pid_t outside = fork();
-  if (outside == 0) {
+  const auto status_of = [](const std::function<int()>& body) {
+    auto child = skep::os::fork_child(body);
+    return child ? child->wait() : 2;
+  };
+  const auto in_namespaces = [&] {
     if (unshare(CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWUTS) != 0 ||
-        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
-      _exit(2);
-    }
-    const pid_t first = fork();
-    if (first == 0) _exit(work() ? 0 : 1);
-    int status = -1;
-    waitpid(first, &status, 0);
-    _exit(status == 0 ? 0 : 1);
-  }
-  int status = -1;
-  return waitpid(outside, &status, 0) == outside && status == 0;
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)
+      return 2;
+    return status_of([&] { return work() ? 0 : 1; });
+  };
+  return status_of(in_namespaces) == 0;
 }
 
 }  // namespace

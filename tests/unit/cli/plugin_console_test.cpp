@@ -6,13 +6,7 @@
 #include "cli/plugin/object_book.hpp"
 
 using skep::Result;
-using skep::cli::ConsoleCall;
-using skep::cli::ConsoleLine;
-using skep::cli::ConsoleWord;
-using skep::cli::full_name;
-using skep::cli::Nothing;
-using skep::cli::ObjectBook;
-using skep::cli::parse_console_line;
+using namespace skep::cli;
 
 namespace {
 

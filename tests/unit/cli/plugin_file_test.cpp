@@ -14,8 +14,7 @@
 using Catch::Contains;
 using Catch::StartsWith;
 using skep::Result;
-using skep::cli::examine_plugin_file;
-using skep::cli::PluginFileReport;
+using namespace skep::cli;
 
 namespace {
 

@@ -10,11 +10,11 @@
 #include <fstream>
 #include <iterator>
 
+#include "sdk/os/files.hpp"
+
 using skep::ErrorKind;
 using skep::Status;
-using skep::cli::make_plugin_project;
-using skep::cli::NewPlugin;
-using skep::cli::PluginTemplateFile;
+using namespace skep::cli;
 
 namespace {
 
@@ -30,8 +30,7 @@ class ProjectFolder : public skep::testing::TemporaryFolder {
  public:
   Status make(NewPlugin wanted) const { return make_plugin_project(wanted, path(), kFiles); }
   std::string text(const std::string& inside) const {
-    std::ifstream written(file(inside));
-    return {std::istreambuf_iterator<char>(written), {}};
+    return skep::os::read_or_empty(file(inside));
   }
   size_t entries() const {
     return static_cast<size_t>(std::distance(fs::directory_iterator(path()), {}));

@@ -14,12 +14,12 @@
 #include <thread>
 
 #include "cli/plugin/console.hpp"
+#include "sdk/os/files.hpp"
 #include "tests/unit/temporary_folder.hpp"
 
 using Catch::Contains;
 using skep::Result;
-using skep::cli::ConsoleOptions;
-using skep::cli::run_console;
+using namespace skep::cli;
 
 namespace {
 
@@ -31,19 +31,15 @@ struct Ran {
 };
 
 Ran run(const std::string& script, ConsoleOptions options) {
-  int ends[2];
-  REQUIRE(pipe(ends) == 0);
-  REQUIRE(write(ends[1], script.data(), script.size()) == static_cast<ssize_t>(script.size()));
-  close(ends[1]);
+  const skep::Descriptor input = skep::os::must(skep::os::memory_file(script));
   if (options.host_program.empty()) options.host_program = SKEP_TEST_PLUGIN_HOST;
   char* text = nullptr;
   size_t size = 0;
   std::FILE* out = open_memstream(&text, &size);
   REQUIRE(out != nullptr);
   Ran ran;
-  ran.outcome = run_console(options, ends[0], out);
+  ran.outcome = run_console(options, input.get(), out);
   std::fclose(out);
-  close(ends[0]);
   ran.output.assign(text, size);
   std::free(text);
   return ran;
@@ -74,15 +70,10 @@ std::string folder_of(const Ran& ran) {
 
 using RunFolder = skep::testing::TemporaryFolder;
 
-std::string text_of(const std::string& path) {
-  std::ifstream file(path);
-  return {std::istreambuf_iterator<char>(file), {}};
-}
-
 // Waits until the file holds `text`; false when it takes too long.
 bool shows(const std::string& path, const std::string& text) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-  while (text_of(path).find(text) == std::string::npos) {
+  while (skep::os::read_or_empty(path).find(text) == std::string::npos) {
     if (std::chrono::steady_clock::now() > deadline) return false;
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
@@ -172,7 +163,7 @@ TEST_CASE("a watched driver is restarted with its objects when its file changes"
   close(ends[0]);
   REQUIRE(outcome);
   CHECK(*outcome == 0);
-  CHECK_THAT(text_of(seen), Contains("the file has changed\nvolume-dir-c"));
+  CHECK_THAT(skep::os::read_or_empty(seen), Contains("the file has changed\nvolume-dir-c"));
 }
 
 TEST_CASE("a driver crash reports its signal, fails the script, and allows a restart") {

@@ -85,8 +85,7 @@ TEST_CASE("a service with too many tasks for a line each still says why it is st
 TEST_CASE("tasks on dead nodes don't count") {
   ProgressView view = view_of(1, {"running"});
   view.live_nodes.clear();
-  Progress progress;
-  CHECK(line_of(progress.step(view, {0}), "overall progress") == "0 out of 1 tasks");
+  CHECK(line_of(Progress().step(view, {0}), "overall progress") == "0 out of 1 tasks");
 }
 
 TEST_CASE("a slot is represented by the replacement, not the old task") {
@@ -96,16 +95,14 @@ TEST_CASE("a slot is represented by the replacement, not the old task") {
                         .desired = "shutdown",
                         .state = "failed",
                         .error = "task: non-zero exit (1)"});
-  Progress progress;
-  CHECK(line_of(progress.step(view, {0}), "1/1") == "starting ");
+  CHECK(line_of(Progress().step(view, {0}), "1/1") == "starting ");
 }
 
 TEST_CASE("a waiting task's line shows the reason") {
   ProgressView view = view_of(1, {"pending"});
   view.tasks[0].node.clear();
   view.tasks[0].error = "no suitable node\n(insufficient resources on 3 nodes)";
-  Progress progress;
-  CHECK(line_of(progress.step(view, {0}), "1/1") ==
+  CHECK(line_of(Progress().step(view, {0}), "1/1") ==
         "no suitable node (insufficient resources on 3 nodes)");
 }
 
