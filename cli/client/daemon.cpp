@@ -17,10 +17,11 @@ namespace {
 
 constexpr const char* kDefaultHost = "unix:///run/skep/skep.sock";
 constexpr std::chrono::milliseconds kNoTimeout{0};
-// With --node, a worker writes the answer. There is room for 200 000 tasks, and for a full /16 network.
+// Responses are bounded, because with --node an untrusted worker writes them. The bounds allow 200
+// 000 tasks, and a full /16 network.
 constexpr JsonBounds kAnswerBounds{.values = 20'000'000, .members = 65'536};
 
-// The error of the connection, or the daemon's refusal in docker's words.
+// Fails if the connection failed or the daemon refused the request. A refusal gets docker's prefix.
 Status accepted(const Result<Response>& response) {
   if (!response) return fail(response.error());
   const Status status = success_of(*response);

@@ -28,8 +28,8 @@ struct Daemon {
   // The daemon of another node (an id or a name), reached through this daemon.
   Daemon on_node(const std::string& other) const { return {host, other}; }
 
-  // Each sends one request and returns the response body as JSON, or null if it is empty. `path`
-  // must be escaped.
+  // Each of these functions sends one request, and returns the response body as JSON, or null if
+  // the body is empty. `path` must be escaped.
   Result<Json> get(std::string_view path) const;
   Result<Json> post(std::string_view path) const;
   Result<Json> post(std::string_view path, const Json& body,
@@ -39,7 +39,7 @@ struct Daemon {
   Result<Json> exchange(Method method, std::string_view path, std::string_view body,
                         const RequestOptions& options) const;
 
-  // Like get, but without a timeout (wait, stop).
+  // Sends a POST that may take any time, such as a container's wait or stop.
   Result<Json> post_without_timeout(std::string_view path, std::string_view body = {}) const;
 
   // Passes each response line to `line`, until it returns false or the stream ends.
@@ -54,7 +54,7 @@ struct Daemon {
   Status download(std::string_view path, const Json& body, const ChunkSink& sink) const;
   // Sends raw bytes and returns the JSON response.
   Result<Json> upload(std::string_view path, std::string_view bytes) const;
-  // The same for all that can be read from `file`, which isn't held in memory.
+  // Sends all that can be read from `file`, without keeping it in memory.
   Result<Json> upload_file(std::string_view path, int file) const;
 
   // As EngineClient::call(): the body isn't parsed, and an error has only the daemon's own message.
@@ -77,8 +77,8 @@ Result<int> request_each(const std::vector<std::string>& names,
 Result<int> remove_each(const Daemon& daemon, const std::string& path,
                         const std::vector<std::string>& names, const std::string& query = "");
 
-// ["name=web", "label=a=b"] as the API's `filters` value, escaped: "{"name":{"web":true}}". Fails
-// for one without "=".
+// Encodes filters such as "name=web" as the API's `filters` value, {"name":{"web":true}}, escaped
+// for a URL. Fails for a filter without "=".
 Result<std::string> filters_value(const std::vector<std::string>& filters);
 
 }  // namespace skep::cli

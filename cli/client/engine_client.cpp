@@ -30,9 +30,11 @@ constexpr size_t kSocketPathBytesMax = 107;  // sockaddr_un::sun_path less its f
 constexpr size_t kKeptBodyBytesMax = 256 * 1024 * 1024;  // some 200 000 tasks
 constexpr long kStreamBufferBytes = 256 * 1024;          // fewer system calls for a backup
 constexpr size_t kHeadersMax = 256;
-constexpr size_t kUpgradeAnswerBytesMax = 64 * 1024;  // for its head, and for the body of a refusal
-constexpr long kConnectTimeoutMs = 5'000;             // one LAN round trip with a few lost packets
-// The daemon has given up a silent upload by then, and a restore must let its stopped tasks start.
+// Limits the response's head, and the body of a refusal.
+constexpr size_t kUpgradeAnswerBytesMax = 64 * 1024;
+constexpr long kConnectTimeoutMs = 5'000;  // one LAN round trip with a few lost packets
+// An upload is aborted if its input is silent for this long. The daemon has given up by then, and a
+// restore must let the tasks that it has stopped start again.
 constexpr int kUploadSilenceMs = 120'000;
 
 using EasyHandle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
@@ -239,7 +241,7 @@ Result<Response> EngineClient::stream(Method method, std::string_view path, std:
   CURL* const curl = handle.get();
   if (options.body_file < 0) {
     set_method(curl, method, body);
-  } else {  // of unknown length, so it is sent in chunks
+  } else {  // the body's length is unknown, so it is sent in chunks
     curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, name_of(method));
     curl_easy_setopt(curl, CURLOPT_UPLOAD, 1L);
     curl_easy_setopt(curl, CURLOPT_READFUNCTION, on_upload);
@@ -281,7 +283,7 @@ Result<HijackedConnection> EngineClient::connect() const {
   return HijackedConnection(std::move(socket));
 }
 
-// libcurl can't hand a connection over after a request, so this one is written by hand.
+// libcurl can't hand a connection over after a request, so this request is written by hand.
 Result<Response> EngineClient::upgrade(const HijackedConnection& connection, std::string_view path,
                                        std::string_view json_body) const {
   std::string text = "POST " + path_prefix_ + std::string(path) + " HTTP/1.1\r\nHost: skep\r\n";
@@ -292,7 +294,8 @@ Result<Response> EngineClient::upgrade(const HijackedConnection& connection, std
   while (!head.ends_with("\r\n\r\n")) {
     if (head.size() > kUpgradeAnswerBytesMax)
       return fail(ErrorKind::internal, "the header of the daemon's answer is too long");
-    SKEP_TRY_ASSIGN(const std::string byte, connection.receive(1));  // so that no output is taken
+    // Read byte by byte, to leave the program's output in the socket.
+    SKEP_TRY_ASSIGN(const std::string byte, connection.receive(1));
     if (byte.empty()) return fail(ErrorKind::unavailable, "the daemon closed the connection");
     head += byte;
   }

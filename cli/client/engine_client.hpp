@@ -62,8 +62,8 @@ class EngineClient {
   Result<Response> request(Method method, std::string_view path, std::string_view body = {},
                            const RequestOptions& options = {}) const;
 
-  // The same, but streams a 2xx response's body to `sink`. Any other body is kept in the Response,
-  // for success_of.
+  // Like request(), but streams a 2xx response's body to `sink`. Any other body is kept in the
+  // Response, for success_of().
   Result<Response> stream(Method method, std::string_view path, std::string_view body,
                           const RequestOptions& options, const ChunkSink& sink) const;
 
@@ -80,7 +80,7 @@ class EngineClient {
 
   // A client whose requests the daemon forwards to this node.
   EngineClient on_node(std::string_view node) const;
-  // As it was given, for messages.
+  // The daemon's address, for messages.
   const std::string& address() const { return address_; }
 
  private:

@@ -1,8 +1,8 @@
 // A connection to the daemon that carries a program's input and output, after an HTTP upgrade (exec).
 //
-// EngineClient makes it. It copies bytes both ways until the daemon closes. End of input is signalled
-// by closing only the write half. Input waits for the daemon to accept it, but output never waits for
-// input; otherwise a program that doesn't read could never write.
+// EngineClient::connect() creates it. run() copies bytes both ways until the daemon closes. End of
+// input is signalled by closing only the write half. Input waits for the daemon to accept it, but
+// output never waits for input; otherwise a program that doesn't read could never write.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -30,9 +30,11 @@ class HijackedConnection {
   };
   // Copies until the daemon closes the connection. Blocks.
   Status run(const Pump& pump);
-  // Sends all of `bytes`, instead of run(). Blocks. Errors: unavailable if the connection has broken.
+  // Sends all of `bytes`, for callers that don't use run(). Blocks. Errors: unavailable if the
+  // connection has broken.
   Status send(std::string_view bytes) const;
-  // Reads `size` bytes, or fewer if the daemon closes the connection. Blocks. Errors: the same.
+  // Reads `size` bytes, or fewer if the daemon closes the connection. Blocks. Errors: as for
+  // send().
   Result<std::string> receive(size_t size) const;
 
  private:

@@ -1,4 +1,6 @@
-// A worker may lie, so whatever it says is bounded and made printable.
+// Searches the nodes for a volume, renews volume leases, and reads a volume's archive.
+//
+// A worker may lie, so its responses are bounded and made printable.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/volume_data.hpp"
 
@@ -31,12 +33,13 @@ constexpr size_t kNoteBytesMax = 1 << 20;
 constexpr char kHoldsPath[] = "/skep/v1/volume-holds";
 constexpr std::chrono::milliseconds kHoldPoll{50};
 constexpr std::chrono::minutes kHoldWaitMax{15};  // allows for a slow shutdown
-// A sixth of a hold's lease: several renewals may fail, as in an election.
+// A sixth of a volume lease's duration, so that several renewals may fail, as in an election.
 constexpr std::chrono::seconds kHoldRenewal{5};
-// The node gives up a copy after the same time.
+// Two minutes, because the node gives up a stalled copy after that time.
 constexpr int kRenewalsDuringWrite = std::chrono::minutes(2) / kHoldRenewal;
 
-// A hold that is lost this way makes VolumeHold::end() fail.
+// Renews a volume lease until it is told to stop. If the renewals fail or run out, the lease
+// expires, and VolumeHold::end() reports that.
 void renew_hold(std::stop_token stop, HijackedConnection keeper, std::atomic<int>* renewals_left) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
@@ -50,7 +53,7 @@ void warn_of(const std::string& text) {
   std::fprintf(stderr, "WARNING: %s\n", model::printable(text).c_str());
 }
 
-// Fills in the kind and the settings. Any thread.
+// Asks the site's node for the volume, and fills in the site's kind and settings. Any thread.
 Result<VolumeSite> examined(VolumeSite site) {
   using enum VolumeSite::Kind;
   const Result<Json> volume = site.daemon.get("/volumes/" + url_escape(site.name));
@@ -78,7 +81,7 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
                                 const std::string& advice) {
   std::vector<VolumeSite> found;
   std::string hostnames;
-  std::string doubt;  // why it may exist although it wasn't found
+  std::string doubt;  // why the volume may exist although it wasn't found
   for (auto next = nodes.begin(); next != nodes.end();) {
     std::vector<std::future<Result<VolumeSite>>> batch;
     for (; next != nodes.end() && batch.size() < kNodesSearchedAtOnce; ++next) {
@@ -106,7 +109,8 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
       "volume " + own.name + " " + (found.empty() ? doubt : "is on " + hostnames) + ": " + advice);
 }
 
-// Other nodes may have older data under the same name, so only the user may choose one of those.
+// Looks only on the nodes where the managers have recorded the volume. Other nodes may have older
+// data under the same name, so only the user may choose such a node.
 Result<VolumeSite> search_homes(const VolumeSite& own,
                                 const std::map<std::string, std::string>& homes,
                                 const std::string& advice) {
@@ -115,7 +119,7 @@ Result<VolumeSite> search_homes(const VolumeSite& own,
   if (homes.size() == 1) {
     Result<VolumeSite> site =
         homes.contains(own.node) ? own : volume_on(own.daemon, homes.begin()->first, own.name);
-    // A move was interrupted just after its commit.
+    // The recorded node's copy is still marked as spare if a move was interrupted after its commit.
     if (site && site->kind == VolumeSite::Kind::spare) site->kind = VolumeSite::Kind::local;
     if (site) return site;
     warn_of(site.error().message);
@@ -154,7 +158,7 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
     if (namesake.kind == VolumeSite::Kind::local) return namesake;
     return fail(ErrorKind::invalid, name + " is a cluster volume: leave out --node");
   }
-  if (node == own.hostname) return own;  // also without a leader
+  if (node == own.hostname) return own;  // this works even if the cluster has no leader
   if (node) return volume_on(daemon, *node, name);
   if (!is_manager) return own;
   SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes?volume=" + url_escape(name)));
@@ -169,7 +173,8 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                             model::kNodesAskedMax, advice));
   SKEP_TRY_ASSIGN(const Json nodes, daemon.get("/nodes"));
   SKEP_TRY_ASSIGN(const VolumeSite found, search_nodes(own, nodes, advice));
-  // Any worker can claim to have the volume. That gets it no data, and doesn't beat the managers' record.
+  // Any worker can claim to have the volume. So no data is written to a node because of its claim
+  // alone, and the managers' record overrides a claim.
   const bool only_claimed = found.node != own.node && !former.contains(found.node);
   if (only_claimed && (access == VolumeAccess::write || !former.empty()))
     return fail(ErrorKind::conflict,

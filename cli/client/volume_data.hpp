@@ -1,4 +1,4 @@
-// What `volume backup`, `restore` and `move` share: finding a volume, holding it, and reading it.
+// What `volume backup`, `restore` and `move` share: finding a volume, leasing it, and reading it.
 //
 // daemon/api/skep/volume_copies.cpp and volume_holds.cpp describe the requests. All calls block, and
 // print their warnings to standard error.
@@ -18,17 +18,17 @@
 
 namespace skep::cli {
 
-// A node, and what it has under one volume name.
+// A volume name on one node, and the kind of volume that the node has under this name.
 struct VolumeSite {
   enum class Kind : uint8_t {
     missing,
     spare,  // a copy that a move has left behind
     local,
-    shared,   // a plugin's, or a mount
-    cluster,  // the site is the manager, until a hold has chosen a node
+    shared,   // belongs to a plugin, or mounts a device or a remote folder
+    cluster,  // the site is the manager, until a volume lease has chosen a node
   };
   Daemon daemon;
-  std::string node;  // its id; empty if the client doesn't talk to a manager
+  std::string node;  // the node's id; empty if the client doesn't talk to a manager
   std::string hostname;
   std::string name;
   Kind kind = Kind::missing;
@@ -36,13 +36,13 @@ struct VolumeSite {
   bool has_quota = false;
   std::string settings{};  // the JSON that creates such a volume
 
-  // "/skep/v1/volumes/NAME/ACTION"
+  // Returns the API path "/skep/v1/volumes/NAME/ACTION".
   std::string path(const std::string& action) const;
-  // Fails with a sentence if it is missing.
+  // Fails with not_found if the node has no such volume.
   Status exists() const;
 };
 
-// Looks on `node`, a name or an id.
+// Looks the volume `name` up on `node`, which is a host name or an id.
 Result<VolumeSite> volume_on(const Daemon& manager, const std::string& node,
                              const std::string& name);
 enum class VolumeAccess : uint8_t { read, write };
@@ -54,8 +54,8 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
                                const std::string& name, VolumeAccess access = VolumeAccess::read,
                                const std::string& advice = "choose a node with --node");
 
-// A hold that lasts as long as this object: the manager ends it when its connection closes. A thread
-// renews it, so it expires if the process is suspended.
+// A volume lease that lasts as long as this object: the manager ends the lease when our connection
+// closes. A thread renews the lease, so it expires if this process is suspended.
 class VolumeHold {
  public:
   struct Wish {
@@ -70,9 +70,10 @@ class VolumeHold {
   const std::string& id() const { return id_; }
   // Waits until the tasks have stopped and the volume is attached. Returns the id of its node.
   Result<std::string> wait() const;
-  // With a node's id, the tasks start there. Fails if the hold didn't last until now.
+  // Ends the lease. If `moved_to` is a node's id, the stopped tasks start on that node. Fails if
+  // the lease was lost earlier.
   Status end(const std::string& moved_to = "") const;
-  // Calls `write`, whose reader may hang. If that takes two minutes, the hold ends.
+  // Calls `write`, which may block on a slow reader. If it blocks for two minutes, the lease ends.
   Status during(const std::function<Status()>& write) const;
 
  private:
@@ -85,7 +86,7 @@ class VolumeHold {
 };
 
 struct VolumeRead {
-  uint64_t bytes = 0;  // that the files take on their disk
+  uint64_t bytes = 0;  // the space that the files take on their disk
   uint64_t files = 0;
   // The archive's last bytes. Without them every reader finds it truncated, so the caller writes them
   // only when nothing can fail any more.

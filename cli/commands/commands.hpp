@@ -1,4 +1,5 @@
-// The command families. Each function adds one to the grammar; `daemon` must outlive the grammar.
+// The command families. Each function adds its family to the grammar. `daemon` must outlive the
+// grammar.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -40,12 +41,13 @@ void add_volume_copy_commands(const Command& group,
                               const Daemon& daemon);  // backup, restore, move
 // Adds an "inspect" that searches only one kind of object, e.g. "image".
 void add_inspect_of(Command parent, std::string_view kind, const Daemon& daemon);
-// These are available at the root and, as in docker, under "container" and "image" too.
+// These commands exist at the top level and, as in docker, under "container" and "image" too.
 void add_container_commands(Command parent, const Daemon& daemon);  // stop, kill, rm, wait
 void add_container_list(Command parent, std::string_view name, const Daemon& daemon);
 void add_log_command(Command parent, const Daemon& daemon);
 void add_service_logs(const Command& group, const Daemon& daemon);  // service logs
-// Gives `command` the options of `service logs`. The action prints those of all services that it gets.
+// Gives `command` the options of `service logs`. Returns an action that prints the logs of the
+// services that its arguments name.
 Action declare_service_logs(const Command& command, const Daemon& daemon);
 // Prints services as `service ls` does. Returns the exit code.
 Result<int> list_services(const LsOptions& options, const Daemon& daemon);

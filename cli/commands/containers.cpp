@@ -66,7 +66,8 @@ Json row_of(const Json& container, bool truncate) {
           {"Labels", labels_text(value_at(container, "/Labels"))}};
 }
 
-// Appends the rows of every node, each with its field Node. Returns a line for each node that gave none.
+// Appends the containers of every node to `rows`, with the node's name in the field Node. Returns a
+// line of text for each node that failed to answer.
 Result<std::string> list_all_nodes(const Daemon& daemon, const std::string& path, bool truncate,
                                    std::vector<Json>& rows) {
   constexpr size_t kNodesAtOnce = 32;

@@ -18,7 +18,7 @@ struct PortRange {
   int64_t last = 0;
 
   int64_t size() const { return last - first + 1; }
-  // A single port is returned for every index.
+  // The port at `index` in the range. A range of one port returns that port for every index.
   int64_t at(int64_t index) const { return std::min(first + index, last); }
   std::string text() const {
     return std::to_string(first) + (first == last ? "" : "-" + std::to_string(last));
@@ -49,7 +49,7 @@ Json default_port() {
   return {{"Protocol", "tcp"}, {"TargetPort", 0}, {"PublishedPort", 0}, {"PublishMode", "ingress"}};
 }
 
-// [PUBLISHED:]TARGET[/PROTOCOL]
+// Parses [PUBLISHED:]TARGET[/PROTOCOL].
 Result<std::vector<Json>> parse_short_ports(std::string text) {
   if (std::ranges::count(text, ':') > 1) {
     return fail(ErrorKind::invalid,
@@ -143,7 +143,7 @@ Status edit_ports(const ListChange& change, Json& spec) {
     SKEP_TRY_ASSIGN(const std::vector<Json> ports, parse_published_ports(word));
     for (const Json& port : ports) removed.insert(port_target(port));
   }
-  // Not change_list(), which is quadratic: a range may have thousands of ports.
+  // This doesn't use change_list(), which is quadratic: a range may have thousands of ports.
   Json result = Json::array();
   std::set<std::pair<int64_t, std::string>> present;
   for (const Json& port : array_at(spec, "/EndpointSpec/Ports")) {

@@ -14,18 +14,19 @@
 
 namespace skep::cli {
 
-// "80", "8080:80/udp", "8000-8002:80-82", "8000-8002:80" or "published=8080,target=80,..." as the
-// API's PortConfigs. Errors: invalid.
+// Parses "80", "8080:80/udp", "8000-8002:80-82", "8000-8002:80" or "published=8080,target=80,..."
+// as the API's PortConfigs. Errors: invalid.
 Result<std::vector<Json>> parse_published_ports(const std::string& text);
 
 // Changes the ports in a service's spec. As in docker, a port is removed by its target, protocol
 // and mode: "53/udp" leaves 53/tcp alone. Adding an existing port has no effect.
 Status edit_ports(const ListChange& change, Json& spec);
 
-// "*:8000-8002->80-82/tcp, *:53->53/udp": the ingress ports among `ports`, as in `service ls`.
+// Formats the ingress ports among `ports` for `service ls`: "*:8000-8002->80-82/tcp, *:53->53/udp".
 std::string ingress_ports_text(const Json& ports);
 
-// "NAME" or "name=NAME,alias=A,driver-opt=K=V" as the API's NetworkAttachmentConfig. Errors: invalid.
+// Parses "NAME" or "name=NAME,alias=A,driver-opt=K=V" as the API's NetworkAttachmentConfig. Errors:
+// invalid.
 Result<Json> parse_network_attachment(const std::string& text);
 
 // Returns the id of the network that a user named.

@@ -21,7 +21,7 @@
 namespace skep::cli {
 namespace {
 
-// "/secrets".
+// The API path for a kind of file, such as "/secrets".
 std::string files_path(const model::FileKind& kind) {
   return "/" + std::string(kind.noun) + "s";
 }
@@ -108,7 +108,7 @@ Status edit_references(const model::FileKind& kind, const ListChange& change, co
                        Json& spec) {
   if (change.empty()) return {};
   const std::string field(kind.field);
-  const std::string prefix = field.substr(0, field.size() - 1);  // of "SecretID"
+  const std::string prefix = field.substr(0, field.size() - 1);  // "Secret", as in "SecretID"
   const auto path_of = [&](const Json& item) {
     return model::target_path(kind, {.target = text_at(item, "/File/Name")});
   };
@@ -126,7 +126,7 @@ Status edit_references(const model::FileKind& kind, const ListChange& change, co
          {{"Name", added.target}, {"UID", added.uid}, {"GID", added.gid}, {"Mode", added.mode}}},
         {prefix + "ID", text_at(file, "/ID")},
         {prefix + "Name", text_at(file, "/Spec/Name")}};
-    // Two added ones with the same target are both sent, and the daemon refuses them.
+    // If two added references have the same target, both are sent, and the daemon refuses them.
     const auto same = std::find_if(items.begin(), items.begin() + kept,
                                    [&](const Json& old) { return path_of(old) == path_of(item); });
     if (same == items.begin() + kept) {

@@ -12,16 +12,16 @@
 
 namespace skep::cli {
 
-// "NAME" or "source=NAME,target=FILE,uid=0,gid=0,mode=0444" as a reference without an id.
+// Parses "NAME" or "source=NAME,target=FILE,uid=0,gid=0,mode=0444" as a reference without an id.
 // Errors: invalid.
 Result<model::FileReference> parse_file_reference(const std::string& text);
 
-// One for each of model::kFileKinds, in that order.
+// The changes to each kind of file, in the order of model::kFileKinds.
 using FileChanges = std::array<ListChange, std::size(model::kFileKinds)>;
 
 // Changes the references in a service's spec. References are removed by the name of their source.
-// An added one replaces the one with the same target. Errors: those of the daemon, such as
-// not_found.
+// An added reference replaces an existing reference with the same target. Errors: the daemon's,
+// such as not_found.
 Status edit_files(const FileChanges& changes, const Daemon& daemon, Json& spec);
 
 }  // namespace skep::cli

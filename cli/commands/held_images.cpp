@@ -47,7 +47,7 @@ Result<Json> push_from_engine(const Daemon& daemon, const std::string& path,
   return pushed;
 }
 
-// `name` has a tag: without one, Docker would save all of the repository's.
+// `name` must have a tag. Otherwise Docker would save all images of the repository.
 Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& options,
                               const std::string& name) {
   const std::string path = std::string(kHeldImagesPath) + "/" + url_escape(name);
@@ -55,7 +55,7 @@ Result<Json> push_to_managers(const Daemon& daemon, const ImagePushOptions& opti
   if (options.input == "-") return daemon.upload_file(with_archive, STDIN_FILENO);
   if (options.input) {
     const Descriptor file(::open(options.input->c_str(), O_RDONLY | O_CLOEXEC));
-    // Reading nothing fails for a folder.
+    // A read of zero bytes detects a folder, for which it fails.
     char none = 0;
     if (file && ::read(file.get(), &none, 0) == 0) {
       return daemon.upload_file(with_archive, file.get());

@@ -1,6 +1,5 @@
-// The images that the managers hold: `skep image push`, and `--cluster` of `image ls` and `image rm`.
-//
-// The functions return the exit code.
+// The images that the managers store: `skep image push`, and `--cluster` of `image ls` and `image
+// rm`.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -13,7 +12,7 @@ inline constexpr char kHeldImagesPath[] = "/skep/v1/images";
 
 inline constexpr char kLocalDockerSocket[] = "/var/run/docker.sock";
 
-// Gives the managers an image of the Docker at the address `from`.
+// Copies an image from the Docker daemon at the address `from` to the managers.
 Status push_image(const Daemon& daemon, const std::string& from, const std::string& image);
 
 void add_image_push(const Command& group, const Daemon& daemon);

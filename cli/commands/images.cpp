@@ -59,7 +59,7 @@ Result<int> list(const ImageListOptions& options, const Words& words, const Daem
     const std::string id = text_at(image, "/Id");
     const model::WallTime created{integer_at(image, "/Created") * kSecondNs};
     Json tags = array_at(image, "/RepoTags");
-    if (tags.empty()) {  // as after a service's pull, which names a digest
+    if (tags.empty()) {  // a service pulls by digest, so its image has no tag
       const Json& digests = array_at(image, "/RepoDigests");
       const std::string name =
           !digests.empty() && digests[0].is_string() ? digests[0].get<std::string>() : "<none>";

@@ -27,7 +27,7 @@ constexpr std::array<Kind, 9> kKinds = {{{"container", "/containers/", "/json"},
                                          {"secret", "/secrets/", "", true},
                                          {"config", "/configs/", "", true}}};
 
-// The daemon has no such object of this kind, or doesn't support the kind.
+// Whether an error means that the daemon has no such object, or doesn't support its type.
 bool means_absent(ErrorKind kind) {
   return kind == ErrorKind::not_found || kind == ErrorKind::unimplemented;
 }
@@ -39,7 +39,8 @@ Result<Json> find(const Daemon& daemon, const std::string& name,
     Result<Json> object =
         daemon.get(std::string(kind.before) + url_escape(name) + std::string(kind.after));
     if (object) return object;
-    // A worker or a node outside a cluster can't look up cluster objects.
+    // A worker or a node outside a cluster can't look up cluster objects. Docker's API tells this
+    // case from other errors only by its fixed message.
     const bool no_manager = kind.on_managers && object.error().kind == ErrorKind::unavailable &&
                             object.error().message.find("not a swarm manager") != std::string::npos;
     if (!type && (means_absent(object.error().kind) || no_manager)) continue;

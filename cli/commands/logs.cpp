@@ -24,7 +24,7 @@ struct LogOptions {
   bool follow = false;
   bool timestamps = false;
   bool details = false;
-  bool raw = false;  // this and the next three are for services only
+  bool raw = false;  // this flag and the next three are for services only
   bool no_resolve = false;
   bool no_task_ids = false;
   bool no_trunc = false;
@@ -197,7 +197,7 @@ Action declare_service_logs(const Command& command, const Daemon& daemon) {
         std::fprintf(stderr, "%s: %s\n", name.c_str(), shown.error().message.c_str());
         code = 1;
       });
-      if (!options.follow) readers.clear();  // one after the other
+      if (!options.follow) readers.clear();  // waits, so the services are printed in order
     }
     readers.clear();
     return code.load();

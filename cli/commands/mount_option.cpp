@@ -48,7 +48,8 @@ constexpr MountKey kMountKeys[] = {
     {"tmpfs-opt", MountValue::tmpfs_option, "/TmpfsOptions/Options"},
 };
 
-// The new content of a key's place, which has `present`. Null if `text` is invalid.
+// Returns the new value of a field of the Mount, whose current value is `present`. Returns null if
+// `text` is invalid.
 Json mount_value(MountValue kind, const std::string& text, Json present) {
   switch (kind) {
     case MountValue::text:

@@ -41,7 +41,8 @@ struct NetworkCreateOptions {
   Words labels, subnets, ip_ranges, gateways, aux_addresses;
 };
 
-// The entry whose subnet has this address or range. Otherwise the first, for the daemon to refuse.
+// Finds the IPAM entry whose subnet contains this address or range. If there is none, returns the
+// first entry, which the daemon will refuse.
 Json& entry_with(Json& config, const std::string& text) {
   const auto address = model::Ipv4::parse(text.substr(0, text.find('/')));
   for (Json& entry : config) {

@@ -11,7 +11,7 @@ namespace skep::cli {
 Result<std::vector<std::string>> fields_of(const std::string& text) {
   std::vector<std::string> fields(1);
   bool quoted = false;
-  bool begun = false;  // this field has a character, even just a quote
+  bool begun = false;  // whether the current field has a character yet, even just a quote
   for (size_t i = 0; i < text.size(); ++i) {
     const char c = text[i];
     std::string& field = fields.back();

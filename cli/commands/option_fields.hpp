@@ -20,7 +20,7 @@ struct OptionPair {
   std::string value;
 };
 
-// The same for an option without flags. Errors: also invalid for a field that isn't "key=value".
+// Splits a record whose fields are all "key=value". Errors: invalid, also for any other field.
 Result<std::vector<OptionPair>> pairs_of(const std::string& text);
 
 }  // namespace skep::cli

@@ -16,8 +16,8 @@
 
 namespace skep::cli {
 
-// What follows an option, named after the function of Command that reads it. `pairs` is a list of
-// KEY=VALUE, which are added to an object.
+// The type of an option's value, named after the function of Command that parses it. `pairs` is a
+// list of KEY=VALUE, which are added to a JSON object.
 enum class Takes : uint8_t {
   flag,
   text,
@@ -42,7 +42,7 @@ struct OptionRow {
   const char* path;  // a JSON pointer
   const char* about;
   const char* placeholder = nullptr;  // in --help, instead of "string" or "list"
-  ParseValue parse = &text_value;     // for a text, or each item of a list
+  ParseValue parse = &text_value;     // converts a text, or each item of a list
 };
 
 // The values of one command's rows. It must live as long as the Grammar: see Command::own().
@@ -53,8 +53,8 @@ class OptionTable {
                const std::string& prefix = "");
   // Whether an option was given whose path begins with `prefix`.
   bool sets(std::string_view prefix) const;
-  // Writes the given options into `body`, in the order of their rows. Errors: those of a row's
-  // `parse`, after the option's name.
+  // Writes the given options into `body`, in the order of their rows. An error from a row's `parse`
+  // is prefixed with the option's name.
   Status apply(Json& body) const;
 
  private:
@@ -66,10 +66,10 @@ class OptionTable {
         value{};
 
     void declare(const Command& command);
-    Json given() const;  // null if it wasn't
+    Json given() const;  // the option's value; null if the option wasn't given
     Status apply(Json& body) const;
   };
-  std::list<Option> options_;  // the Grammar points into them
+  std::list<Option> options_;  // a list, because the Grammar points into its elements
 };
 
 }  // namespace skep::cli

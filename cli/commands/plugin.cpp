@@ -145,7 +145,8 @@ Result<int> run(const PluginRunOptions& given, const Words& words) {
   }
   if (given.deadline_ns) options.deadline_ms = *given.deadline_ns / 1'000'000;
   if (given.stream_for_ns) options.stream_for_ms = *given.stream_for_ns / 1'000'000;
-  FILE* const unescaped = ::fdopen(STDOUT_FILENO, "w");  // for the colours
+  // Unlike stdout, this lets colour codes pass.
+  FILE* const unescaped = ::fdopen(STDOUT_FILENO, "w");
   if (unescaped == nullptr)
     return fail(ErrorKind::unavailable, "can't write to the standard output");
   return run_console(options, STDIN_FILENO, unescaped);

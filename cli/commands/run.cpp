@@ -33,9 +33,10 @@ namespace {
 
 struct ProcessOptions {
   void declare(const Command& command);
-  // The fields that both requests have. `arguments`: the container or image, then the command.
+  // The request fields that run and exec share. `arguments`: the container or image, then the
+  // command.
   Result<Json> body(const Words& arguments) const;
-  Status check_terminal() const;  // invalid if it needs a terminal and our input isn't one
+  Status check_terminal() const;  // fails if the options need a terminal and stdin isn't a terminal
 
   bool interactive = false;
   bool tty = false;
@@ -79,7 +80,7 @@ void ProcessOptions::declare(const Command& command) {
 }
 
 Result<Json> ProcessOptions::body(const Words& arguments) const {
-  Words all;  // the variables of the files, then the others
+  Words all;  // the variables of --env-file, then of --env
   for (const std::string& file : env_files) {
     SKEP_TRY_ASSIGN(const Words some, variables_of_file(file));
     all.insert(all.end(), some.begin(), some.end());
@@ -155,12 +156,12 @@ Result<bool> copy_streams(const Daemon& daemon, const ProcessOptions& options,
 
 // --- run
 //
-// `skep run`: creates a plain container and starts it. Only the everyday options are here.
+// `skep run`: creates a standalone container and starts it. It has only the everyday options.
 //
-// Without --detach, it attaches and asks for the exit before the start. So no output is lost, and the
-// exit code is known even if --rm removes the container at once.
+// Without --detach, the command attaches and begins to wait before it starts the container. So no
+// output is lost, and the exit code is known even if --rm removes the container at once.
 
-constexpr int kRunFailed = 125;  // as in docker: no exit code of the program
+constexpr int kRunFailed = 125;  // docker's exit code for a failure of `run` itself
 
 struct RunOptions {
   ProcessOptions process;
@@ -171,7 +172,8 @@ struct RunOptions {
   Words ports;
 };
 
-// "[[ADDRESS:]NODE_PORT:]PORT[/PROTOCOL]". The daemon checks the parts.
+// Adds a port, "[[ADDRESS:]NODE_PORT:]PORT[/PROTOCOL]", to the request. The daemon checks the
+// parts.
 void add_run_port(std::string text, Json& body) {
   const auto take_last = [&text] {
     const size_t colon = text.rfind(':');
@@ -186,7 +188,7 @@ void add_run_port(std::string text, Json& body) {
   body["HostConfig"]["PortBindings"][port].push_back({{"HostIp", text}, {"HostPort", published}});
 }
 
-// "NAME[:COUNT]". The daemon checks the name.
+// Parses "NAME[:COUNT]". The daemon checks the name.
 Result<Json> restart_policy(const std::string& text) {
   const size_t colon = text.find(':');
   const auto count =
@@ -220,7 +222,7 @@ Result<Json> run_body(const RunOptions& options, const Words& words) {
   if (size) host["ConsoleSize"] = {size->rows, size->columns};
   for (const std::string& text : options.volumes) {
     const size_t colon = text.find(':');
-    std::error_code unknown;  // the daemon then refuses the empty source
+    std::error_code unknown;  // after an error the source is empty, which the daemon refuses
     if (colon == std::string::npos) {
       body["Volumes"][text] = Json::object();
     } else if (text.starts_with('.')) {
@@ -242,6 +244,7 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   SKEP_TRY_ASSIGN(const Json body, run_body(options, words));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
   Result<Json> created = daemon.post_without_timeout(path, compact(body));
+  // A missing network is a 404 too. Docker's API tells the two apart only by its fixed message.
   if (!created && created.error().message.find("No such image") != std::string::npos) {
     SKEP_TRY(pull_missing_image(daemon, words[0]));
     created = daemon.post_without_timeout(path, compact(body));
@@ -251,7 +254,8 @@ Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& option
   return text_at(made, "/Id");
 }
 
-// Reads the answer to a wait. It is one small object, with the lines of HTTP's chunks around it.
+// Reads the exit code from the response to /wait. The response is one small JSON object, framed by
+// the lines of HTTP's chunked encoding.
 Result<int> awaited_exit(HijackedConnection& wait) {
   std::string text;
   HijackedConnection::Pump pump;
@@ -310,6 +314,7 @@ void add_run_command(Command parent, const Daemon& daemon) {
     const Result<int> code = run_container(options, words, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
+    // The docker client chooses the exit code 127 by the same fixed message, which is runc's.
     return code.error().message.find("executable file not found") == std::string::npos ? kRunFailed
                                                                                        : 127;
   });

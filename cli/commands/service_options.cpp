@@ -1,7 +1,8 @@
 // The tables of a service's options, and the few options that need code.
 //
-// A new option with one value is a row of kContainerOptions, kTaskOptions or kServiceOptions. One that
-// can be repeated is a row of kListOptions. Both commands then have it, with its line in --help.
+// A new option with one value is a row of kContainerOptions, kTaskOptions or kServiceOptions. An
+// option that can be repeated is a row of kListOptions. `service create` and `update` then both
+// have the option, with its line in --help.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/service_options.hpp"
 
@@ -74,7 +75,7 @@ using Capabilities = std::set<std::string>;
 constexpr const char* kAll = "ALL";
 constexpr const char* kReset = "RESET";
 
-// "net_admin" as "CAP_NET_ADMIN".
+// Normalises the names of capabilities: "net_admin" becomes "CAP_NET_ADMIN".
 Capabilities capabilities(const Words& words) {
   Capabilities out;
   for (std::string word : words) {
@@ -94,7 +95,7 @@ void store(Json& container, const char* key, Capabilities now) {
   if (now != present(container, key)) container[key] = now;
 }
 
-// "nofile=1024" or "nofile=1024:2048" (soft:hard) as the API's Ulimit; -1 is no limit.
+// Parses "nofile=1024" or "nofile=1024:2048" (soft:hard) as the API's Ulimit; -1 is no limit.
 Result<Json> parse_ulimit(const std::string& text) {
   const size_t equals = text.find('=');
   if (equals == std::string::npos) {
@@ -217,7 +218,7 @@ Result<Json> parse_mode(const std::string& mode) {
       "unknown mode '" + mode + "'; expected replicated, global, replicated-job or global-job");
 }
 
-// Below /TaskTemplate/ContainerSpec.
+// These paths are relative to /TaskTemplate/ContainerSpec.
 constexpr OptionRow kContainerOptions[] = {
     {"--entrypoint", Takes::text, "/Command", "Overwrite the default ENTRYPOINT of the image",
      "command", &parse_command_line},
@@ -246,7 +247,7 @@ constexpr OptionRow kContainerOptions[] = {
     {"--read-only", Takes::flag, "/ReadOnly", "Mount the container's root filesystem as read only"},
 };
 
-// Below /TaskTemplate.
+// These paths are relative to /TaskTemplate.
 constexpr OptionRow kTaskOptions[] = {
     {"--log-driver", Takes::text, "/LogDriver",
      "Logging driver for service (json-file, local, none, journald, syslog, fluentd)", "string",
@@ -307,7 +308,7 @@ constexpr OptionRow kCreateOnlyOptions[] = {
      &parse_mode},
 };
 
-// Below /TaskTemplate/ContainerSpec.
+// These paths are relative to /TaskTemplate/ContainerSpec.
 constexpr OptionRow kUpdateOnlyOptions[] = {
     {"--image", Takes::text, "/Image", "Service image tag", "string", &parse_image},
     {"--args", Takes::text, "/Args", "Service command args", "command", &parse_command_line},
@@ -325,7 +326,7 @@ Result<Json> parse_variable(const std::string& variable) {
   return fail(ErrorKind::invalid, "invalid environment variable: " + variable);
 }
 
-// "spread=node.labels.zone".
+// Parses a placement preference, such as "spread=node.labels.zone".
 Result<Json> parse_preference(const std::string& text) {
   const size_t equals = text.find('=');
   if (equals == std::string::npos || text.find('=', equals + 1) != std::string::npos) {
@@ -340,7 +341,7 @@ Result<Json> parse_preference(const std::string& text) {
   return Json{{"Spread", {{"SpreadDescriptor", text.substr(equals + 1)}}}};
 }
 
-// "gpu=2".
+// Parses a generic resource, such as "gpu=2".
 Result<Json> parse_generic_resource(const std::string& text) {
   const size_t equals = text.find('=');
   const auto count = model::parse_number<int64_t>(text.substr(equals + 1));
@@ -410,8 +411,8 @@ struct ListOption {
   const char* names;
   const char* placeholder;  // in the --help of `create`
   const char* path;         // a JSON pointer into the ServiceSpec
-  const char* about;        // for `create`
-  const char* item;         // for `update`, after "Add or update" and "Remove"
+  const char* about;        // the help text for `create`
+  const char* item;         // ends the help texts "Add or update" and "Remove" of `update`
   ParseValue parse = &text_value;
   EditList on_update = &edit_items<kByText>;
   EditList on_create = &append_items;
@@ -541,7 +542,8 @@ Status ServiceOptions::apply_health_check(Json& container) const {
   }
   if (!any) return {};
   Json& check = container["Healthcheck"];
-  // Any setting enables the check again. Without a command it is the image's.
+  // Any health option enables a disabled check again. Without --health-cmd, the image's command is
+  // used.
   if (check["Test"].is_null() || check["Test"] == disabled || health_cmd_) check.erase("Test");
   if (health_cmd_ && !health_cmd_->empty())
     check["Test"] = Json::array({"CMD-SHELL", *health_cmd_});

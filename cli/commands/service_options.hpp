@@ -16,7 +16,8 @@
 
 namespace skep::cli {
 
-// Most options are rows in the .cpp file. Those with a member here need code of their own.
+// Most options are table rows in the .cpp file. An option has a member here only if it needs its
+// own code.
 class ServiceOptions {
  public:
   enum class For : uint8_t { create, update };
@@ -29,8 +30,8 @@ class ServiceOptions {
   Status edit_spec(Json& spec) const;
   bool sets_image() const { return values_.sets("/TaskTemplate/ContainerSpec/Image"); }
 
-  // These need ids from the daemon, so the caller applies them: edit_files() for both commands, and
-  // edit_networks() for `update`.
+  // These two changes need ids from the daemon, so the caller applies them: with edit_files() in
+  // both commands, and with edit_networks() in `update`.
   FileChanges files;
   ListChange networks;
 
@@ -49,7 +50,7 @@ class ServiceOptions {
   Status apply_mode(Json& spec) const;
 
   OptionTable values_;
-  std::map<std::string, ListChange> lists_;  // those of kListOptions, by path
+  std::map<std::string, ListChange> lists_;  // the values for kListOptions, by path
   ListChange ports_;
   std::optional<uint64_t> replicas_, max_concurrent_, replicas_max_per_node_;
   std::optional<std::string> health_cmd_;

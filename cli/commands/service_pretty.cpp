@@ -41,7 +41,7 @@ std::string line_if_set(const char* name, const std::string& value) {
   return value.empty() ? "" : line(name, value);
 }
 
-// Each item followed by a space.
+// Joins the items, with a space after each item.
 std::string spaced(const Json& list) {
   std::string out;
   for (const Json& item : list) out += word_of(item) + " ";
@@ -54,7 +54,7 @@ std::string joined(const Json& list) {
   return out;
 }
 
-// Sorted by name, since the daemon doesn't guarantee an order.
+// Formats a map under a heading. The keys are sorted, since the daemon doesn't guarantee an order.
 std::string pairs(const char* heading, const Json& object, const std::string& indent,
                   const std::string& between) {
   if (!object.is_object() || object.empty()) return {};

@@ -9,7 +9,7 @@
 
 namespace skep::cli {
 
-// Begins and ends with an empty line, as docker's does.
+// The text begins and ends with an empty line, as docker's does.
 std::string pretty_service(const Json& service, model::WallTime now);
 
 }  // namespace skep::cli

@@ -29,7 +29,8 @@ std::string service_path(const std::string& name) {
   return "/services/" + url_escape(name);
 }
 
-// `pinned` is the outcome of pin_image(). A daemon that warns of that itself knows more.
+// Prints the daemon's warnings. `pinned` is the outcome of pin_image(). Its error is printed only
+// if the daemon sent no warning, because the daemon's warning about the image says more.
 void print_warnings(const Json& answer, const Status& pinned) {
   if (!pinned && array_at(answer, "/Warnings").empty()) {
     std::fprintf(stderr, "%s\n", pinned.error().message.c_str());
@@ -63,7 +64,7 @@ Status pin_image(const Daemon& daemon, const std::vector<Header>& login, Json& s
   }
   Json platforms;
   for (const Json& platform : array_at(found, "/Platforms")) {
-    // Nodes call it "armv7l" or the like, so the docker client leaves "arm" out.
+    // Nodes report 32-bit ARM as "armv7l" or the like, so the docker client leaves "arm" out.
     const std::string machine = text_at(platform, "/architecture");
     platforms.push_back(
         {{"Architecture", machine == "arm" ? "" : machine}, {"OS", text_at(platform, "/os")}});
@@ -115,7 +116,7 @@ std::string replica_counts(const Json& service) {
 
 Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Daemon& daemon) {
   Words ids;
-  std::string on_hold;  // such an update has no task that could say so
+  std::string on_hold;  // notes on blocked updates, which no task's row would show
   std::string missing;
   for (const std::string& name : names) {
     const Result<Json> service = daemon.get(service_path(name));
@@ -255,7 +256,8 @@ Result<int> scale(bool detach, const Words& words, const Daemon& daemon) {
   return 0;
 }
 
-// A request that sets a service's tasks in motion. Returns whether there is anything to wait for.
+// Sends the request of rollback, promote, abort or rebalance. Returns whether there is anything to
+// wait for.
 using Steering = Result<bool> (*)(const Daemon&, const Json& service);
 
 Result<bool> roll_back(const Daemon& daemon, const Json& service) {

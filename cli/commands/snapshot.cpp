@@ -20,7 +20,7 @@
 namespace skep::cli {
 namespace {
 
-// These match daemon/storage/archive.hpp.
+// These marks in a snapshot file must match daemon/storage/archive.hpp.
 constexpr std::string_view kMagic = "skep snapshot ";
 constexpr std::string_view kSealedMark = "key scrypt\n";
 constexpr size_t kMarkWithin = 64;

@@ -34,7 +34,7 @@ void add_pairs(Json& object, const Words& pairs);
 // Returns an item's identity: its text, or the name within it.
 using NameOf = std::function<std::string(const Json& item)>;
 
-// Changes `list`, which may be null; `remove` has names.
+// Changes `list`, which may be null. `remove` has the names of items, as `name_of` returns them.
 void change_list(Json& list, const Words& remove, const std::vector<Json>& add,
                  const NameOf& name_of);
 

@@ -43,7 +43,7 @@ Json stats_row(const std::string& name, const Json& sums) {
           {"PIDs", std::to_string(sum("/Pids"))}};
 }
 
-// An empty `names` means all.
+// Prints the services in `names`, or all services if `names` is empty.
 Status print_stats(const Json& stats, const std::set<std::string>& names,
                    const StatsOptions& options) {
   std::vector<Json> rows;

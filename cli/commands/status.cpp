@@ -1,4 +1,4 @@
-// `skep status`: whether the cluster is well, in one line for the whole and one for each check.
+// `skep status`: shows the cluster's health, with one line for the cluster and one for each check.
 //
 // The first line and the exit code follow the convention of Nagios' plugins, which most monitors read:
 // 0 is ok, 1 a warning, 2 critical, and 3 means that the status is unknown.
@@ -20,7 +20,7 @@ struct StatusOptions {
   std::optional<std::string> format;
 };
 
-// The texts of a check's problems, the worst first. Without any, its summary.
+// The texts of a check's problems, the worst first. A check without problems gives its summary.
 std::vector<std::string> texts_of_check(const Json& status, const Json& check) {
   std::vector<std::string> texts;
   for (const Json& problem : array_at(status, "/Problems")) {

@@ -73,7 +73,7 @@ Status check(const CaOptions& options) {
 
 struct RotationProgress {
   int64_t nodes = 0;
-  int64_t certificates = 0;  // from the new root
+  int64_t certificates = 0;  // nodes with a certificate from the new root
   int64_t roots = 0;         // nodes that trust only the new root
   bool over = false;
   bool operator==(const RotationProgress&) const = default;
@@ -226,7 +226,7 @@ Json default_addresses() {
           {"Availability", "active"}};
 }
 
-// Any other daemon would drop the fields for encryption without a word.
+// Fails unless the daemon is skepd. Docker would silently ignore the fields for network encryption.
 Status require_skepd(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json server, daemon.get("/version"));
   const std::string name = text_at(server, "/Platform/Name");
@@ -264,6 +264,7 @@ Result<int> init(const OptionTable& options, const Daemon& daemon) {
   Result<Json> made = daemon.post("/swarm/init", body);
   if (!made) {
     const std::string& why = made.error().message;
+    // This is Docker's fixed message, to which its client adds the same hint.
     const bool ambiguous = why.find("could not choose an IP address to advertise") != why.npos;
     return fail(made.error().kind, why + (ambiguous ? " - specify one with --advertise-addr" : ""));
   }
@@ -339,7 +340,8 @@ Result<int> update(const OptionTable& settings, bool rotates_keys, const Daemon&
   }
   SKEP_TRY(update_swarm(daemon, swarm, spec));
   std::printf("Swarm updated.\n");
-  // The managers can't tell whether a worker's NAT passes the clear tunnel. Only probes show that.
+  // The managers can't tell whether unencrypted tunnel packets pass a worker's NAT. Only the probes
+  // of `net check` show that.
   if (was_encrypted && !flag_at(spec, "/EncryptionConfig/EncryptNetworks")) {
     std::fputs(
         "WARNING: workers behind NAT may now be cut off: if `skep net check` names any, run `skep "

@@ -1,4 +1,4 @@
-// Swarm lock code shared by `swarm init`, `update`, `unlock` and `unlock-key`.
+// The cluster's unlock key, and the update of its spec, which the `swarm` commands share.
 //
 // The unlock key is printed to standard output on request and read from standard input. It is never
 // an argument, which other users of the machine could see.

@@ -48,7 +48,7 @@ std::string task_ports(const Json& task) {
   return out;
 }
 
-// Stdout and stderr together.
+// Fetches the last five lines of a task's log, from both stdout and stderr.
 Result<std::string> last_output(const Daemon& daemon, const Json& task) {
   const std::string path = "/tasks/" + text_at(task, "/ID") + "/logs?stdout=1&stderr=1&tail=5";
   SKEP_TRY_ASSIGN(const Response response, daemon.call(Method::get, path));

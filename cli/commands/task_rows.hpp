@@ -20,7 +20,7 @@ class TaskNames {
   std::string service(const std::string& id) { return name("/services/", id, "/Spec/Name"); }
   std::string node(const std::string& id) { return name("/nodes/", id, "/Description/Hostname"); }
   std::string task(const Json& object);  // "web.1"
-  // Fetches all nodes' names at once, if `tasks` are on so many that this is quicker.
+  // Fetches all nodes' names in one request, if `tasks` are on so many nodes that this is quicker.
   Status expect(const Json& tasks);
 
  private:

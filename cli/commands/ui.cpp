@@ -1,6 +1,7 @@
 // `skep ui`: a link that logs a browser in to the web page.
 //
-// Standard output has only the link, so `xdg-open "$(skep ui)"` works. Advice is for a terminal.
+// Standard output has only the link, so `xdg-open "$(skep ui)"` works. Advice on its use is printed
+// only on a terminal.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 

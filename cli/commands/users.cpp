@@ -1,7 +1,8 @@
 // `skep user`: the people and programs that may use the API over TCP.
 //
-// `add` writes the archive that `docker context import` reads. It holds the only copy of the user's
-// key, so the file is created before the user is, for its owner only, and never replaces another.
+// `add` writes the archive that `docker context import` reads. The archive has the only copy of the
+// user's key. So its file is created before the user, only its owner can read it, and it never
+// replaces another file.
 // SPDX-License-Identifier: Apache-2.0
 #include <archive.h>
 #include <archive_entry.h>
@@ -27,7 +28,7 @@ namespace {
 
 constexpr char kUsersPath[] = "/skep/v1/users";
 
-// `issued` is the daemon's answer.
+// Writes a docker context as a tar archive. `issued` is the daemon's response, with the user's key.
 Status write_docker_context(int file, const std::string& name, const Json& issued) {
   Json meta = {{"Name", name}, {"Metadata", Json::object()}};
   meta["Endpoints"]["docker"] = {{"Host", text_at(issued, "/Host")}, {"SkipTLSVerify", false}};

@@ -1,8 +1,9 @@
 // `skep volume backup`, `restore` and `move`. See docs/backups.md.
 //
-// A move pipes a backup into a restore, under a hold. The target keeps its copy marked as spare. Ending
-// the hold is the commit: it sends the tasks to the target. Then the mark passes to the old copy. So
-// wherever a move stops, no data is deleted, and the next move may overwrite what this one has left.
+// A move pipes a backup into a restore, under a volume lease. The target node marks its new copy as
+// spare. Ending the lease commits the move: the tasks then start on the target. Afterwards the old
+// copy is marked as spare instead. So an interrupted move deletes no data, and the next move may
+// overwrite the spare copy.
 // SPDX-License-Identifier: Apache-2.0
 #include <fcntl.h>
 #include <fmt/core.h>
@@ -36,10 +37,10 @@ struct CopyOptions {
   bool no_copy = false;
 };
 
-// One line on standard error, if that is a terminal. The next output overwrites it.
+// A progress bar on standard error, if that is a terminal. The next output overwrites it.
 class CopyBar {
  public:
-  // Without a total, it only counts.
+  // If `total` is 0, only the number of bytes is shown.
   CopyBar(std::string name, uint64_t total) : name_(std::move(name)), total_(total) {}
   ~CopyBar() { draw(""); }
 
@@ -66,8 +67,8 @@ class CopyBar {
 
 // --- backup and restore
 
-// Takes the hold that a copy needs, if any. For a cluster volume, also turns `site` into the hold's
-// node, and adds the hold to `query`.
+// Takes a volume lease if the backup or restore needs it. For a cluster volume, also points `site`
+// at the node that the lease chose, and adds the lease's id to `query`.
 Result<std::optional<VolumeHold>> hold_for_copy(const Daemon& daemon, VolumeHold::Wish wish,
                                                 VolumeSite& site, std::string& query) {
   const bool of_cluster = site.kind == VolumeSite::Kind::cluster;
@@ -125,7 +126,7 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, con
   return 0;
 }
 
-// Fails as the restore would, before any user is stopped.
+// Checks that the restore would be accepted, before any container that uses the volume is stopped.
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
   SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold,
                   hold_for_copy(daemon, {.purpose = "a restore"}, site, query));
@@ -136,7 +137,7 @@ Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
 Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
   const std::string& path = words[1];
   const Descriptor file(path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY));
-  if (!file || ::read(file.get(), nullptr, 0) != 0)  // which fails for a folder
+  if (!file || ::read(file.get(), nullptr, 0) != 0)  // the empty read fails for a folder
     return fail(ErrorKind::invalid, path + ": " + std::strerror(errno));
   if (is_terminal(file.get()))
     return fail(ErrorKind::invalid, "standard input is a terminal: name a file, or redirect it");
@@ -177,7 +178,8 @@ Status check_movable(const VolumeSite& site) {
               "volume " + site.name + " isn't a local volume, and only those are moved");
 }
 
-// Asks the manager what must be held. `from` is that part of the query.
+// Asks the manager which volumes must move together, and returns the lease to request. `from` is
+// the query parameter that names the source node.
 Result<VolumeHold::Wish> wish_to_move(const Daemon& daemon, const std::string& from,
                                       const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const Json plan, daemon.get(to.path("move?" + from + "&to=" + to.node)));
@@ -194,7 +196,7 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeH
   VolumeRead all;
   for (const std::string& name : wish.volumes) {
     SKEP_TRY_ASSIGN(const VolumeSite from, volume_on(daemon, wish.node, name));
-    if (!from.exists()) continue;  // it was removed while its service had no task
+    if (!from.exists()) continue;  // the volume was removed while its service had no task
     SKEP_TRY(check_movable(from));
     const auto no_archive = [](std::string_view) { return Status(); };
     SKEP_TRY_ASSIGN(const VolumeRead size,
@@ -203,7 +205,7 @@ Result<std::vector<MovingVolume>> check_move(const Daemon& daemon, const VolumeH
     all.files += size.files;
     to.name = name;
     volumes.push_back({from, to, size.bytes});
-    // Under a quota, the free space is only that volume's.
+    // A volume with a quota must fit into its own space. Other volumes share the target's disk.
     const VolumeRead& needs = from.has_quota ? size : all;
     const std::string amounts = fmt::format("&bytes={}&files={}", needs.bytes, needs.files);
     const Result<Json> fits = to.daemon.post(to.path("check" + volumes.back().query()) + amounts);
@@ -236,7 +238,8 @@ Status copy_to_target(const MovingVolume& volume) {
   return stored || source_failed ? sent : fail(volume.at_target(stored.error()));
 }
 
-// Until a task mounts it, a finished copy is unused, so `volume rm` may take it while the next is made.
+// Copies all volumes, and then checks that the copies still exist. No task uses a finished copy
+// yet, so `volume rm` may remove it while the next volume is copied.
 Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) {
   for (const MovingVolume& volume : volumes) SKEP_TRY(copy_to_target(volume));
   for (const MovingVolume& volume : volumes) {
@@ -248,7 +251,7 @@ Status copy_all(const Daemon& daemon, const std::vector<MovingVolume>& volumes) 
   return {};
 }
 
-// For volumes that were restored on the target, because their node is lost.
+// Moves only the tasks. Their node is lost, and the user has restored the volumes on the target.
 Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, const VolumeSite& to) {
   SKEP_TRY_ASSIGN(const VolumeHold::Wish wish,
                   wish_to_move(daemon, "lost=" + url_escape(lost), to));
@@ -294,7 +297,7 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
     std::printf("Moved volume %s to %s (%s). A spare copy stays on %s.\n", volume.to.name.c_str(),
                 to.hostname.c_str(), format_decimal_bytes(volume.bytes).c_str(),
                 from.hostname.c_str());
-    // In this order, so that one copy is never marked.
+    // The new copy loses its mark first, so that the two copies are never both marked as spare.
     Result<Json> marked = to.daemon.del(volume.to.path("spare"));
     if (marked) marked = from.daemon.post(volume.from.path("spare"));
     if (!marked)

@@ -125,7 +125,7 @@ void add_cluster_columns(const Json& volume, Json& row) {
       model::append_item(users, ",", text_at(user, ""));
   }
   const size_t count = array_at(volume, "/ClusterVolume/PublishStatus").size();
-  if (status == "creating") status = "pending creation";  // the words are Docker's
+  if (status == "creating") status = "pending creation";  // Docker's name for this state
   if (status == "ready") {
     status =
         count == 0 ? "created" : fmt::format("in use ({} node{})", count, count == 1 ? "" : "s");
@@ -223,7 +223,7 @@ Result<std::vector<Json>> volume_rows(const Daemon& daemon, const std::string& f
   return rows;
 }
 
-// The running containers of each volume. A task goes by its slot: "db.1".
+// The running containers of each volume. A task is named by its service and slot: "db.1".
 Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json containers, daemon.get("/containers/json"));
   std::map<std::string, std::set<std::string>> users;
@@ -231,7 +231,7 @@ Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& 
     const std::string task = text_at(container, "/Labels/com.docker.swarm.task.name");
     std::string name = task.substr(0, task.rfind('.'));
     for (const Json& own : array_at(container, "/Names")) {
-      if (name.empty()) name = text_at(own, "").erase(0, 1);  // the slash
+      if (name.empty()) name = text_at(own, "").erase(0, 1);  // without the leading slash
     }
     for (const Json& mount : array_at(container, "/Mounts"))
       users[text_at(mount, "/Name")].insert(name);

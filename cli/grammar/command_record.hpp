@@ -45,7 +45,7 @@ struct CommandRecord {
   std::vector<OptionRecord> options;
   std::vector<std::unique_ptr<CommandRecord>> children;
   std::map<std::string, std::string>
-      library_groups;  // registered on `app`, and not hidden: name, about
+      library_groups;  // the visible groups that use CLI11 directly: name and description
   std::vector<std::shared_ptr<void>> kept;
 };
 

@@ -41,8 +41,8 @@ CLI::ValidationError wrong_value(const std::string& text, const std::string& opt
                               "\" flag: " + error.message);
 }
 
-// For "--tty=false". Without this check, other values make CLI11 throw something that is not a
-// CLI::Error.
+// Checks a flag's explicit value, as in "--tty=false". Otherwise a value that is no boolean makes
+// CLI11 throw something that is not a CLI::Error.
 void require_boolean(CLI::Option* flag) {
   flag->check([](const std::string& text) {
     return parse_boolean(text) ? std::string() : "\"" + text + "\" is neither true nor false";
@@ -148,8 +148,8 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
   return report(group, sentence, kExitFailure);
 }
 
-// Reports an unknown word in the place of a command. Otherwise CLI11 would go on to the words
-// after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
+// Reports an unknown argument in the place of a command. Otherwise CLI11 would go on to the
+// arguments after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
 std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& words) {
   const CommandRecord* group = &root;
   for (size_t i = 0; i < words.size() && group->is_group; ++i) {
@@ -252,7 +252,7 @@ int report_parse_error(CommandRecord& command, const CLI::ParseError& error) {
 Command Command::group(std::string_view name, std::string_view about) const {
   auto child = child_record(*record_, name, about);
   child->is_group = true;
-  // At most one subcommand, so later words are never mistaken for commands of an outer level.
+  // At most one subcommand, so later arguments are never mistaken for commands of an outer level.
   child->app->require_subcommand(0, 1);
   record_->children.push_back(std::move(child));
   return Command(*record_->children.back());

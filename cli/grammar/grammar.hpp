@@ -44,9 +44,10 @@ struct CommandRecord;
 class Command {
  public:
   Command group(std::string_view name, std::string_view about) const;
-  // `usage` names the positional arguments, and so says how many there are: "SERVICE [SERVICE...]".
-  // Those in brackets may be left out, and "..." allows any number. With a final "[ARG...]" the options
-  // end at the first positional: the rest belongs to the program that will be run.
+  // Adds a subcommand. `usage` names the positional arguments, and so says how many there are:
+  // "SERVICE [SERVICE...]". Arguments in brackets are optional, and "..." allows any number. With a
+  // final "[ARG...]" the options end at the first positional: the rest belongs to the program that
+  // will be run.
   Command command(std::string_view name, std::string_view about, std::string_view usage = "") const;
 
   // Another name for this command: "list" for "ls".
@@ -65,11 +66,11 @@ class Command {
   void number(std::string_view names, std::optional<uint64_t>& into, std::string_view about) const;
   void integer(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
   void ratio(std::string_view names, std::optional<double>& into, std::string_view about) const;
-  // Nanoseconds, from "1m30s".
+  // Parses a value such as "1m30s" into nanoseconds.
   void duration(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
-  // Bytes, from "512m".
+  // Parses a value such as "512m" into bytes.
   void bytes(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
-  // Billionths of a CPU, from "0.5".
+  // Parses a value such as "0.5" into billionths of a CPU.
   void cpus(std::string_view names, std::optional<int64_t>& into, std::string_view about) const;
 
   // A docker option that skep doesn't support yet. It is hidden but parsed, so the error names
@@ -81,8 +82,8 @@ class Command {
   void hide_options(const Words& names) const;
   // Leaves this command out of its group's --help.
   void hide() const;
-  // Subcommands of this group that docker has and skep doesn't, separated by spaces. Whatever
-  // follows one, the error is one line that names the docker command.
+  // Names the subcommands of this group that docker has and skep doesn't, separated by spaces.
+  // Running such a subcommand prints one line that refers the user to docker.
   void leave_to_docker(std::string_view names) const;
 
   void run(Action action) const;
@@ -116,7 +117,7 @@ class Grammar {
 
   Command root();
 
-  // For families that register on CLI11 themselves and run as its callbacks.
+  // CLI11's root command, for the playground, whose commands run as CLI11's callbacks.
   CLI::App& library_app();
 
   // Reads the arguments and runs the command they name. Prints help, usage errors (exit 125 for
