@@ -1,4 +1,4 @@
-// Paths into JSON documents.
+// Reads typed values from JSON by path, and formats JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/json.hpp"
 

@@ -25,10 +25,10 @@ bool flag_at(const Json& in, std::string_view path);
 // The array at `path`, or an empty one, for range-for over a value that may be null.
 const Json& array_at(const Json& in, std::string_view path);
 
-// One line, without spaces.
+// Formats JSON on one line, without spaces.
 std::string compact(const Json& value);
 
-// As `inspect` prints it: indented by four.
+// Formats JSON as `inspect` prints it: indented by four.
 std::string indented(const Json& value);
 
 }  // namespace skep::cli

@@ -1,8 +1,9 @@
 // skep, the command line: declares every family of commands, then runs the one that was named.
 //
 // Syntax and columns match docker's, so `skep` can be typed in its place. This file only lists the
-// families; each declares its own grammar, in a file of commands/ that is named after it. New commands
-// are only those of the cluster and those that docker lacks; the rest is left to the docker client.
+// families; each declares its own grammar, in a file of commands/ that is named after it. Add a
+// command only if it concerns the cluster or docker lacks it; the rest is left to the docker
+// client.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>

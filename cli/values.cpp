@@ -74,7 +74,7 @@ std::optional<bool> parse_boolean(std::string_view text) {
 Result<int64_t> parse_nano_cpus(std::string_view text) {
   constexpr double kCpusMax = 1e9;
   const double value = model::parse_number<double>(text, std::chars_format::fixed).value_or(-1);
-  if (!(value >= 0 && value <= kCpusMax)) {  // "nan" is neither
+  if (!(value >= 0 && value <= kCpusMax)) {  // negated, so that "nan" fails too
     return fail(ErrorKind::invalid, "not a number of CPUs (it looks like \"0.5\")");
   }
   const double nano = value * 1e9;

@@ -16,19 +16,19 @@
 
 namespace skep::cli {
 
-// "300ms", "1m30s", "-1.5h", "0" to nanoseconds; a number without a unit is refused.
+// Converts "300ms", "1m30s", "-1.5h", "0" to nanoseconds; a number without a unit is refused.
 Result<int64_t> parse_duration_ns(std::string_view text);
 
 // Formats a duration as Go does: "1m30s", "500ms", "2160h0m0s", "0s".
 std::string format_duration(int64_t nanoseconds);
 
-// Powers of 1000 and four digits: "1.24MB" (images).
+// Formats a size in powers of 1000, with three digits: "1.24MB" (images).
 std::string format_decimal_bytes(uint64_t bytes);
 
-// Powers of 1024 and four digits: "3.832GiB" (memory).
+// Formats a size in powers of 1024, with four digits: "3.832GiB" (memory).
 std::string format_binary_bytes(uint64_t bytes);
 
-// "true", "t", "1" and their opposites, as Go reads them; nullopt for anything else.
+// Parses "true", "t", "1" and their opposites, as Go reads them; nullopt for anything else.
 std::optional<bool> parse_boolean(std::string_view text);
 
 // Converts "0.5" to billionths of a CPU. Rejects finer precision.
@@ -44,7 +44,7 @@ std::string format_time(model::WallTime time);
 // the API's format: unix seconds with a fraction.
 Result<std::string> parse_moment(std::string_view text, model::WallTime now);
 
-// The first 12 characters.
+// The first 12 characters of an id, without "sha256:".
 std::string short_id(std::string_view id);
 // Converts the first letter to upper case.
 std::string capitalized(std::string text);
@@ -54,7 +54,7 @@ std::string_view stripped(std::string_view text);
 // Truncates to `characters`, ending with "…".
 std::string ellipsis(std::string_view text, size_t characters);
 
-// "web2" before "web10".
+// Compares names, with numbers by their value: "web2" comes before "web10".
 bool natural_less(std::string_view a, std::string_view b);
 
 }  // namespace skep::cli

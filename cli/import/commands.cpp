@@ -1,5 +1,5 @@
-// `skep import`: reads a swarm, prints its plan, and creates what skep lacks. What exists is left
-// alone, so a second run goes on where the first one ended.
+// `skep import`: reads a Docker swarm, prints a plan, and creates the objects that skep lacks.
+// Existing objects are left alone, so a second run continues where the first run ended.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/commands/commands.hpp"
 
@@ -20,7 +20,8 @@
 namespace skep::cli {
 namespace {
 
-// Only a manager of skep answers this, and it asks no node for it.
+// A request that identifies a manager of skep: no other daemon answers it, and it involves no
+// worker.
 constexpr const char* kManagerProbe = "/skep/v1/volume-homes?volume=none";
 
 struct ImportOptions {
@@ -33,7 +34,8 @@ std::string stack_in(const Json& spec) {
   return text_at(spec, std::string("/Labels/") + model::kStackLabel);
 }
 
-// Stores a job without running it. With "?dry-run=1", asks whether skep takes a spec and `networks`.
+// Deploys one service through the stack API, which can store a job without running it. With the
+// query "?dry-run=1", only checks that skep accepts `spec` and `networks`.
 Status deploy_alone(const Daemon& skep, const Json& spec, const std::string& login,
                     const std::string& query, const Json& networks = Json::array()) {
   Json body = Json::parse(R"({"ResolveImage":"never","SkipJobs":true})");
@@ -138,7 +140,8 @@ class Import {
     return {};
   }
 
-  // Only the user can tell which of two machines has the data that counts.
+  // Fails if the swarm's service has changed or moved since its import. Only the user can tell
+  // which machine then has the current data.
   Status check_current(const Json& service, const Json& imported) const {
     Json before = import_state(imported);
     if (before.is_null() || flag_at(before, "/Started")) return {};
@@ -203,7 +206,8 @@ class Import {
         spec, spec["TaskTemplate"].contains("Networks") ? "/TaskTemplate/Networks" : "/Networks");
     spec.erase("Networks");
     spec["TaskTemplate"].erase("Networks");
-    // Its networks and files don't exist yet.
+    // The dry run leaves out the service's networks, configs and secrets, which don't exist in skep
+    // yet.
     Json trial = spec;
     trial["EndpointSpec"]["Ports"] = array_at(state, "/Ports");
     for (const char* key : {"Configs", "Secrets"})
@@ -241,7 +245,8 @@ class Import {
     return spec;
   }
 
-  // Keeps the machines that have left since the first run, and the availability from before the pause.
+  // Records the swarm's machines in a config. A repeated import keeps the machines that have left
+  // the swarm meanwhile, and each machine's availability from before the user paused it.
   Status store_machines() {
     SKEP_TRY_ASSIGN(const Json record, machine_record(skep_));
     Json spec = value_at(record, "/Spec");
@@ -280,7 +285,7 @@ class Import {
 
   const Daemon &swarm_, &skep_;
   const ImportOptions& options_;
-  Json tasks_;                                    // the swarm's
+  Json tasks_;                                    // all tasks of the swarm
   std::map<std::string, std::string> hostnames_;  // by node id
   std::map<std::string, Json> machines_;          // each node's spec, by host name
   std::map<std::string, Json> new_;               // the objects to create, by kind

@@ -1,5 +1,7 @@
-// Until the last machine has moved, a started service is confined to those that have. Lifting that
-// constraint replaces no task.
+// Makes the stopped copy of a swarm's service, and decides when the copy starts.
+//
+// Until the last machine has moved, a constraint keeps a started service on the machines that have
+// moved. Lifting that constraint replaces no task.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/import/plan.hpp"
 
@@ -31,7 +33,8 @@ Data data_in(const Json& mount) {
   return flag_at(mount, "/ReadOnly") || of_system ? Data::none : Data::shared;
 }
 
-// Sets the constraint that the nodes' label has this value; none if it is empty.
+// Constrains the service to nodes whose kTakenOverLabel has this value. An empty value removes the
+// constraint.
 void confine(Json& spec, const std::string& value) {
   const std::string prefix = std::string("node.labels.") + kTakenOverLabel + "==";
   Words constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
@@ -60,7 +63,7 @@ std::map<std::pair<int64_t, std::string>, const Json*> last_tasks(const Json& se
   return slots;
 }
 
-// Nodes get new ids.
+// Rewrites the constraints on node ids to use host names, because nodes get new ids in skep.
 Words constraints_by_hostname(const Json& spec,
                               const std::map<std::string, std::string>& hostnames) {
   Words constraints = array_at(spec, "/TaskTemplate/Placement/Constraints");
@@ -72,7 +75,8 @@ Words constraints_by_hostname(const Json& spec,
   return constraints;
 }
 
-// A bind has no home, so only the placement can keep replicas at their folders. Returns a note.
+// Restricts the placement to the machines that have the service's bind folders, because the
+// managers record a node only for volumes. Returns a note for the user.
 std::string keep_at_binds(Json& placement, const Words& machines,
                           const std::map<std::string, std::string>& hostnames) {
   if (std::ranges::count(machines, machines[0]) == std::ssize(machines)) {
@@ -112,7 +116,8 @@ Result<Json> stopped_copy(const Json& service, const Json& tasks,
     by_slot |= source.find(".Task.Slot") != source.npos;
   }
   Words machines;
-  // Before Swarm had jobs, a migration was a service that isn't restarted.
+  // Before Swarm had jobs, users ran one-off work as a service that isn't restarted. Such a service
+  // must not run again.
   bool has_ended =
       model::is_among(text_at(spec, "/TaskTemplate/RestartPolicy/Condition"), "none on-failure");
   for (const auto& [slot, task] : last_tasks(service, tasks)) {

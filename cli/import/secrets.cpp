@@ -1,5 +1,7 @@
-// Docker's API never shows a secret. So a task on the manager mounts them all, and we exec `cat` in it.
-// The data passes through no log and no disk. The task ends by itself if we are killed.
+// Reads the secrets of a Docker swarm, for `skep import`.
+//
+// Docker's API never shows a secret. So a task on the manager mounts them all, and we exec `cat` in
+// it. The data passes through no log and no disk. The task ends by itself if we are killed.
 // SPDX-License-Identifier: Apache-2.0
 #include <csignal>
 #include <nlohmann/json.hpp>

@@ -14,14 +14,15 @@ inline constexpr const char* kReaderName = "skep-import-secrets";
 // Removes its service also after an error or Ctrl-C.
 Status read_secrets(const Daemon& swarm, const std::string& image, Json& secrets);
 
-// What only the user can know of the swarm.
+// Facts about the swarm that skep can't check, and that the user states with options.
 struct Assurances {
-  Words stopped;  // services that it no longer runs
+  Words stopped;  // services that the swarm no longer runs
   Words lost;     // machines that will never run again
 };
 
-// Copies this machine's volumes from `docker`, labels its node, and starts the services that may. `skep`
-// is a manager. It can be repeated. Errors: precondition, if the machine is in the swarm or isn't a node.
+// Copies this machine's volumes from `docker`, labels its node, and starts the services that no
+// longer wait for a machine. `skep` is a manager. The call can be repeated. Errors: precondition,
+// if the machine is still in the swarm or isn't a node of skep.
 Status take_over(const Daemon& docker, const Daemon& skep, const Assurances& assured);
 
 // The config that lists the swarm's nodes: one label for each host name. Null before an import.

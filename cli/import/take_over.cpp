@@ -1,5 +1,8 @@
-// Volumes are copied, so Docker's stay as the way back, and the two never share a folder. A copy appears
-// by one rename. The node gets its label after the last copy, and no imported task runs there before.
+// `skep import --take-over`: moves one machine's volumes and services from Docker to skep.
+//
+// Volumes are copied, so the user can return to Docker, and the two never share a folder. A copy
+// appears by one rename. The node gets its label after the last copy, and no imported task runs
+// there before.
 // SPDX-License-Identifier: Apache-2.0
 #include <unistd.h>
 
@@ -71,7 +74,7 @@ class TakeOver {
       if (text_at(before, "/Role") == "worker" && text_at(spec, "/Role") != "worker")
         say(host_ + " was a worker; `skep node demote " + host_ + "` makes it one again.");
     }
-    // Published ports open on every node.
+    // Published ports open on every node, so nothing may start while a node is still in the swarm.
     for (const std::string& other : joined_) {
       if (taken_.contains(other) || !machines_.contains(other)) continue;
       say("Nothing starts before " + other +
@@ -83,7 +86,7 @@ class TakeOver {
       if (!taken_.contains(machine.key())) remaining.push_back(machine.key());
     }
     SKEP_TRY_ASSIGN(const Json services, skep_.get("/services"));
-    Status all;  // one service that skep refuses doesn't keep the others down
+    Status all;  // if skep refuses one service, the other services still start
     for (const Json& service : services) {
       if (const Status one = advance(service, remaining.size(), stopped); !one) {
         say("CAN'T update service " + text_at(service, "/Spec/Name") + ": " + one.error().message);
@@ -191,7 +194,7 @@ class TakeOver {
     Json wanted;
     for (const char* key : {"Name", "Driver", "Labels"}) wanted[key] = volume.value(key, Json());
     wanted["DriverOpts"] = value_at(volume, "/Options");
-    // Tells this copy from the outdated one of an earlier attempt.
+    // This label tells our copy from an outdated copy that an earlier attempt left.
     wanted["Labels"][kImportName] = text_at(node_, "/ID");
     SKEP_TRY_ASSIGN(const Json made,
                     skep_.on_node(text_at(node_, "/ID")).post("/volumes/create", wanted));
@@ -207,7 +210,8 @@ class TakeOver {
     return is_empty ? copy_folder(text_at(volume, "/Mountpoint"), folder) : Status();
   }
 
-  // Other machines may have an outdated volume of the same name.
+  // Tells the managers which slots have their volumes on this machine. Other machines may have an
+  // outdated volume of the same name.
   Status record_homes(const Json& spec, const Words& machines,
                       const std::set<std::string>& copied) {
     for (size_t slot = 1; slot <= machines.size(); ++slot) {
@@ -239,10 +243,10 @@ class TakeOver {
   const Daemon &docker_, &skep_;
   std::string host_;
   Json record_;      // the config that holds machines_
-  Json machines_;    // the swarm's: each host name with its node's spec, as text
-  Json node_;        // this machine's, in skep
-  Json containers_;  // that Docker still runs here
-  std::set<std::string> joined_, taken_;  // host names
+  Json machines_;    // the swarm's host names, each with its node's spec as text
+  Json node_;        // this machine's node in skep
+  Json containers_;  // the containers that Docker still runs here
+  std::set<std::string> joined_, taken_;  // host names of skep's nodes: all, and those taken over
 };
 
 }  // namespace

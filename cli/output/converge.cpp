@@ -19,7 +19,8 @@
 namespace skep::cli {
 namespace {
 
-// A client rests for as long as its poll took, so that it can't keep a manager busy.
+// After a poll we pause for as long as it took, within these bounds, so as not to keep a manager
+// busy.
 constexpr int64_t kPollRestMsMin = 200;
 constexpr int64_t kPollRestMsMax = 2000;
 constexpr model::Nanoseconds kMonitorDefault = std::chrono::seconds(5);

@@ -21,8 +21,9 @@ struct ConvergeOptions {
 Result<ProgressEnd> show_progress(const std::function<Result<ProgressStep>()>& poll,
                                   const ConvergeOptions& options);
 
-// Blocks until the service converges or the job is complete, its update or rollback pauses or the
-// job fails (an Error), or the user interrupts (success). `service` is its name or ID, and is displayed as given.
+// Blocks until the service has converged, the job is complete, or the user interrupts. Fails if the
+// update or rollback pauses, or the job fails. `service` is a name or an id, and is displayed as
+// given.
 Status wait_until_converged(const Daemon& daemon, const std::string& service,
                             const ConvergeOptions& options);
 

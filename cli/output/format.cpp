@@ -54,7 +54,7 @@ Result<Format> Format::parse(std::string_view text) {
 }
 
 Result<std::string> Format::print(const Json& object) const {
-  // The user's own process: the limits only end a runaway.
+  // The template runs in the user's own process, so the limits only have to end a runaway template.
   templates::Budget budget{.steps = 100'000'000, .output_bytes = 1024 * 1024 * 1024};
   return template_.print(template_value(object, Object::Kind::strict_map), budget);
 }

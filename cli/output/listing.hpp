@@ -38,7 +38,7 @@ Status print_objects(const std::vector<Json>& objects, const std::optional<std::
 // Prints each of the answer's "Warnings" to stderr.
 void print_warnings_of(const Json& answer);
 
-// "a=1,b=2": the Labels field of a row.
+// Formats labels for a row: "a=1,b=2".
 std::string labels_text(const Json& labels);
 
 }  // namespace skep::cli

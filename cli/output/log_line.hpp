@@ -13,8 +13,8 @@
 namespace skep::cli {
 
 struct ServiceLogLine {
-  std::string time;     // with its space, or empty
-  std::string details;  // but for the three ids, as sent
+  std::string time;     // includes the following space; empty without --timestamps
+  std::string details;  // the pairs other than the three ids, as sent
   std::string node;
   std::string service;
   std::string task;

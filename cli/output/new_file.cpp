@@ -1,4 +1,6 @@
-// A link can't replace a file, so a nameless file gets the temporary name first.
+// Writes a file with O_TMPFILE, and names it when it is complete.
+//
+// link() can't replace a file, so the file is linked under a temporary name and then renamed.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/new_file.hpp"
 
@@ -14,7 +16,7 @@
 namespace skep::cli {
 namespace {
 
-// The disk starts on each such amount, so that keep() has little left to wait for.
+// Writeback is started after this many bytes, so that keep() has little left to wait for.
 constexpr size_t kFlushBytes = 8 << 20;
 
 }  // namespace

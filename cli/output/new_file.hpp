@@ -1,4 +1,4 @@
-// A file that appears only when it is complete and on the disk, for its owner alone.
+// A file that appears only when it is complete and on the disk. Only its owner can read it.
 //
 // Until then it has no name, so even a killed program leaves nothing. On a file system that can't do
 // that, such as NFS, its name is PATH.new. Calls block; errors name the file.
@@ -18,11 +18,11 @@ class NewFile {
   // Errors: invalid if `path` exists and is no regular file.
   static Result<NewFile> create(const std::string& path);
   NewFile(NewFile&&) noexcept = default;
-  // Deletes it, unless keep() has succeeded.
+  // Deletes the file, unless keep() has succeeded.
   ~NewFile();
 
   Status write(std::string_view bytes);
-  // Replaces any file at the path.
+  // Syncs the file and gives it its name, replacing any file at that path.
   Status keep();
 
  private:

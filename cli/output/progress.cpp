@@ -13,7 +13,8 @@
 namespace skep::cli {
 namespace {
 
-// In the order a task goes through them; the number is the length of the bar.
+// The states, in the order in which a task passes them. A state's position gives the length of its
+// bar.
 constexpr std::array<std::string_view, 13> kStates = {
     "new",      "allocated", "pending",  "assigned", "accepted", "preparing", "ready",
     "starting", "running",   "complete", "shutdown", "failed",   "rejected"};
@@ -189,7 +190,8 @@ ProgressStep Progress::step(const ProgressView& view, model::WallTime now) {
   if (view.is_job) return job_step(view);
   ProgressStep step;
   if (finished_by_update(view, step)) return step;
-  // The tasks tell nothing here: there are no new ones yet, or they look like the old ones.
+  // In these stages the tasks show no progress: no new task exists yet, or new and old tasks have
+  // the same spec.
   if (view.update_stage == model::kAwaitsService || view.update_stage == model::kRebalancing)
     return {.lines = {{.name = "overall progress", .text = view.update_message}}};
   draw_tasks(view, step.lines);

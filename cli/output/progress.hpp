@@ -28,14 +28,14 @@ struct ProgressTask {
   std::string desired;
   std::string state;
   std::string error;
-  uint64_t slots = 1;  // how many its slot stands for, in a folded list
+  uint64_t slots = 1;  // how many alike slots this task represents, in a folded list
 };
 
 struct ProgressView {
   std::string service;  // as the user typed it
   bool is_job = false;
-  std::optional<uint64_t> replicas;  // or completions; none: a global mode, one per eligible node
-  uint64_t eligible_nodes = 0;       // of a global service
+  std::optional<uint64_t> replicas;  // or a job's completions; absent in the global modes
+  uint64_t eligible_nodes = 0;       // the number of tasks that a global service should have
   model::Nanoseconds monitor{0};
   std::string update_state;           // "updating", "paused", ... or empty
   std::string update_stage;           // see model::rollout_stage()
@@ -49,7 +49,7 @@ struct ProgressView {
 struct ProgressLine {
   std::string name;  // "overall progress", "1/3", "verify"
   std::string text;
-  std::optional<int> done_of_nine;  // a bar of this length
+  std::optional<int> done_of_nine;  // the length of the progress bar, if there is a bar
   bool operator==(const ProgressLine&) const = default;
 };
 
@@ -58,7 +58,7 @@ enum class ProgressEnd { waiting, succeeded, failed };
 struct ProgressStep {
   std::vector<ProgressLine> lines;
   ProgressEnd end = ProgressEnd::waiting;
-  std::string failure;  // with `failed`
+  std::string failure;  // the reason, if `end` is `failed`
 };
 
 class Progress {
@@ -71,7 +71,7 @@ class Progress {
   bool finished_by_update(const ProgressView& view, ProgressStep& step);
 
   bool drawn_ = false;
-  bool complete_ = false;  // all were running at the last poll
+  bool complete_ = false;  // all tasks were running at the last poll
   bool rolling_back_ = false;
   std::map<std::string, uint64_t> line_of_slot_;  // key: slot, or node of a global service
   std::optional<model::WallTime> converged_at_;

@@ -1,4 +1,4 @@
-// Two passes: the widest cell of each column, then the lines.
+// Formats a table in two passes: it measures each column's widest cell, and then writes the lines.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/table.hpp"
 

@@ -1,4 +1,4 @@
-// Raw mode and its restoration, with the only state a signal handler needs.
+// Terminal modes, the escaping of output, and prompts.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/terminal.hpp"
 

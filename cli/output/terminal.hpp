@@ -52,10 +52,11 @@ class RawMode {
 };
 
 // From now on, stdout and stderr print control characters as JSON does (\u001b), except for line
-// feeds, tabs and zero bytes. Almost any text may come from a worker, so no command has to remember.
+// feeds, tabs and zero bytes. Almost any text may come from a hostile worker, and this way no
+// command can forget to escape it.
 void escape_standard_streams();
-// Prints to one of those two without escaping: a container's own output, or cursor movements.
-// Returns false if that fails.
+// Prints to stdout or stderr without escaping, for a container's own output or cursor movements.
+// Returns false if the write fails.
 bool print_raw(std::string_view bytes, FILE* to = stdout);
 
 // Lines of a terminal that are updated in place, such as progress bars.
@@ -68,7 +69,7 @@ class TerminalRows {
   std::vector<std::string> names_;
 };
 
-// Prints a line at once. It may quote a cluster, so it is made printable.
+// Prints and flushes a line. The line may contain text from a cluster, so it is made printable.
 void say(const std::string& line, FILE* to = stdout);
 
 // Prints the warning, asks whether to continue, and reads the answer from standard input.

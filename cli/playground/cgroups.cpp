@@ -54,7 +54,7 @@ Status remove_node_cgroups(const std::string& node_name) {
       return fail(ErrorKind::deadline,
                   "the cgroup " + path.string() + " still has processes in it");
     }
-    // It stays if another node or the host's own skepd is using it.
+    // The parent cgroup stays if another node or the host's own skepd is using it.
     rmdir((hierarchy / "skep").c_str());
   }
   return {};

@@ -1,4 +1,4 @@
-// swarm init, swarm join, and waiting for "ready", over the nodes' Engine API sockets.
+// Runs swarm init and swarm join over the nodes' API sockets, and waits until the nodes are ready.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/cluster.hpp"
 

@@ -153,7 +153,7 @@ Status forward_port(const Options& options) {
   return {};
 }
 
-// The user-facing command, and the hidden one that it starts.
+// Adds `playground forward`, and the hidden command that runs its relay process.
 void add_forward(CLI::App& family, const Shared& options) {
   CLI::App* forward = add_command(family, options, "forward",
                                   "Relay a TCP port of the nodes to this machine's 127.0.0.1");
@@ -192,7 +192,7 @@ Status print_page_link(const Layout& layout, const Node& node, std::vector<std::
     local_port = playground::start_forward(layout, {port, 0, node.name});
   }
   SKEP_TRY(local_port);
-  std::fputs(said.substr(0, link).c_str(), stderr);  // a warning
+  std::fputs(said.substr(0, link).c_str(), stderr);  // any text before the link is a warning
   std::printf("%s%d%s", kBeforePort.data(), *local_port, rest);
   return {};
 }

@@ -1,6 +1,9 @@
-// The relay uses blocking sockets: one process per connection, one thread per direction. That is
-// enough for a browser, but not for benchmarks. The number of connections is limited. A new one
-// then replaces the one that has been idle longest, so idle connections can't lock others out.
+// The relay process of `playground forward`.
+//
+// It uses blocking sockets: one process per connection, one thread per direction. That is enough
+// for a browser, but not for benchmarks. The number of connections is limited. At the limit, a new
+// connection replaces the connection that has been idle longest, so idle connections can't lock
+// others out.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/forward.hpp"
 
@@ -31,11 +34,11 @@ namespace skep::cli::playground {
 namespace {
 
 constexpr size_t kRelayedConnectionsMax = 128;
-// A dead node is silent. A live one answers within a millisecond, or after one lost SYN.
+// A dead node never answers. A live node answers within a millisecond, or after one lost SYN.
 constexpr timeval kNodeConnectLimit{.tv_sec = 1, .tv_usec = 500'000};
 constexpr milliseconds kRelayProcessLimit{10'000};  // to start or stop
 
-// In memory that the relay shares with the processes of its connections.
+// The relay's connections. This table is in memory that the relay shares with its child processes.
 struct RelayedConnections {
   struct Slot {
     pid_t process = 0;               // 0: free
@@ -97,9 +100,10 @@ Result<uint16_t> listen_on_loopback(int fd, uint16_t port) {
   return fail(ErrorKind::internal, "can't listen on " + place + ": " + std::strerror(error));
 }
 
-// The end of the stream is passed on, and the other direction continues. An error ends both.
+// Copies one direction of a connection. The end of the stream is passed on, and the other direction
+// continues. An error ends both directions.
 void relay_stream(int from, int to, const std::function<void()>& on_data) {
-  const int on = 1;  // or a body would wait 40 ms for the acknowledgement of its header
+  const int on = 1;  // without TCP_NODELAY, a body waits 40 ms for its header's acknowledgement
   setsockopt(to, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
   char buffer[16 * 1024];
   ssize_t count = 0;
@@ -115,7 +119,8 @@ void relay_connection(const Layout& layout, const Descriptor& client, const Forw
   const bool inside = !forward.node.empty();
   for (const Node& node : layout.nodes()) {
     if (inside && node.name != forward.node) continue;
-    // Done for each connection, because a node gets a new namespace after a crash.
+    // The namespace is entered anew for each connection, because a crash replaces a node's
+    // namespace.
     if (inside && !os::enter_namespace("/run/netns/" + node.netns)) continue;
     const Descriptor server(socket(AF_INET, SOCK_STREAM, 0));
     const sockaddr_in address = tcp_address(inside ? "127.0.0.1" : node.address, forward.port);

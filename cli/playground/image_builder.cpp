@@ -183,7 +183,8 @@ std::vector<Entry> httpd_entries() {
           {file, "usr/local/bin/httpd-foreground", kForeground, 0755}};
 }
 
-// Go's name for it. A service is placed only on nodes of its image's architecture.
+// This machine's architecture, as Go names it. A service is placed only on nodes of its image's
+// architecture.
 std::string machine_architecture() {
   utsname names{};
   uname(&names);

@@ -27,7 +27,7 @@ struct Image {
   std::vector<Blob> blobs;        // configuration and layers
 };
 
-// busybox 1.28.3, httpd 2.4.34 and 2.4.35 (2.4.35 being latest), from that busybox program.
+// Builds busybox 1.28.3, httpd 2.4.34 and httpd 2.4.35 (latest) from the given busybox program.
 Result<std::vector<Image>> build_images(const std::filesystem::path& busybox);
 
 }  // namespace skep::cli::playground

@@ -58,7 +58,7 @@ struct Layout {
 
   Node node(int number) const;  // 1-based
   std::vector<Node> nodes() const;
-  // "2" or "node2"; `not_found` for others.
+  // Finds a node by "2" or "node2". Errors: not_found.
   Result<Node> find(std::string_view number_or_name) const;
 
   std::filesystem::path state_file() const { return settings.dir / "playground.json"; }

@@ -204,10 +204,10 @@ Status start_skepd(const Node& node) {
 }
 
 Status kill_node(const Layout& layout, const Node& node) {
-  // There are several only if two commands raced. Kill them all.
+  // A node has several init processes only if two commands raced. Kill them all.
   for (const Process& init : find_processes(node_init_arguments(layout, node))) {
-    // The last user of the namespace unmounts its volumes. If that were rbd-fuse, it would wait
-    // forever for its own answer.
+    // Keep the node's mount namespace open, because its last user unmounts its volumes. If that
+    // were rbd-fuse, it would wait forever for its own answer.
     const Descriptor mounts(
         open(("/proc/" + std::to_string(init.pid) + "/ns/mnt").c_str(), O_RDONLY | O_CLOEXEC));
     Status ended;

@@ -87,7 +87,8 @@ Status boot(const Layout& layout, const Node& node) {
   SKEP_TRY(mount_over("proc", "/proc", ""));
   SKEP_TRY(mount_over("tmpfs", "/run", "mode=0755"));
   SKEP_TRY(mount_over("tmpfs", node.run_dir(), "mode=0755"));
-  // As systemd does; binds with a propagation need it. The host is in none of these peer groups.
+  // Make the mounts shared, as systemd does, because binds with a propagation need that. No mount
+  // propagates to the host: they were made private above.
   if (mount(nullptr, "/", nullptr, MS_REC | MS_SHARED, nullptr) != 0) {
     return fail_errno("making mounts shared");
   }
@@ -156,7 +157,7 @@ std::string Init::start(const std::string& program) {
       os::spawn({.arguments = commands_[program], .output = output, .errors = output});
   if (!child) return "error " + child.error().message();
   children_[program] = child->pid();
-  child->release();  // to reap(), which waits for the node's orphans too
+  child->release();  // reap() waits for the child, and for the node's orphans too
   return "ok";
 }
 
@@ -205,7 +206,7 @@ std::vector<std::string> node_init_arguments(const Layout& layout, const Node& n
 Status run_node_init(const Layout& layout, const Node& node) {
   if (getpid() != 1)
     return fail(ErrorKind::invalid, "playground-node is started by the playground");
-  std::setvbuf(stdout, nullptr, _IOLBF, 0);  // into init.log as it happens
+  std::setvbuf(stdout, nullptr, _IOLBF, 0);  // so that each line reaches init.log at once
   std::error_code error;
   for (const fs::path& stale : {node.control_socket(), node.containerd_socket(), node.api_socket(),
                                 fs::path(node.containerd_socket().string() + ".ttrpc")}) {

@@ -21,7 +21,7 @@ namespace skep::cli::playground {
 // The hidden command's arguments, without the program. Also used to find the process in /proc.
 std::vector<std::string> node_init_arguments(const Layout& layout, const Node& node);
 
-// Runs as that process. Returns only on failure, which takes the node down.
+// Runs as the node's init process. Returns only on failure, which takes the node down.
 Status run_node_init(const Layout& layout, const Node& node);
 
 // Sends one line to a node's init and reads the reply. Blocks for at most a few seconds.

@@ -72,7 +72,8 @@ std::string owner() {
   return text ? text->substr(0, text->find('\n')) : "";
 }
 
-// The copy is owned by root. It appears by a rename, so a running program keeps the file it started with.
+// Copies a program, and makes root its owner. The copy appears by a rename, so a running program
+// keeps the file it started with.
 Status install(const fs::path& source, const fs::path& target) {
   std::error_code error;
   if (fs::exists(target, error) && fs::equivalent(source, target, error)) return {};
@@ -121,8 +122,8 @@ Status install_programs(const Layout& layout, bool with_skepd) {
       "there are no plugins in " + (beside / "../lib/skep/plugins").lexically_normal().string());
 }
 
-// Removes what a command left that was killed inside write_file(). Returns whether the state file
-// was among it. Requires: the lock.
+// Removes the temporary files of a command that was killed inside write_file(). Returns whether a
+// draft of the state file was among them. Requires: the lock.
 bool remove_unfinished_files(const Layout& layout) {
   unlink(os::draft_of(kOwnerFile).c_str());
   return require_root_only(layout.settings.dir, IfMissing::refuse) &&
@@ -207,7 +208,7 @@ Status remove_known_files(const Layout& layout) {
   fs::remove_all(layout.store_dir(), error);
   fs::remove_all(layout.ceph_dir(), error);
   fs::remove(layout.forward_log(), error);
-  // Remove this last: it marks the rest as ours to delete.
+  // Remove the state file last: it marks the folder's content as ours to delete.
   fs::remove(layout.state_file(), error);
   fs::remove(layout.settings.dir, error);
   if (!error) return {};

@@ -20,8 +20,8 @@ struct UpOptions {
   bool with_skepd = true;  // false: containerd only, for tests of the playground itself
 };
 
-// Prints a line for each completed step. Fails with `conflict` if another folder's playground is up
-// or this one was created with different settings.
+// Creates or completes the playground, and prints a line for each step. Fails with `conflict` if
+// another folder's playground is up, or this playground was created with different settings.
 Status up(const Settings& settings, const UpOptions& options);
 
 // Removes all of this playground's namespaces, processes, cgroups and files. Succeeds if there is

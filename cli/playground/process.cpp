@@ -1,4 +1,4 @@
-// /proc, pidfds and fork for the playground.
+// Finds the playground's processes in /proc, signals them through pidfds, and starts new processes.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/playground/process.hpp"
 
@@ -56,7 +56,8 @@ std::optional<Process> read_process(pid_t pid) {
   return process;
 }
 
-// -1 with errno ESRCH when that process is gone, even if its pid is in use again.
+// Opens a pidfd for the process. Returns -1 with errno ESRCH if the process is gone, even if its
+// pid is in use again.
 int open_same(const Process& process) {
   const int fd = pidfd_open(process.pid, 0);
   if (fd < 0) return -1;

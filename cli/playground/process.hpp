@@ -35,11 +35,12 @@ struct Process {
 std::vector<Process> list_processes();
 
 // The processes with exactly these arguments after the program path. Any user can start such a
-// process, so use them only to kill them.
+// process, so don't trust the result: it is only good for killing.
 std::vector<Process> find_processes(const std::vector<std::string>& arguments_after_program);
 
-// One of find_processes() that spawn_detached() started in `netns`, a name in /run/netns. Only root
-// can enter that namespace. The user id would prove less: any user can run a setuid program.
+// Like find_processes(), but returns only a process that spawn_detached() started in `netns`, a
+// name in /run/netns. Only root can enter that namespace. The user id would prove less: any user
+// can run a setuid program.
 std::optional<Process> find_own_process(const std::string& netns,
                                         const std::vector<std::string>& arguments_after_program);
 
@@ -59,7 +60,7 @@ Result<std::string> run(const std::vector<std::string>& arguments, milliseconds 
 // What an option of `up` needs on this machine.
 struct Tools {
   std::string option;
-  std::string packages;  // those that have the programs, as a phrase
+  std::string packages;  // the packages that have the programs, for a message
   std::vector<std::string> programs;
   std::vector<std::string> devices;
 };

@@ -37,8 +37,8 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
 constexpr int kTickMs = 50;
-constexpr milliseconds kAfterDeadline{200};  // then the console cancels
-constexpr milliseconds kAfterCancel{1'000};  // then it gives up
+constexpr milliseconds kAfterDeadline{200};  // the wait from a call's deadline to its cancellation
+constexpr milliseconds kAfterCancel{1'000};  // the wait from the cancellation to giving up
 constexpr int64_t kForEverMs = int64_t{365} * 24 * 3600 * 1000;
 
 constexpr const char* kHelp =
@@ -169,7 +169,7 @@ class Console {
   // Prints log lines and contract violations since the last call.
   void show_new_output() {
     const std::vector<conformance::LogLine> lines = driver_->log();
-    if (lines.size() < lines_shown_) lines_shown_ = 0;  // a new instance
+    if (lines.size() < lines_shown_) lines_shown_ = 0;  // the driver was restarted
     for (; lines_shown_ < lines.size(); ++lines_shown_) {
       const conformance::LogLine& line = lines[lines_shown_];
       if (line.level < log_level_) continue;
@@ -230,7 +230,7 @@ class Console {
   void kill() {
     if (options_.in_process) return complain("error: the driver is in this process");
     if (!is_up()) return complain("error: there is no process to kill");
-    loss_reported_ = true;  // intentional
+    loss_reported_ = true;  // this loss is intentional
     driver_->kill();
     say("killed");
   }
@@ -412,14 +412,14 @@ class Console {
   std::vector<conformance::Observation> observations_;
   std::unique_ptr<Driver> driver_;
   ObjectBook book_;
-  FileState file_state_;  // as loaded
+  FileState file_state_;  // of the plugin's file when it was loaded
   FileState file_seen_;   // at the last poll
   int32_t log_level_ = options_.log_level;
   size_t lines_shown_ = 0;
   size_t observations_shown_ = 0;
   int failures_ = 0;
   bool loss_reported_ = false;
-  bool holds_a_call_ = false;  // an abandoned one
+  bool holds_a_call_ = false;  // the driver never answered an abandoned call
 };
 
 }  // namespace

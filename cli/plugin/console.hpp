@@ -26,11 +26,11 @@ struct ConsoleOptions {
   // Lets a network driver work in this process's current network namespace. By default, the process
   // moves permanently to a new one.
   bool this_network = false;
-  bool watch = false;            // restart it when the file has changed
+  bool watch = false;            // restart the driver when its file has changed
   int32_t log_level = 1;         // SKEP_LOG_*
   int64_t stream_for_ms = 1000;  // how long a script listens to a stream
   bool color = false;            // `out` is a terminal
-  bool interactive = false;      // `input` is one: prompts, no echo, failures not fatal
+  bool interactive = false;      // `input` is a terminal: prompts, no echo, failures not fatal
 };
 
 // Runs until the input ends. Returns the exit code: 1 if a script line had an unexpected result, or

@@ -15,7 +15,7 @@ namespace {
 constexpr std::array<std::string_view, 7> kWords = {"help", "ops",     "log",    "kill",
                                                     "quit", "restart", "metrics"};
 
-// "skep.runtime.exec/1" as "runtime.exec".
+// Shortens "skep.runtime.exec/1" to "runtime.exec".
 std::string_view short_interface(std::string_view id) {
   constexpr std::string_view kSkepPrefix = "skep.";
   if (id.starts_with(kSkepPrefix)) id.remove_prefix(kSkepPrefix.size());

@@ -39,7 +39,7 @@ using ConsoleLine = std::variant<Nothing, ConsoleWord, ConsoleCall>;
 Result<ConsoleLine> parse_console_line(std::string_view line,
                                        const std::vector<std::string>& interfaces);
 
-// "volume.publish", "base.probe", "runtime.exec.create".
+// The operation's name with its interface: "volume.publish", "base.probe", "runtime.exec.create".
 std::string full_name(const host::Operation& operation);
 
 // The operations of these interfaces, the kind's own first, skep.base/1 last.

@@ -1,4 +1,4 @@
-// Formats states, durations and counts.
+// Formats a daemon's plugins for `skep plugin ls` and `inspect`.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/daemon_view.hpp"
 
@@ -18,7 +18,7 @@ std::string with_reason(std::string word, const std::string& reason) {
   return reason.empty() ? word : std::move(word) + ": " + reason;
 }
 
-// Three digits and a unit: "870ns", "12.4us", "1.03ms", "2.5s".
+// Formats a duration with three digits and a unit: "870ns", "12.4us", "1.03ms", "2.5s".
 std::string short_duration(int64_t nanoseconds) {
   const auto value = static_cast<double>(nanoseconds);
   if (nanoseconds < 1'000) return fmt::format("{}ns", nanoseconds);
@@ -27,7 +27,7 @@ std::string short_duration(int64_t nanoseconds) {
   return fmt::format("{:.3g}s", value / 1e9);
 }
 
-// "skep.volume/1" and "publish" as "volume.publish".
+// Joins "skep.volume/1" and "publish" to "volume.publish".
 std::string operation_name(const Json& operation) {
   std::string interface = text_at(operation, "/interface");
   constexpr std::string_view kSkepPrefix = "skep.";

@@ -13,8 +13,7 @@
 
 namespace skep::cli {
 
-// "ready", "not ready: the pool is offline", "unhealthy: killed by signal 11 ...", "restarting:
-// ...".
+// The plugin's state for users, such as "ready" or "not ready: the pool is offline".
 std::string plugin_state(const Json& plugin);
 
 // The kind of the first non-base interface, such as "volume"; "-" if there is none.

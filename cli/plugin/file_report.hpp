@@ -24,13 +24,13 @@ struct PluginFileReport {
   std::string sha256;
   std::vector<host::Place> places;    // the file, then each folder up to the root
   std::vector<std::string> problems;  // why a daemon would not load it: "code: fact; remedy"
-  std::vector<std::string> warnings;  // what may cause trouble later, in the same form
+  std::vector<std::string> warnings;  // what may cause errors later, in the same form
 };
 
 // Fails only if there is no file to examine; all other problems go in the report.
 Result<PluginFileReport> examine_plugin_file(const std::string& path);
 
-// Uses snake_case, like the daemon's own documents.
+// The report as JSON. Its keys are in snake_case, like those of the daemon's own documents.
 Json to_json(const PluginFileReport& report);
 
 // Human-readable output, ending in a newline.

@@ -1,4 +1,5 @@
-// A reply with a handle adds an object, and a remove drops it. Holder lists are tracked too.
+// Tracks a driver's objects and their holders: a reply with a handle adds an object, and a remove
+// drops it.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/object_book.hpp"
 

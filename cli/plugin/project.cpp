@@ -40,7 +40,7 @@ Status check_name(const std::string& name) {
   return {};
 }
 
-// The parts before or after the last '-' in template names, for one language or all.
+// The kinds of plugin that have a template in `language`, or in any language if it is empty.
 std::set<std::string_view> kinds_of(std::span<const PluginTemplateFile> files,
                                     std::string_view language) {
   std::set<std::string_view> kinds;

@@ -1,4 +1,5 @@
-// `skep stack`: the commands that only read. In a folder with a compose.yaml, none needs a name.
+// `skep stack`: the commands that only read. In a folder with a compose.yaml, the stack's name is
+// optional.
 // SPDX-License-Identifier: Apache-2.0
 #include <cstdio>
 #include <nlohmann/json.hpp>
@@ -20,10 +21,11 @@ struct FoundStack {
   const Daemon& daemon;
   const std::string& name;
   const Json& services;  // at least one
-  Words rest;            // the arguments after its name
+  Words rest;            // the arguments after the stack's name
 };
 
-// Makes `action` the command's, for the stack that its first argument or the folder names.
+// Makes `command` run `action` on a stack. The first argument names the stack, or else the Compose
+// file in the working directory does.
 void run_on_stack(const Command& command, const Daemon& daemon,
                   std::function<Result<int>(const FoundStack&)> action) {
   command.run([&daemon, action](const Words& words) -> Result<int> {

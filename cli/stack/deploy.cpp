@@ -1,4 +1,7 @@
-// A deploy: load, translate, build, send, watch. If it fails, the logs are read before it is undone.
+// `skep stack deploy`, `rollback` and `rm`.
+//
+// A deploy loads and translates the Compose file, builds images, sends the request, and watches the
+// tasks. If it fails, the failed tasks' logs are read before the deploy is undone.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/deploy.hpp"
 
@@ -52,7 +55,7 @@ struct DeployOptions {
   std::optional<std::string> resolve_image, builder;
 };
 
-// Of two lists, only the entries that differ.
+// Prints a changed field's old and new value. For a list, prints only the entries that differ.
 void print_field(const Json& field) {
   const std::string path = model::replace_all(
       model::replace_all(text_at(field, "/Path"), "TaskTemplate.", ""), "ContainerSpec.", "");
@@ -83,14 +86,14 @@ void print_field(const Json& field) {
   }
 }
 
-// One stack, as one command works on it.
+// Sends one command's requests for a stack, and watches their effect.
 class StackClient {
  public:
   StackClient(const Daemon& daemon, std::string name, const WaitOptions& options)
       : daemon_(daemon), name_(std::move(name)), options_(options) {}
 
-  // `request` is "deploy?" or "rollback?" with its query. Values are shown only in a dry run, because
-  // a deploy's output often goes to a CI log.
+  // Sends the request, and prints its changes. `request` is "deploy?" or "rollback?" with its
+  // query. Values are shown only in a dry run, because a deploy's output often goes to a CI log.
   Status send(const std::string& request, const Json& body) {
     if (name_.empty()) return fail(ErrorKind::invalid, "a stack's name can't be empty");
     SKEP_TRY_ASSIGN(tasks_before_, folded_tasks());
@@ -123,7 +126,8 @@ class StackClient {
       if (services) return rollout.step(*services, *tasks, now());
       if (services.error().kind == ErrorKind::denied || now() > deadline)
         return fail(services.error());
-      return ProgressStep{{{"trying again", services.error().message, {}}}};  // as in an election
+      // An election, perhaps.
+      return ProgressStep{{{"trying again", services.error().message, {}}}};
     };
     const Result<ProgressEnd> end = show_progress(poll, {options_.quiet});
     if (!rollout.culprit().empty()) {
@@ -145,7 +149,7 @@ class StackClient {
     return 0;
   }
 
-  // Undoes what send() did, and says what that came to.
+  // Undoes what send() did. Returns a sentence that describes the outcome.
   Result<std::string> undo() {
     const std::string before = compact(answer_["Before"]), revision = compact(answer_["Revision"]);
     if (before == revision) return "there is nothing to roll back";
@@ -164,7 +168,7 @@ class StackClient {
     return "the new stack was removed, except for its volumes; --no-rollback keeps it";
   }
 
-  // Goes on after a failure. Returns the exit code.
+  // Removes the stack's objects, and continues after a failure. Returns the exit code.
   Result<int> remove() {
     std::optional<int> code;
     for (const std::string kind : {"service", "secret", "config", "network"}) {
@@ -183,7 +187,8 @@ class StackClient {
   }
 
  private:
-  // The stack's tasks, with one slot for many that are alike (docs/api.md#waiting-for-tasks).
+  // Lists the stack's tasks. One slot represents all slots that are alike
+  // (docs/api.md#waiting-for-tasks).
   Result<Json> folded_tasks(Words filters = {}) const {
     filters.push_back(stack_filter(name_));
     SKEP_TRY_ASSIGN(const std::string value, filters_value(filters));
@@ -197,7 +202,8 @@ class StackClient {
     return fail(ErrorKind::cancelled, "stack " + name_ + " was deployed again in the meantime");
   }
 
-  // So that the next deploy doesn't start a database beside the one that is stopping.
+  // Waits until the stack has no tasks. Otherwise the next deploy could start a database while its
+  // old task is still stopping.
   Status wait_until_gone() {
     const model::WallTime deadline = options_.deadline();
     const auto poll = [&]() -> Result<ProgressStep> {
@@ -234,7 +240,7 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   }
   say("build image " + build.image);
   if (options.wait.dry_run) return {};
-  // DOCKER_HOST may well be skep's, which builds nothing.
+  // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
   const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
   Words words = {"docker", "--host", builder, "build"};
   words.insert(words.end(), build.arguments.begin(), build.arguments.end());
@@ -249,9 +255,10 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
                   "; `skep image push` takes an image that was built elsewhere");
 }
 
-// The managers know a local volume only once a task has used it. One that was restored or filled
-// beforehand is on some node, and its first task must start there. The same holds for the volume of a
-// renamed service, which the managers find by its name only once the old service is removed.
+// Finds the services' local volumes that already exist on a node, and tells the managers, so that
+// the first task starts there. The managers know a volume only once a task has used it, so they
+// miss a volume that was restored or filled beforehand. They also miss the volume of a renamed
+// service until the old service is removed.
 Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
   std::map<std::string, std::set<std::string>> users;  // the services that have had each volume

@@ -1,4 +1,7 @@
-// Only a path that surely doesn't exist counts as missing, because that may become an empty volume.
+// Reads a Compose project from this machine's disk.
+//
+// A path counts as missing only if it surely doesn't exist, because a missing bind source may
+// become an empty volume.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/project_files.hpp"
 

@@ -17,11 +17,11 @@ struct ProjectOptions {
   Words files, env_files, profiles;
 
   void declare(const Command& command);
-  // `name` has the stack's name, or nothing. Errors: those of compose::load().
+  // Loads the project. `name` has the stack's name, or is empty. Errors: those of compose::load().
   Result<compose::Project> load(const Words& name) const;
 };
 
-// The first word, or else the name of the project in the working directory.
+// The stack's name: the first argument, or else the name of the project in the working directory.
 Result<std::string> named_stack(const Words& words);
 
 }  // namespace skep::cli

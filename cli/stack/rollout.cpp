@@ -1,4 +1,5 @@
-// Sums up a service's slots, and then gives its verdict.
+// Summarises the slots of each service of a stack, and decides whether the service is up or has
+// failed.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/stack/rollout.hpp"
 
@@ -24,10 +25,10 @@ bool has_failed(const Json& task) {
 struct SlotSummary {
   bool runs = false, completed = false, wanted = false;
   int failures = 0;
-  int64_t count = 1;          // of the slots that it stands for
-  std::string error;          // of a failure
-  std::string doing;          // of the task that is on its way
-  bool fits_no_node = false;  // of the same task
+  int64_t count = 1;          // how many alike slots this summary represents
+  std::string error;          // the error of a failed task
+  std::string doing;          // the state or error of the task that is starting
+  bool fits_no_node = false;  // the starting task can't be placed
 };
 
 std::map<std::string, SlotSummary> slots_in(const Json& service, const Json& tasks,
@@ -154,7 +155,7 @@ ProgressStep Rollout::step(const Json& services, const Json& tasks, model::WallT
       continue;
     }
     step.end = ProgressEnd::waiting;
-    // At the deadline, one that only waits for another isn't to blame.
+    // At the deadline, prefer to blame a service that isn't just waiting for another service.
     const int blame = verdict.end == ProgressEnd::failed    ? 3
                       : now < deadline_                     ? 0
                       : !by_name[name].contains("WaitsFor") ? 2

@@ -1,11 +1,13 @@
 // Decides from polls of a stack whether its deploy has worked. Pure: deploy.cpp polls and draws.
 //
-// A service is *up* when each slot has a task of its current spec that runs or has completed. A changed one
-// must stay so for its monitor period. It has failed when its update or its job has, or when a slot gives
-// up or fails three times: many programs crash once or twice until their database is there.
+// A service is *up* when each slot has a task of its current spec that runs or has completed. A
+// changed service must stay up for its monitor period. A service has failed when its update or its
+// job has failed, or when a slot gives up or fails three times: many programs crash once or twice
+// until their database is there.
 //
-// An unchanged service counts if it was up or updating at the start, or if nothing has changed. So an old fault
-// doesn't undo a good deploy, but a deploy that breaks a neighbour is undone.
+// An unchanged service is watched only if it was up or updating at the start, or if the deploy
+// changed nothing. So an old fault doesn't undo a good deploy, but a deploy that breaks another
+// service is undone.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -18,10 +20,12 @@ class Rollout {
  public:
   enum class Kind : uint8_t { deploy, rollback };
 
-  // `changes` are the answer's (docs/api.md#stacks), and `tasks_before` the stack's from before it.
+  // `changes` come from the deploy's response (docs/api.md#stacks). `tasks_before` are the stack's
+  // tasks from before the deploy.
   Rollout(Kind kind, const Json& changes, const Json& tasks_before, model::WallTime deadline);
 
-  // Takes the stack's services with their counts, and its tasks that are up to date.
+  // Evaluates one poll: the stack's services with their task counts, and the tasks of their current
+  // specs.
   ProgressStep step(const Json& services, const Json& tasks, model::WallTime now);
 
   // The name of the service that has failed; empty if none has.
@@ -32,8 +36,8 @@ class Rollout {
  private:
   struct Watched {
     bool changed = false, restarts = false, shown = false;
-    std::string last{};       // its state at the last poll
-    model::WallTime since{};  // when that last changed
+    std::string last{};       // the service's state at the last poll
+    model::WallTime since{};  // when that state last changed
   };
   struct Verdict {
     ProgressEnd end;
@@ -45,9 +49,10 @@ class Rollout {
   Kind kind_;
   model::WallTime deadline_;
   std::map<std::string, Watched> watched_;  // by name
-  std::set<std::string> old_failures_;      // ids of tasks
-  int64_t old_version_ = 0;       // of the newest task before; a folded list omits some ids
-  bool drops_unchanged_ = false;  // at the next poll, unless they are up
+  std::set<std::string> old_failures_;      // ids of the tasks that had failed before the deploy
+  // The newest task version before the deploy, since a folded list omits some ids.
+  int64_t old_version_ = 0;
+  bool drops_unchanged_ = false;  // the next poll stops watching unchanged services that aren't up
   std::string culprit_;
   std::vector<std::string> passed_over_;
 };
