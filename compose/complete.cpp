@@ -20,7 +20,8 @@ tl::unexpected<Error> undefined(const Position& at, const std::string& name, con
                    suggestion(name, known));
 }
 
-// Replaces the list `files` by members of the map `into`, whose own members win.
+// Reads the files that the service lists under the key `files`, and adds their variables to its map
+// `into`. Entries that the map already has win.
 Status read_env_files(Node& service, const char* files, const char* into, const Scope& scope,
                       const Disk& disk) {
   Variables found;
@@ -47,7 +48,7 @@ Status read_env_files(Node& service, const char* files, const char* into, const 
   return {};
 }
 
-// Those that a service has by sharing something with another.
+// The services that this service depends on through links, volumes_from or a shared namespace.
 std::vector<std::string> implied_dependencies(const Node& service) {
   std::vector<std::string> names;
   for (const char* key : {"links", "volumes_from"}) {
@@ -101,7 +102,7 @@ Status add_defaults(Node& service, const Scope& scope) {
   return {};
 }
 
-// Keeps those of the section's objects that a service uses, and names them.
+// Removes the objects of a top-level section that no service uses, and gives the rest their names.
 Status keep_used(Project& project, const std::string& section) {
   std::set<std::string> used;
   for (const Node& service : project.tree["services"]) {
@@ -133,7 +134,8 @@ Status keep_used(Project& project, const std::string& section) {
   return {};
 }
 
-// A depth-first search. `done` has the services from which no cycle can be reached.
+// Searches depth-first for cycles and unknown names in depends_on. `done` has the services from
+// which no cycle can be reached.
 Status check_dependencies(const Project& project, const Node& service,
                           std::vector<std::string>& trail, std::set<std::string>& done) {
   if (done.contains(service.key)) return {};

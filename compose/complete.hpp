@@ -6,12 +6,12 @@
 
 namespace skep::compose {
 
-// Gives the entries of `environment` and `build.args` that have no value that of the variable.
-// Errors: those of the budget.
+// Fills each entry of `environment` and `build.args` that has no value from the variable of the
+// same name. Errors: invalid, if the budget is used up.
 Status inherit_variables(Node& tree, const Scope& scope);
 
-// Leaves out inactive services and what no service uses, adds defaults and env files, and checks all
-// references. Errors: invalid.
+// Leaves out inactive services and what no service uses, adds defaults and env files, and checks
+// all references. Errors: invalid. The defaults are those that `docker compose config` prints.
 Status complete(Project& project, const std::vector<std::string>& profiles, const Scope& scope,
                 const Disk& disk);
 

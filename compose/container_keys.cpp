@@ -1,4 +1,4 @@
-// The keys of a service that describe its process, and what it may do.
+// Translates the keys of a service that describe its process and its privileges.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -10,7 +10,8 @@
 namespace skep::compose {
 namespace {
 
-// A cluster expands {{...}}. In a file for one machine, that is meant for the program.
+// Escapes "{{" unless the text looks like a Swarm template. A cluster expands {{...}}, but in a
+// file for one machine the braces are meant for the container's program.
 std::string without_foreign_template(const std::string& text) {
   for (const char* own : {".Node.", ".Task.", ".Service.", "{{\"", "{{ \"", "{{`"}) {
     if (text.find(own) != text.npos) return text;
@@ -18,7 +19,7 @@ std::string without_foreign_template(const std::string& text) {
   return replace_all(text, "{{", "{{\"{{\"}}");
 }
 
-// Spelled and sorted as by Docker's client.
+// The capabilities in a list, spelled and sorted as by Docker's client.
 std::set<std::string> capabilities_in(const Node& list) {
   std::set<std::string> names;
   for (const Node& entry : list) {

@@ -1,4 +1,5 @@
-// Reads the tables of fields.hpp backwards. Most `skep.` labels stay labels, which mean the same.
+// Exports a stack by applying the tables of fields.hpp from JSON to Compose keys. Most `skep.`
+// labels are exported as labels, which have the same effect in a Compose file.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/export.hpp"
 
@@ -47,7 +48,8 @@ class Exporter {
     return name.starts_with(name_ + "_") ? name.substr(name_.size() + 1) : name;
   }
 
-  // Adds an object to a top-level section, and returns its key. It is external unless it has our label.
+  // Adds an object to a top-level section, and returns its key. The object is external unless it
+  // has this stack's label.
   std::string define(const char* section, const std::string& name, Json object) {
     const bool own = value_at(object, std::string("/labels/") + model::kStackLabel) == name_;
     const bool scoped = own && key_of(name) != name;
@@ -92,7 +94,7 @@ class Exporter {
       Json entry, volume;
       read_fields(kMountFields, mount, entry);
       if (Json flags = value_at(mount, "/TmpfsOptions/Options");
-          flags[0][0] == "exec") {  // only the short form has it
+          flags[0][0] == "exec") {  // only the short form of a tmpfs has this option
         const Json& options = mount["TmpfsOptions"];
         out["tmpfs"] += fmt::format("{}:exec,size={},mode={:o}", mount.value("Target", ""),
                                     options.value("SizeBytes", 0LL), options.value("Mode", 0U));
@@ -104,7 +106,7 @@ class Exporter {
       }
       read_fields(kVolumeFields, value_at(mount, "/VolumeOptions"), volume);
       if (!volume.is_null())
-        volume["labels"][model::kStackLabel] = name_;  // an external one has no options
+        volume["labels"][model::kStackLabel] = name_;  // with options, the volume isn't external
       if (entry["type"] == "volume" && entry.contains("source"))
         entry["source"] = define("volumes", entry["source"], volume);
       out["volumes"] += entry;
@@ -132,14 +134,15 @@ class Exporter {
     };
     option("/NoNewPrivileges", true, "no-new-privileges");
     option("/Seccomp/Mode", "unconfined", "seccomp=unconfined");
-    option("/Seccomp/Mode", "custom", "seccomp=seccomp.json");  // a deploy asks for that file
+    option("/Seccomp/Mode", "custom", "seccomp=seccomp.json");  // the user must supply that file
     option("/AppArmor/Mode", "disabled", "apparmor=unconfined");
     option("/SELinuxContext/Disable", true, "label=disable");
     out["labels"] = container.value("Labels", Json::object());
     drop_own_labels(out);
   }
 
-  // The label stays if it names a service of another stack.
+  // Turns the label skep.depends-on into `depends_on`. The label stays if it names a service of
+  // another stack.
   void export_dependencies(Json& labels, Json& out) const {
     Json dependencies;
     for (const std::string& entry :

@@ -8,8 +8,8 @@
 
 namespace skep::compose {
 
-// `objects` has the lists "services" and "configs" of the stack, and all "networks", as the API gives
-// them. Errors: invalid (they have another shape).
+// Returns the file's text. `objects` has the lists "services" and "configs" of the stack, and all
+// "networks", as the API gives them. Errors: invalid, if they have an unexpected shape.
 Result<std::string> export_stack(const std::string& name, const Json& objects);
 
 }  // namespace skep::compose

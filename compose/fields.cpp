@@ -1,4 +1,4 @@
-// Both directions of a table of fields.
+// Converts between Compose keys and Docker's JSON, by the tables of fields.hpp.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/fields.hpp"
 

@@ -18,12 +18,15 @@ struct Field {
   Unit unit = same;
 };
 
-// Sets the fields whose keys `from` has. Of two keys for one field, the first wins.
+// Writes the Compose keys of `from` into the JSON `to`. If two keys set the same field, the first
+// wins.
 void write_fields(std::span<const Field> fields, const Node& from, Json& to);
-// The reverse. Leaves out empty values, but not a zero or a false.
+// Writes the JSON fields of `from` as Compose keys. Leaves out empty values, but not a zero or a
+// false.
 void read_fields(std::span<const Field> fields, const Json& from, Json& to);
 
-inline constexpr const char* kImageLabel = "com.docker.stack.image";  // as the file names it
+// The label with the image as the Compose file names it.
+inline constexpr const char* kImageLabel = "com.docker.stack.image";
 
 inline constexpr Field kContainerFields[] = {
     {"entrypoint", "/Command"},
@@ -101,7 +104,7 @@ inline constexpr std::pair<const char*, const char*> kModes[] = {
     {"global", "Global"},
     {"replicated-job", "ReplicatedJob"},
     {"global-job", "GlobalJob"}};
-// With their words in the label skep.depends-on.
+// The conditions of depends_on, each with its name in the label skep.depends-on.
 inline constexpr std::pair<const char*, const char*> kConditions[] = {
     {"service_started", "started"},
     {"service_healthy", "healthy"},

@@ -1,4 +1,4 @@
-// A path has only keys of objects, and no escapes.
+// Looks a path up in JSON. Unlike a JSON pointer, a path has no array indexes and no escapes.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/json.hpp"
 

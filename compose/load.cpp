@@ -17,7 +17,8 @@ namespace {
 
 using Path = std::filesystem::path;
 
-// Entries of a list with the same identity are one: the later wins.
+// The key by which a list's entries are merged: an entry replaces an earlier entry with the same
+// key.
 std::string identity_in(const Node& list, const Node& entry) {
   const std::string& target = entry[entry["target"] ? "target" : "source"].text;
   if (is_among(list.key, "volumes devices configs secrets"))
@@ -34,7 +35,8 @@ bool is_command(const Node& node) {
   return node.kind == Node::Kind::list && is_among(node.key, "command entrypoint test");
 }
 
-// Tags stay in the result, because a service that extends another may still override an earlier file's.
+// Merges `over` into `base`. The tags !reset and !override stay in the result, because a service
+// that extends another may still have to override a service of an earlier file.
 Status merge(Node& base, Node over) {
   const bool other_driver = over.key == "logging" && base["driver"] && over["driver"] &&
                             base["driver"].text != over["driver"].text;
@@ -54,7 +56,7 @@ Status merge(Node& base, Node over) {
                                              : Status();
 }
 
-// Removes what was reset, and repeated entries.
+// Removes the nodes with the tag !reset, and repeated entries of lists.
 void finish_merges(Node& node) {
   std::map<std::string, size_t> places;
   for (Node& child : std::exchange(node.children, {})) {
@@ -68,7 +70,7 @@ void finish_merges(Node& node) {
   }
 }
 
-// As Compose makes a name of a folder's.
+// Turns a folder's name into a project name, as Compose does.
 std::string project_name(const std::string& text) {
   std::string name;
   for (const unsigned char c : text) {
@@ -120,7 +122,8 @@ class Loader {
     return std::string();
   }
 
-  // Variables that the scope has already win.
+  // Adds the variables of the env files to the scope. A variable that is already set keeps its
+  // value.
   Status read_variables(std::vector<std::string> files, Scope& scope) {
     Variables found;
     if (options_.env_text) {
@@ -162,7 +165,8 @@ class Loader {
     return files;
   }
 
-  // It comes first, because files may use it as a variable.
+  // Chooses the project's name. This precedes loading, because files may use the name as a
+  // variable.
   Result<std::string> choose_name(const std::vector<std::string>& files, Scope& scope) {
     if (!options_.name.empty()) return options_.name;
     if (std::string set = scope.variables["COMPOSE_PROJECT_NAME"]; !set.empty()) return set;
@@ -191,7 +195,7 @@ class Loader {
     return texts_[path];
   }
 
-  // The decoded documents of the file that is named at `from`.
+  // Reads and decodes a file's documents. `from` is the place that names the file, for errors.
   Result<std::vector<Node>> read_file(const std::string& path, const Scope& scope,
                                       const Position& from) {
     const Result<std::string> text = text_of(path);
@@ -207,7 +211,8 @@ class Loader {
     return documents;
   }
 
-  // Notes that `step` is being resolved. The caller pops it.
+  // Pushes a file or a service onto trail_, and refuses cycles and deep nesting. The caller pops
+  // it.
   Status enter(const std::string& step, const Position& at) {
     const bool again = std::ranges::count(trail_, step) > 0;
     trail_.push_back(step);
@@ -215,7 +220,7 @@ class Loader {
     return trail_.size() > kDepthMax ? at.refuse("this is nested too deeply") : Status();
   }
 
-  // Merges into `service` of `document` what it extends.
+  // Resolves the `extends` of a service, which is part of `document`.
   Status extend(Node& service, const Node& document, const Scope& scope) {
     const Node extends = service.erase("extends");
     if (!extends) return {};

@@ -22,17 +22,18 @@ class Disk {
   struct Entry {
     enum class Kind : uint8_t { missing, file, folder, special } kind = Kind::missing;
     uint32_t mode = 0, uid = 0, gid = 0;
-    std::vector<std::string> names{};  // of a folder's entries, sorted; at most kChildrenMax
+    std::vector<std::string> names{};  // a folder's entries, sorted; at most kChildrenMax
   };
 
   virtual ~Disk() = default;
-  // The errors of both name the path.
+  // The errors of inspect() and read() name the path.
   virtual Result<Entry> inspect(const std::string& path) const = 0;
-  // Errors: also too_large, over kFileBytesMax.
+  // Reads a whole file. A file over kFileBytesMax is the error too_large.
   virtual Result<std::string> read(const std::string& path) const = 0;
 };
 
-// For a file that was sent alone. Every call fails, so that nothing is taken for missing.
+// The Disk for a Compose file that was sent to the API without its folder. Every call fails, so
+// that no path is mistaken for a missing path.
 class NoDisk final : public Disk {
  public:
   Result<Entry> inspect(const std::string& path) const override;
@@ -45,15 +46,16 @@ struct LoadOptions {
   std::string input{};                    // the text of the file "-"
   std::vector<std::string> env_files{};   // none: .env
   std::optional<std::string> env_text{};  // stands in for .env
-  Variables variables{};                  // the shell's, which win over those files
+  Variables variables{};                  // the shell's variables, which override the env files
   std::vector<std::string> profiles{};    // none: COMPOSE_PROFILES
   std::string name{};                     // empty: COMPOSE_PROJECT_NAME, `name:`, or the folder's
 };
 
 struct Project {
   std::string name;
-  std::string folder;  // of its first file
-  // Decoded (schema.hpp), with its defaults. All that a service refers to exists and has a `name`.
+  std::string folder;  // the folder of the project's first file
+  // The merged files, decoded (schema.hpp) and with defaults. Every object that a service refers to
+  // exists and has a `name`.
   Node tree;
   Variables variables;
   std::vector<std::string> inactive;  // the services that profiles leave out

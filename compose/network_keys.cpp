@@ -1,4 +1,4 @@
-// Networks, the names that a service has on them, and its ports.
+// Translates networks, the names that a service has on them, and its ports.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -11,7 +11,7 @@
 namespace skep::compose {
 namespace {
 
-// Adds an overlay to the body, unless it has one of that name.
+// Returns the deploy request's overlay network of that name, and adds it if it is missing.
 Json& stack_overlay(Translator& stack, const std::string& name) {
   for (Json& known : stack.deploy["Networks"]) {
     if (known["Name"] == stack.fitted(name)) return known;
@@ -126,9 +126,10 @@ Status translate_ports(ServiceDraft& service) {
     service.spec["EndpointSpec"]["Mode"] = node.take("deploy.endpoint_mode").text;
   if (node["network_mode"].text == "host") return {};
   std::map<std::pair<int, std::string>, Json>
-      ports;  // in Docker's order; "0.0.0.0" and "::" are one
+      ports;  // sorted as by Docker; the same port on "0.0.0.0" and "::" is one entry
   std::vector<std::string> addresses;
-  // An export has the label, and its ports must stay closed when another is added.
+  // An exported file has the address label already. Keep its entries, or its ports would open on
+  // all addresses when the user adds another port.
   if (const std::string own = service.labels.value(std::string(model::kAddressLabel), "");
       !own.empty())
     addresses = {own};

@@ -1,3 +1,5 @@
+// The table of the Compose Specification's types, and its decoder.
+//
 // A type is a list of KEY or KEY:TYPE, and a key alone is text. A TYPE is one of:
 //
 //   a name in kTypes     a map with those keys, or its short form (short_forms.hpp)
@@ -22,8 +24,8 @@
 namespace skep::compose {
 namespace {
 
-constexpr size_t kValueBytesMax = 4096;          // as of a path
-constexpr size_t kCommandBytesMax = 128 * 1024;  // as of one argument
+constexpr size_t kValueBytesMax = 4096;          // the limit of a path on Linux
+constexpr size_t kCommandBytesMax = 128 * 1024;  // the limit of one argument on Linux
 
 constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
     {"project",
@@ -105,7 +107,7 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
      "name external:flag labels:%text file:path environment template_driver content:long"},
 };
 
-// The types of a type's keys; nullptr if it isn't in the table.
+// Maps each key of `type` to the key's own type. Returns nullptr if `type` isn't in the table.
 const Variables* members_of(std::string_view type) {
   static const auto kMembers = [] {
     std::map<std::string_view, Variables> all;
@@ -197,7 +199,7 @@ Status decode_map(Node& node, std::string_view type, const Scope& scope) {
     for (const Node& entry : std::exchange(node.children, {})) {
       if (!entry.is_scalar())
         return expected(entry, is_among(type, "text long") ? "NAME=VALUE" : "a name");
-      if (entry.text.empty()) continue;  // as from ${DEBUG:+A=1}
+      if (entry.text.empty()) continue;  // ${DEBUG:+A=1} gives an empty entry if DEBUG is unset
       const size_t equals = entry.text.find('=');
       Node value{.at = entry.at, .key = entry.text.substr(0, equals)};
       if (equals != entry.text.npos)
@@ -208,7 +210,7 @@ Status decode_map(Node& node, std::string_view type, const Scope& scope) {
   if (node.kind != Node::Kind::map)
     return expected(node, may_be_list ? "a map or a list" : "a map");
   for (Node& member : node.children) {
-    // Later passes copy a name for each of its uses.
+    // Names are bounded, because later passes copy a name for each of its uses.
     if (member.key.size() > kValueBytesMax) return member.at.refuse("this name is too long");
     SKEP_TRY(decode(member, type, scope));
   }

@@ -14,7 +14,7 @@ namespace skep::compose {
 // Errors: invalid.
 Status decode(Node& node, std::string_view type, const Scope& scope);
 
-// The keys of such a type.
+// The keys that a type of the table allows.
 std::vector<std::string> keys_of(std::string_view type);
 
 // "; did you mean X?" if one of `known` is close to `word`; else empty.

@@ -1,4 +1,4 @@
-// One function for each syntax.
+// Parses the short forms of mounts, devices, hosts, commands and ports.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/short_forms.hpp"
 
@@ -29,7 +29,7 @@ Status make_list(Node& node, const std::vector<std::string>& texts) {
   return {};
 }
 
-// [SOURCE:]TARGET[:OPTION,...]
+// Expands [SOURCE:]TARGET[:OPTION,...].
 Status expand_mount(Node& node) {
   const std::string text = open_up(node);
   const std::vector<std::string> parts = split(text, ':');
@@ -55,7 +55,7 @@ Status expand_mount(Node& node) {
   return {};
 }
 
-// SOURCE[:TARGET][:PERMISSIONS]
+// Expands SOURCE[:TARGET][:PERMISSIONS].
 Status expand_device(Node& node) {
   std::vector<std::string> parts = split(open_up(node), ':');
   if (parts.size() < 2 || parts[1].find('/') != 0) parts.insert(parts.begin(), parts[0]);
@@ -66,7 +66,7 @@ Status expand_device(Node& node) {
   return {};
 }
 
-// Each becomes NAME=ADDRESS.
+// Turns the map or list of extra_hosts into a list of NAME=ADDRESS.
 Status expand_hosts(Node& node) {
   if (node.is_scalar()) return node.at.refuse(node.key + " must be a map or a list");
   std::vector<std::string> hosts;
@@ -118,7 +118,7 @@ Status expand_short_form(Node& node, std::string_view type) {
   return {};
 }
 
-// [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL]
+// A port's short form is [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL].
 Status expand_ports(Node& list, Budget& budget) {
   for (Node& entry : std::exchange(list.children, {})) {
     if (!entry.is_scalar()) {
@@ -147,7 +147,7 @@ Status expand_ports(Node& list, Budget& budget) {
       SKEP_TRY(budget.spend_on_copy(entry.at, port));
     }
   }
-  for (Node& port : list.children) {  // here, because they are part of what a merge compares
+  for (Node& port : list.children) {  // these defaults are set early, because a merge compares them
     if (port.kind != Node::Kind::map) continue;
     port.fill("protocol", "tcp");
     port.fill("mode", "ingress");

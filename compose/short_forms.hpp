@@ -8,10 +8,10 @@
 
 namespace skep::compose {
 
-// Does nothing if `node` isn't a short form of that type of the schema. Errors: invalid.
+// Expands `node` if it is a short form of that type of the schema. Errors: invalid.
 Status expand_short_form(Node& node, std::string_view type);
 
-// The same for a list of ports, in which a range becomes several entries.
+// Expands the short forms in a list of ports. A range becomes several entries.
 Status expand_ports(Node& list, Budget& budget);
 
 // The first and the last port of "8000-8010" or of "80"; nullopt for anything else.

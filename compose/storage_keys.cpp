@@ -1,7 +1,8 @@
-// Volumes, binds, configs and secrets.
+// Translates volumes, binds, configs and secrets.
 //
-// A relative bind names a path on the client, which no node has. Settings travel as configs, and a folder
-// without content becomes a volume. What may be data is refused: a copy would lose what is written to it.
+// A relative bind names a path on the client, which no node has. So its files are sent as configs,
+// and an empty folder becomes a volume. A bind that may hold the program's data is refused, because
+// writes to a copy would be lost.
 // SPDX-License-Identifier: Apache-2.0
 #include <algorithm>
 #include <filesystem>
@@ -19,7 +20,7 @@ namespace {
 using EntryKind = Disk::Entry::Kind;
 
 constexpr size_t kFolderFilesMax = 100;
-constexpr size_t kPathInNameMax = 40;  // bytes; a config's name has 64, and a volume's 128
+constexpr size_t kPathInNameMax = 40;  // bytes; a config's whole name may have 64, a volume's 128
 
 bool starts_with_any(const std::string& path, std::string_view prefixes) {
   return std::ranges::any_of(split(prefixes, ' '),
@@ -30,13 +31,14 @@ std::string extension_of(const std::string& path) {
   return path.substr(std::min(path.find_last_of("./"), path.size()));
 }
 
-// "./conf/site.conf"
+// The path relative to the project's folder, such as "./conf/site.conf".
 std::string in_project(const Translator& stack, const std::string& path) {
   const std::string relative = std::filesystem::path(path).lexically_relative(stack.project.folder);
   return relative == "." || relative.starts_with("..") ? relative : "./" + relative;
 }
 
-// "app_conf-site-conf-1a2b3c". The hash is the path's. Volumes have these names: never change them.
+// Names the config or volume for a path: "app_conf-site-conf-1a2b3c", which ends in the path's
+// hash. Existing volumes have these names, so never change the scheme.
 std::string name_for_path(const Translator& stack, const std::string& path) {
   std::string name;
   for (const unsigned char c : in_project(stack, path)) {
@@ -45,13 +47,14 @@ std::string name_for_path(const Translator& stack, const std::string& path) {
   return stack.scoped(name.substr(0, kPathInNameMax) + hash_suffix(in_project(stack, path)));
 }
 
-// A config can't be empty, but its template may expand to nothing.
+// Sets the data of a config or a secret. Empty data is not allowed, so it is sent as a template
+// that expands to nothing.
 void set_data(Json& file, const std::string& data) {
   file["Data"] = model::to_base64(data.empty() ? "{{\"\"}}" : data);
   if (data.empty()) file["Templating"]["Name"] = "golang";
 }
 
-// `noun` is "Config" or "Secret".
+// Gives the service a config or a secret at `target`. `noun` is "Config" or "Secret".
 Json& add_reference(ServiceDraft& service, const std::string& noun, const std::string& name,
                     const std::string& target) {
   Json& reference = service.container[noun + "s"].emplace_back();
@@ -98,7 +101,8 @@ class RelativeBind {
     if (entry.kind == EntryKind::folder) {
       if (writable_ && !is_only_read())
         return refuse("is a writable folder with files in it", "add :ro to send a copy, ");
-      // Like a bind, it hides the image's files. A write fails, instead of getting lost.
+      // A read-only tmpfs hides the image's files, as the bind would. A write fails instead of
+      // getting lost.
       add_mount(service_, "tmpfs", target_)["ReadOnly"] = true;
     }
     SKEP_TRY(send(source_, target_));
@@ -108,7 +112,8 @@ class RelativeBind {
   }
 
  private:
-  // Files often omit :ro for settings, and for the source code that the service is built from.
+  // Guesses whether the program only reads this folder. Compose files often omit :ro for settings,
+  // and for the source code that the service is built from.
   bool is_only_read() const {
     const Node& context = service_.node["build.context"];
     return (context && (source_ == context.text || source_ == context.text + "/src")) ||
@@ -142,7 +147,7 @@ class RelativeBind {
 
   Status send(const std::string& path, const std::string& target) {
     for (const Node& other : service_.node["volumes"]) {
-      if (&other != &mount_ && other["target"].text == target) return {};  // it covers this
+      if (&other != &mount_ && other["target"].text == target) return {};  // another mount hides it
     }
     if (++entries_ > kFolderFilesMax)
       return refuse("has more than 100 files", "put them into the image, ");
@@ -158,7 +163,7 @@ class RelativeBind {
     if (writable_ && ((data->empty() && path == source_) || data->starts_with("SQLite format")))
       return refuse("looks like data that the program writes", "add :ro to send a copy, ");
     SKEP_TRY(stack_.budget.spend({}, 1, data->size()));
-    // The API shows a config's data.
+    // A file that looks confidential becomes a secret, because the API shows a config's data.
     const bool is_private = (entry.mode & 04) == 0;
     const bool is_secret = is_private || in_private_folder_ || extension_of(path) == ".env" ||
                            path.find("/.env.") != path.npos ||
@@ -169,7 +174,8 @@ class RelativeBind {
       file["Name"] = name;
       set_data(file, *data);
     }
-    // Where all may read it, its owner and umask must not make another checkout roll the service.
+    // A world-readable file gets a fixed owner and mode. Otherwise a deploy from another checkout,
+    // with another owner or umask, would replace the tasks.
     Json& file = add_reference(service_, noun, name, target)["File"];
     file["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
     file["UID"] = std::to_string(is_private ? entry.uid : 0);
@@ -183,7 +189,7 @@ class RelativeBind {
   const std::string source_, target_, shown_;
   const bool writable_;
   size_t entries_ = 0;
-  bool in_private_folder_ = false;  // such a folder was met
+  bool in_private_folder_ = false;  // send() has met a folder that other users can't enter
 };
 
 Status translate_mount(ServiceDraft& service, const Node& mount) {
@@ -226,7 +232,7 @@ Status translate_mount(ServiceDraft& service, const Node& mount) {
   return {};
 }
 
-// "/run:size=1m,mode=755,exec"
+// Translates an entry of `tmpfs`, such as "/run:size=1m,mode=755,exec".
 Status translate_tmpfs(ServiceDraft& service, const Node& entry) {
   const std::vector<std::string> parts = split(entry.text, ':');
   Json& json = add_mount(service, "tmpfs", parts[0]);
@@ -261,7 +267,7 @@ Result<std::string> data_of(const Translator& stack, const Node& file) {
   return fail(ErrorKind::invalid, "the variable " + file["environment"].text + " needs a value");
 }
 
-// Those that are one folder on one node.
+// The names of the spec's volumes that are a single folder on a single node.
 std::set<std::string> local_volumes_in(const Json& spec) {
   std::set<std::string> names;
   if (spec["Mode"].begin().key().starts_with("Global")) return names;
@@ -276,9 +282,10 @@ std::set<std::string> local_volumes_in(const Json& spec) {
   return names;
 }
 
-// As in Compose, anonymous volumes pass to the next task. A job has no next task, and with start-first two tasks
-// would write to them together. Swarm's users expect a service without named volumes to leave a dead
-// node, so such a service doesn't wait there for its anonymous ones.
+// Labels the service so that, as in Compose, anonymous volumes pass to the next task. There are two
+// exceptions: a job has no next task, and with start-first two tasks would write to them together.
+// Swarm's users expect a service without named volumes to leave a dead node, so such a service
+// doesn't wait there for its anonymous volumes.
 void keep_anonymous_volumes(ServiceDraft& service) {
   const std::string mode = service.spec["Mode"].begin().key(), label(model::kAnonymousVolumesLabel);
   if (mode.ends_with("Job") || service.labels.contains(label)) return;
@@ -297,7 +304,7 @@ void keep_anonymous_volumes(ServiceDraft& service) {
     service.label(model::kVolumesLabel, "move");
 }
 
-// Services of other stacks may use such a volume too.
+// Whether the service mounts an external volume, which services of other stacks may use too.
 bool mounts_external_volume(const Translator& stack, const Node& service) {
   return std::ranges::any_of(service["volumes"], [&](const Node& mount) {
     const Node* volume = stack.project.tree["volumes"].find(mount["source"].text);
@@ -322,7 +329,7 @@ Status translate_mounts(ServiceDraft& service) {
       const Node& file = *service.stack.project.tree[section].find(use.take("source").text);
       Json& reference = add_reference(service, noun, file.take("name").text, file.key);
       write_fields(kReferenceFields, use, reference);
-      // The default, as Docker's client spells it.
+      // Docker's client sends a secret's default target as the bare name.
       if (reference.contains("SecretName") && use["target"].text == "/run/secrets/" + file.key)
         reference["File"]["Name"] = file.key;
     }
@@ -347,11 +354,11 @@ Status translate_files(Translator& stack) {
   return {};
 }
 
-// On one machine, all tasks that name a volume see the same files. In a swarm each node has its own
-// volume of that name. There we keep only single replicas with the other users of their volume, and
-// only if their constraints don't part them.
+// On one machine, all tasks that name a volume see the same files, so they are kept on one node. In
+// a swarm each node has its own volume of that name. So a service written for a swarm joins the
+// other users of its volume only if it has a single replica and their constraints agree.
 void place_with_volumes(Translator& stack) {
-  std::map<std::string, std::set<Json>> constraints;  // of each volume's users
+  std::map<std::string, std::set<Json>> constraints;  // by volume: its services' constraints
   for (const Json& spec : stack.deploy["Services"]) {
     const Json& own = value_at(spec, "/TaskTemplate/Placement/Constraints");
     for (const std::string& volume : local_volumes_in(spec)) {

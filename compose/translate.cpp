@@ -1,4 +1,5 @@
-// The order of the steps, what is refused, and the keys that say how a service runs.
+// Runs the steps of a translation, refuses unsupported keys, and translates a service's mode,
+// restarts, dependencies and resources.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/translate.hpp"
 
@@ -18,7 +19,8 @@
 namespace skep::compose {
 namespace {
 
-// Without these a service wouldn't do what its author meant.
+// Unsupported keys, each with advice. They are refused, because a service that ignored them
+// wouldn't do what its author meant.
 constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"volumes_from", "mount the same named volumes in both services"},
     {"gpus", "list the GPU's files under devices, or use generic_resources"},
@@ -35,7 +37,7 @@ constexpr std::pair<const char*, const char*> kRefusedKeys[] = {
     {"runtime", "nodes use runc, so remove it"},
 };
 
-// Why a key is ignored, where that helps.
+// Hints for the note that says that a key is ignored.
 constexpr std::pair<std::string_view, const char*> kHints[] = {
     {"ipv4_address", "a task's address changes, so use the service's name"},
     {"ipv6_address enable_ipv6", "networks have no IPv6 yet"},
@@ -68,7 +70,7 @@ bool any_taken(const Node& node) {
   return node.taken || std::ranges::any_of(node.children, &any_taken);
 }
 
-// Whether leaving it out would mean the same.
+// Whether the node is empty or false throughout, and so means the same as an absent key.
 bool says_nothing(const Node& node) {
   return (node.text.empty() || node.text == "false") &&
          std::ranges::all_of(node.children, &says_nothing);
@@ -190,7 +192,8 @@ Status translate_dependencies(ServiceDraft& service) {
   for (const Node& dependency : service.node["depends_on"]) {
     const std::string& condition = dependency.take("condition").text;
     dependency.take("required");
-    if (!service.stack.project.tree["services"].find(dependency.key)) continue;  // it is optional
+    // An optional dependency may be missing.
+    if (!service.stack.project.tree["services"].find(dependency.key)) continue;
     for (const auto& [word, own] : kConditions) {
       if (condition == word)
         entries.push_back(service.stack.fitted(service.stack.scoped(dependency.key)) + ":" + own);

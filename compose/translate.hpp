@@ -1,8 +1,9 @@
-// Gives a project, which may be written for one machine, its meaning on a cluster.
+// Translates a Compose project, which may be written for one machine, into a cluster's deploy
+// request.
 //
-// Nothing is dropped without a word: each step marks the nodes that it has dealt with, and whatever is
-// left gets a note. A file for Swarm yields the tasks that Docker's client would ask for, so changing
-// clients restarts nothing. Pure; any thread.
+// No key is dropped silently: each step marks the tree nodes that it has translated, and the user
+// gets a note about the rest. A file for Swarm yields the tasks that Docker's client would ask for,
+// so changing clients restarts nothing. Pure; any thread.
 //
 // The rules: docs/compose.md#what-the-keys-mean
 // SPDX-License-Identifier: Apache-2.0
@@ -15,7 +16,7 @@ namespace skep::compose {
 // An image that a service builds.
 struct Build {
   std::string image;
-  bool always = false;                 // even if the image exists: `pull_policy: build`
+  bool always = false;                 // build even if the image exists: `pull_policy: build`
   std::vector<std::string> arguments;  // of `docker build`
   std::string input;                   // for its standard input: an inline Dockerfile
 };

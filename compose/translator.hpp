@@ -7,31 +7,34 @@
 
 namespace skep::compose {
 
-// "-1a2b3c". Names of volumes and services end in it, so never change it.
+// A short hash of `text`, such as "-1a2b3c". Names of volumes and services end in it, so never
+// change the algorithm.
 std::string hash_suffix(const std::string& text);
 
 struct Translator {
   const Project& project;
   const Disk& disk;
-  Json& deploy;                                          // the body so far
-  std::map<std::string, std::set<std::string>> notes{};  // each with the objects that it concerns
-  std::set<std::string> sent_paths{};                    // files that are in the body already
+  Json& deploy;  // the deploy request's body so far
+  // Maps a note for the user to the objects that it concerns.
+  std::map<std::string, std::set<std::string>> notes{};
+  std::set<std::string> sent_paths{};  // files that are in the body already
   Budget budget{};
 
-  // The name, or a short form with a note if it is too long for a service or a network.
+  // Returns the name, shortened if it is too long for a service or a network. Shortening adds a
+  // note.
   std::string fitted(const std::string& name);
-  // "app_web"
+  // Prefixes the stack's name: "web" becomes "app_web".
   std::string scoped(const std::string& name) const { return project.name + "_" + name; }
 };
 
-// One service on its way to a spec.
+// A service that is being translated, with the parts of its spec so far.
 struct ServiceDraft {
   Translator& stack;
   const Node& node;
   Json &spec, &labels, &task, &container;  // put together after the last step
 
   void note(const std::string& text) const { stack.notes[text].insert(node.key); }
-  // Sets a label of the service, unless the file does.
+  // Sets a label of the service, unless the Compose file sets that label.
   void label(std::string_view name, const std::string& value) const;
 };
 
@@ -41,7 +44,8 @@ bool mounts_volume_of_another(const Translator& stack, const Node& service);
 // Sets the label model::kWrittenForLabel, unless the file does. Never fails.
 Status decide_written_for(ServiceDraft& service);
 
-// Each takes some keys. Errors: invalid.
+// The steps of a translation. Each translates a group of keys, and marks them as taken. Errors:
+// invalid.
 Status translate_container(ServiceDraft& service);
 Status translate_networks(Translator& stack);
 Status translate_attachments(ServiceDraft& service);

@@ -1,4 +1,4 @@
-// Members, limits, and the way to JSON.
+// Access to a tree's fields, the limits on its size, and its conversion to JSON.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/tree.hpp"
 
@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kNodesMax = 100'000;
 constexpr size_t kExpandedBytesMax = 16 << 20;
-constexpr size_t kSentenceBytesMax = 500;  // it may quote any part of a file
+constexpr size_t kSentenceBytesMax = 500;  // a message may quote any part of a file
 
 }  // namespace
 

@@ -1,7 +1,7 @@
 // A Compose file as a tree, in which each node knows where it was written.
 //
 // All steps of loading work on this one tree, so any of them can name a file, a line and a column.
-// Reading is lenient: a missing member is a null node. Pure; a tree belongs to one thread.
+// Reading is lenient: a missing field is a null node. Pure; a tree belongs to one thread.
 // SPDX-License-Identifier: Apache-2.0
 #pragma once
 
@@ -23,9 +23,9 @@ struct Position {
   std::shared_ptr<const std::string> file;
   size_t line = 0, column = 0;  // from 1
 
-  // "compose.yaml:3:5: TEXT"
+  // Prefixes the text with this position: "compose.yaml:3:5: TEXT".
   std::string say(const std::string& text) const;
-  // The same as an error of the kind `invalid`.
+  // Returns an error of the kind `invalid`, whose message begins with this position.
   tl::unexpected<Error> refuse(const std::string& why) const;
 };
 
@@ -36,15 +36,15 @@ struct Node {
 
   Kind kind = Kind::null;
   std::string text{};            // of a scalar
-  Position at{};                 // of its key, if it has one
-  std::string key{};             // in its map
+  Position at{};                 // where the node's key is, or its value if it has no key
+  std::string key{};             // the node's key, if its parent is a map
   std::vector<Node> children{};  // in the file's order
   Tag tag = Tag::none;
   // The decoded value in the API's unit: nanoseconds, bytes, billionths of a CPU, or a plain number.
   std::optional<int64_t> amount{};
   bool was_relative = false;   // a path that has been made absolute
   bool was_scale = false;      // a `deploy.replicas` that the file gave as `scale`
-  mutable bool taken = false;  // the translation has dealt with it and its children
+  mutable bool taken = false;  // this node and its children have been translated
 
   explicit operator bool() const { return kind != Kind::null; }
   bool is_scalar() const { return kind == Kind::text || kind == Kind::literal; }
@@ -52,27 +52,28 @@ struct Node {
   auto begin() const { return children.begin(); }
   auto end() const { return children.end(); }
 
-  // The member of that name, even if its value is null; else nullptr.
+  // The field of that name, even if its value is null; else nullptr.
   const Node* find(std::string_view name) const;
   Node* find(std::string_view name);
-  // The member at "deploy.replicas", or a null node.
+  // The field at a path such as "deploy.replicas", or a null node.
   const Node& operator[](std::string_view path) const;
-  // The same, and marks it as taken.
+  // Like operator[], but also marks the field as taken.
   const Node& take(std::string_view path) const;
 
-  // The member of that name, which is added as a null if it is missing. Makes this node a map.
-  // Like erase(), it invalidates references to other members.
+  // The field of that name, which is added as a null if it is missing. Makes this node a map. Like
+  // erase(), it invalidates references to other fields.
   Node& member(std::string_view name);
-  // Gives the member this text, unless it has a value or the text is empty.
+  // Sets the field to `value`, unless the field has a value already or `value` is empty.
   void fill(std::string_view name, std::string value, Kind as = Kind::text);
-  // Removes a member and returns it, or a null node.
+  // Removes a field and returns it, or a null node.
   Node erase(std::string_view name);
 };
 
-// What one project may expand to, through aliases, variables, `extends` and `include`.
+// Limits how far a project may grow through aliases, variables, `extends` and `include`.
 class Budget {
  public:
-  // Each counts what is about to be made. Errors: invalid, at `where`.
+  // Both functions count the nodes and bytes that the caller is about to create. Errors: invalid,
+  // at `where`, once a limit is passed.
   Status spend(const Position& where, size_t nodes, size_t bytes);
   Status spend_on_copy(const Position& where, const Node& original, size_t depth = 0);
 
@@ -81,9 +82,10 @@ class Budget {
 };
 
 inline constexpr size_t kDepthMax = 40;       // of a tree, of variables, of `extends` and `include`
-inline constexpr size_t kChildrenMax = 2048;  // of one node, since members are searched linearly
+inline constexpr size_t kChildrenMax = 2048;  // per node, since fields are searched linearly
 
-// With Amounts::decoded, "1s" becomes 1000000000. Requires: the tree is decoded.
+// Converts a tree to JSON. With Amounts::decoded, "1s" becomes 1000000000. Requires: the tree is
+// decoded.
 enum class Amounts : uint8_t { as_written, decoded };
 Json to_json(const Node& node, Amounts amounts);
 

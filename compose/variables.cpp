@@ -1,3 +1,5 @@
+// Expands variables, and parses env files.
+//
 // Both parsers consume a view from the left. A replaced value is never scanned again.
 // SPDX-License-Identifier: Apache-2.0
 #include "compose/variables.hpp"
@@ -12,7 +14,7 @@ namespace {
 
 constexpr std::string_view kNameCharacters =
     "0123456789_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-constexpr size_t kHomeBytesMax = 1024;  // a pasted file sets it, and may use it 100 000 times
+constexpr size_t kHomeBytesMax = 1024;  // a hostile file may set HOME, and use ~ 100 000 times
 constexpr std::string_view kBlanks = " \t\r";
 
 // Removes up to `size` bytes from the front, and returns them.
@@ -48,7 +50,7 @@ struct Expansion {
     return nullptr;
   }
 
-  // `text` is what stands between the braces.
+  // Evaluates one ${...}. `text` is what stands between the braces.
   Result<std::string> evaluate(std::string_view text, size_t depth) const {
     const std::string whole(text), name = consume_name(text);
     const std::string* value = value_of(name);

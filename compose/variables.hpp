@@ -24,7 +24,7 @@ struct Scope {
   std::string resolve(const std::string& path) const;
 };
 
-// Replaces the variables in all values of the tree. An unset one is empty, and adds a warning.
+// Replaces the variables in all values of the tree. An unset variable is empty, and adds a warning.
 // Errors: invalid.
 Status interpolate(Node& tree, const Scope& scope);
 

@@ -16,11 +16,12 @@
 namespace skep::compose {
 namespace {
 
-// Compose ignores these. It does read deploy's `replicas`, `resources` and `restart_policy`.
+// The keys that only a swarm reads. Compose does read deploy's `replicas`, `resources` and
+// `restart_policy`.
 constexpr const char* kSwarmKeys[] = {"deploy.mode", "deploy.placement", "deploy.update_config",
                                       "deploy.rollback_config", "deploy.endpoint_mode"};
 
-// What shows that the service was written for a swarm, or "" if nothing does.
+// Names the setting that shows that the service was written for a swarm; "" if there is none.
 std::string sign_of_swarm(const ServiceDraft& service) {
   const Node& node = service.node;
   for (const char* key : kSwarmKeys) {
@@ -33,7 +34,8 @@ std::string sign_of_swarm(const ServiceDraft& service) {
     const Node* network = service.stack.project.tree["networks"].find(use.key);
     if (network && (*network)["driver"].text == "overlay") return "an overlay network";
   }
-  // Workers that mount their application's volume need its files. A database's replicas don't.
+  // Several replicas suggest a swarm, unless they mount another service's volume. Then they are
+  // probably an application's workers, which need the same files.
   const Node& replicas = node["deploy.replicas"];
   if (replicas.amount > 1 && !replicas.was_scale && !mounts_volume_of_another(service.stack, node))
     return "deploy.replicas";

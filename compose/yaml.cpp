@@ -23,7 +23,7 @@ std::string from_yaml_text(const yaml_char_t* text) {
   return text ? reinterpret_cast<const char*>(text) : "";
 }
 
-// The map's own keys win, and then the first of the merged maps.
+// Resolves YAML's `<<`. The map's own keys win, and then those of the first merged map.
 Status resolve_merge_key(Node& map) {
   Node merged = map.erase("<<");
   if (!merged) return {};
@@ -79,7 +79,7 @@ class YamlReader {
   Status read(Node& node, size_t depth) {
     node.at = at(event_.start_mark);
     if (event_.type == YAML_ALIAS_EVENT) return read_alias(node, depth);
-    // All three kinds of event begin with these two members.
+    // The events for a scalar, a list and a map all begin with the members `anchor` and `tag`.
     const std::string anchor = from_yaml_text(event_.data.scalar.anchor);
     const std::string tag = from_yaml_text(event_.data.scalar.tag);
     if (event_.type == YAML_SCALAR_EVENT) {
@@ -151,7 +151,8 @@ class YamlReader {
 int add_yaml(yaml_document_t& document, const Json& json) {
   if (!json.is_structured()) {
     const std::string text = json.is_string() ? json.get<std::string>() : json.dump();
-    // Also what YAML 1.1 would take for a boolean, a time or a date.
+    // Quote a string that would be read as another type, also by YAML 1.1: a boolean, a time or a
+    // date.
     const bool quoted =
         json.is_string() && (is_null_word(text) || literal_value(text) ||
                              is_among(text, "y n yes no on off Yes No On Off YES NO ON OFF") ||
@@ -182,8 +183,8 @@ int add_yaml(yaml_document_t& document, const Json& json) {
 
 Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view text,
                                      Budget& budget) {
-  // libyaml takes quadratic time for these, before any budget sees them. A line may start after a
-  // character that isn't ASCII, too.
+  // Refuse %TAG directives: libyaml takes quadratic time for them, before our budget applies. YAML
+  // also has line breaks outside ASCII, so any such character counts as the end of a line.
   for (size_t at = text.find("%TAG"); at != text.npos; at = text.find("%TAG", at + 1)) {
     const unsigned char before = at == 0 ? '\n' : text[at - 1];
     if (before == '\n' || before == '\r' || before >= 0x80)

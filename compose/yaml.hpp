@@ -16,7 +16,7 @@ Result<std::vector<Node>> parse_yaml(const std::string& name, std::string_view t
 // The number or boolean that unquoted `text` stands for, as JSON; nullopt if it is text.
 std::optional<std::string> literal_value(std::string_view text);
 
-// Errors: invalid (a text isn't UTF-8).
+// Formats JSON as YAML. Errors: invalid (a text isn't UTF-8).
 Result<std::string> to_yaml(const Json& json);
 
 }  // namespace skep::compose

@@ -1,4 +1,4 @@
-// Input and output of an exec, against a daemon that is one thread and one socket.
+// Tests the input and output of an exec, against a fake daemon on a thread.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/client/hijacked_connection.hpp"
 

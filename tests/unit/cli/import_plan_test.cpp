@@ -33,7 +33,7 @@ struct InSwarm {
     Words notes;
     return stopped_copy(service, tasks, {{"id-a", "a"}, {"id-b", "b"}, {"id-c", "c"}}, notes);
   }
-  // Its spec after these machines were taken over.
+  // The service's spec after these machines were taken over.
   Json after(const std::string& machines, Swarm swarm = Swarm::may_run_it) const {
     Json spec = copy().value();
     std::set<std::string> taken;
@@ -69,7 +69,8 @@ TEST_CASE("an imported service with local volumes waits for all of them, whateve
   const InSwarm db(kLocalMount, "ab");
   CHECK(replicas_in(db.after("ac", Swarm::stopped)) == 0);
   CHECK(replicas_in(db.after("ab")) == 2);
-  // It was imported after its machines had moved, so nothing of it was copied.
+  // A service that is imported after its machines have moved has no copied volumes, so it stays
+  // stopped.
   CHECK(replicas_in(advanced(*db.copy(), {"a", "b", "c"}, 0, Swarm::stopped)) == 0);
 }
 

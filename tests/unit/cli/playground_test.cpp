@@ -1,4 +1,4 @@
-// The playground claims nothing when it can't determine ownership.
+// Tests that the playground claims no process or folder whose owner it can't determine.
 //
 // Cases that need an unusual machine run in a child process with private namespaces, and report
 // through its exit code.

@@ -1,4 +1,4 @@
-// `skep plugin inspect FILE` reports all problems at once and never runs the plugin.
+// Tests that `skep plugin inspect FILE` reports all problems at once and never runs the plugin.
 // SPDX-License-Identifier: Apache-2.0
 #include <sys/stat.h>
 #include <unistd.h>

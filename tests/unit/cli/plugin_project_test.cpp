@@ -1,4 +1,4 @@
-// A new plugin's folder is either complete and correctly named, or absent.
+// Tests that a new plugin's folder is either complete and correctly named, or absent.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/plugin/project.hpp"
 #include "tests/unit/temporary_folder.hpp"

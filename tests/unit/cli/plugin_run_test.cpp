@@ -1,4 +1,4 @@
-// `skep plugin run` as a script, over real drivers in real helper processes.
+// Tests `skep plugin run` with scripts, over real drivers in real helper processes.
 //
 // A driver's pid, folder and timings vary between runs, so tests match substrings of the output.
 // SPDX-License-Identifier: Apache-2.0

@@ -1,4 +1,4 @@
-// The rules of convergence.
+// Tests when a service counts as converged, and which progress is shown.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/progress.hpp"
 

@@ -1,4 +1,4 @@
-// The order of `service ps`.
+// Tests the order of tasks in `service ps`.
 // SPDX-License-Identifier: Apache-2.0
 #include "cli/output/task_history.hpp"
 
