@@ -1,4 +1,4 @@
-// Values as text for people.
+// Formats values for display.
 // SPDX-License-Identifier: Apache-2.0
 import { cluster } from "./api/cluster";
 

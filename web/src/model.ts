@@ -12,13 +12,13 @@ export type State = { tone: Tone; text: string };
 const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "remove", "orphaned"]);
 const HUES = [82, 165, 245, 305, 48, 125, 205, 350, 275]; // without the red of failures
 
-/** Whether it hasn't ended, as far as the managers know. */
+/** Whether the task hasn't ended, as far as the managers know. */
 export const isLive = (task: Task) => !ENDED.has(task.State);
 
-/** Whether it is meant to run, now or soon. */
+/** Whether the task is meant to run, now or soon. */
 export const isWanted = (task: Task) => isLive(task) && !["shutdown", "remove"].includes(task.Desired);
 
-/** Whether it is known to run, and is meant to. */
+/** Whether the task is known to run, and is meant to. */
 export const runs = (task: Task) => taskState(task).tone === "ok";
 
 /** Tasks of a service that replace each other have the same slot. */
@@ -27,16 +27,16 @@ export const slotOf = (task: Task) => String(task.Slot ?? nodeName(task.Node));
 /** Orders tasks by their last change. */
 export const newestFirst = (a: Task, b: Task) => Date.parse(b.Since) - Date.parse(a.Since);
 
-/** A removed node has only its id. */
+/** A node's name, or its short id if the node was removed. */
 export const nodeName = (id = "") => printable(cluster.nodes.get(id)?.Name || id.slice(0, 12));
 
-/** "web.2". */
+/** A task's name, such as "web.2". */
 export const taskName = (task: Task) => `${cluster.services.get(task.Service)?.Name ?? "removed"}.${slotOf(task)}`;
 
 /** The problems of a service or a node, worst first. */
 export const problemsOf = (id: string) => cluster.status.Problems.filter((problem) => problem.ID === id);
 
-/** Whether its tasks are meant to end. */
+/** Whether the service is a job, whose tasks are meant to end. */
 export const isJob = (service: Service) => service.Mode.endsWith("job");
 
 /** Whether an update or a rollback is under way. */
@@ -47,7 +47,7 @@ export const hue = (number: number) => ({ "--hue": HUES[number % HUES.length]! }
 
 const colours = new Map<string, number>();
 
-/** Colours are handed out in turn, so a few services never share one. Each keeps its own while the page is open. */
+/** A service's colour. Colours are assigned in order, and stay while the page is open. */
 export function colourOf(serviceId: string) {
   if (!colours.has(serviceId)) {
     const largestFirst = [...cluster.services.values()].sort((a, b) => b.Desired - a.Desired).map(({ ID }) => ID);
@@ -66,7 +66,7 @@ export function taskState(task: Task): State {
   return { tone: text === "running" ? "ok" : task.Error ? "warning" : "busy", text };
 }
 
-/** Its count of tasks, in the colour of its worst problem. */
+/** A service's count of tasks, in the colour of its worst problem. */
 export function serviceState(service: Service): State {
   const { Running, Desired, Completed = 0 } = service;
   const level = problemsOf(service.ID)[0]?.Level;

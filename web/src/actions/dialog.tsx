@@ -1,7 +1,8 @@
 // The dialog before every change. It shows what will change, and the command that does the same.
 //
-// What was shown is what is done: if someone else changes the spec meanwhile, nothing is sent and the dialog shows the
-// new difference. The version alone can't tell, since it also grows with the progress of an update.
+// The user confirms exactly what was shown: if someone else changes the spec meanwhile, nothing is
+// sent and the dialog shows the new difference. Specs are compared, because the version also grows
+// with the progress of an update.
 // SPDX-License-Identifier: Apache-2.0
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { call, messageOf, refusal, type Role } from "../api/client";
@@ -17,9 +18,9 @@ export interface Plan<Spec> {
   /** More about the effect, which needs requests of its own. */
   details?: preact.ComponentChildren;
   command: string;
-  /** Absent for a removal. */
+  /** The spec after the action. Absent for a removal. */
   after?: Spec;
-  /** Returns warnings for the user. `lastError` is the one that the dialog has shown, if any. */
+  /** Sends the change, and returns warnings. `lastError` is what the last attempt threw. */
   run(version: number, lastError?: unknown): Promise<string[] | void>;
 }
 
@@ -28,11 +29,11 @@ export interface Action<Spec> {
   verb: string;
   destroys?: true;
   field?: { label: string; initial: string; type: "number" | "text" };
-  /** A text says why it can't be done. */
+  /** Returns the plan, or a text that says why the action isn't possible. */
   plan(object: Inspected<Spec>, value: string): Plan<Spec> | string;
 }
 
-/** `path` inspects the object, and `role` may change it. */
+/** An action's object: `path` inspects it, and `role` is needed to change it. */
 type Target = { name: string; path: string; role: Role };
 
 interface ConfirmProps extends Children {
@@ -41,7 +42,7 @@ interface ConfirmProps extends Children {
   role: Role;
   destroys?: boolean;
   command?: string;
-  /** Absent while there is nothing to confirm. As `Plan.run`. */
+  /** Sends the change, like `Plan.run`. Absent while there is nothing to confirm. */
   send?(lastError?: unknown): Promise<string[] | void>;
   onClose(): void;
 }

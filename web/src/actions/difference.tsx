@@ -2,7 +2,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import { printable } from "../format";
 
-/** Of a list, only the entries that go or come. */
+/** One changed field. For a list, it has only the removed and the added entries. */
 type Change = { path: string[]; removed: unknown[]; added: unknown[] };
 
 const isBranch = (value: unknown) => value === undefined || (typeof value === "object" && !Array.isArray(value));

@@ -14,7 +14,7 @@ const FATES = { pin: "stay down until this node is active again", move: "start e
 
 const othersThan = (node: Node) => [...cluster.nodes.values()].filter((other) => other.ID !== node.ID);
 
-/** A node chooses its own name, which may be another's or look like an option. */
+/** Names a node in a command: by its id, if its name is ambiguous or looks like an option. */
 function argumentFor(node: Node): string {
   return /^\w/.test(node.Name) && othersThan(node).every((other) => other.Name !== node.Name) ? node.Name : node.ID;
 }

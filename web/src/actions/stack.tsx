@@ -29,7 +29,7 @@ interface Change {
 }
 type Preview = { Base: string; Warnings: string[]; Changes: Change[] };
 
-/** The API's path for something of a stack. */
+/** The API path of a stack's route, such as its history. */
 export const stackPath = (name: string, route: string) => `/skep/v1/stacks/${encodeURIComponent(name)}/${route}`;
 
 function ChangeRow({ Kind, Name, Action, Restarts, Fields = [] }: Change) {
@@ -85,7 +85,7 @@ export function StackDialog({ request, onClose }: { request: StackRequest; onClo
     }
   }
 
-  // What destroys comes first, so that a long list can't hide it.
+  // Destructive changes come first, so that a long list can't hide them.
   const all = Object.keys(ACTIONS).flatMap((action) => data?.Changes.filter(({ Action }) => Action === action) ?? []);
   const changes = all.filter(({ Action }) => Action !== "keep");
   const kept = all.length - changes.length;

@@ -12,7 +12,7 @@ type Login = { Token: string; User: string; Role: Role };
 const REQUEST_MS_MAX = 60_000;
 const tabs = new BroadcastChannel("login");
 
-/** `notice` says why there is no login. */
+/** The current login. If there is none, `notice` says why. */
 export const session: { login?: Login; notice?: string } = {};
 
 function setLogin(login?: Login, notice?: string) {
@@ -22,7 +22,7 @@ function setLogin(login?: Login, notice?: string) {
   redraw();
 }
 
-/** Logs in with the code in the address, or else as this tab or another one has before. */
+/** Logs in with the code in the address, or else reuses the login of this or another tab. */
 export async function logIn() {
   tabs.onmessage = ({ data }: MessageEvent<Login | "wanted">) => {
     if (data === "wanted" && session.login) tabs.postMessage(session.login);
@@ -50,7 +50,7 @@ export async function logOut() {
   setLogin(undefined, notice);
 }
 
-/** Why the user can't act in this role, if so. It only saves a request: the manager decides. */
+/** Says why the user lacks this role, or undefined. Only a hint: the manager enforces roles. */
 export function refusal(needed: Role): string | undefined {
   const role = session.login?.Role ?? "read";
   if (ROLES.indexOf(role) < ROLES.indexOf(needed))
@@ -60,7 +60,7 @@ export function refusal(needed: Role): string | undefined {
 /** The text of whatever was thrown. */
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
-/** The error in a failed answer. That of a proxy may not be JSON. */
+/** Extracts the error from a failed response. A proxy's response may not be JSON. */
 export function failure(status: number, body: string): Error {
   return new Error(body.startsWith('{"message"') ? JSON.parse(body).message : `the server answered with ${status}`);
 }

@@ -8,7 +8,7 @@ import type { Node, Service, Status, Task } from "./types";
 
 const SILENCE_MS_MAX = 12_000; // two heartbeats are missing
 
-/** Null removes a row. */
+/** Changed rows by id. Null removes a row. */
 type Rows<T> = Record<string, T | null>;
 
 interface Change {
@@ -21,7 +21,7 @@ interface Change {
   Changed?: string[];
 }
 
-/** Views only read it. */
+/** The cluster's state. Views must not change it. */
 export const cluster = {
   nodes: new Map<string, Node>(),
   services: new Map<string, Service>(),

@@ -11,10 +11,10 @@ const FIRST_BATCH_MS = 500; // a stream starts with its oldest items, and doesn'
 /** How many lines of a log, or events, are kept. */
 export const FEED_ITEMS_MAX = 5000;
 
-/** Both are absent while it loads. After an error, `data` is the last good answer. */
+/** Both fields are absent while loading. After an error, `data` is the last good answer. */
 export type Answer<T> = { data?: T; error?: string };
 
-/** An effect whose signal aborts when it is over. */
+/** Like useEffect, with a signal that aborts when the effect is cleaned up. */
 export function useAbortable(start: (signal: AbortSignal) => void, inputs: unknown[]) {
   useLayoutEffect(() => {
     const controller = new AbortController();
@@ -48,7 +48,7 @@ export function useGet<T>(path: string, { version, poll }: { version?: unknown; 
 /** Makes a reader that passes each item of a stream to `add`. */
 export type Parser<T> = (add: (item: T) => void, contentType: string) => Reader;
 
-/** The newest items of a stream. An endless one starts over after a break. A flood is rendered in batches. */
+/** The newest items of a stream, rendered in batches. An endless stream reconnects. */
 export function useFeed<T>(path: string, parser: Parser<T>, { endless }: { endless: boolean }): Answer<T[]> {
   const [answer, setAnswer] = useState<Answer<T[]>>({});
   useAbortable(

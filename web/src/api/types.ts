@@ -58,10 +58,10 @@ export interface Problem {
 export interface Status {
   Level: Level;
   Leader?: string;
-  /** The limit, if the cluster has more tasks. The page then gets none. */
+  /** Set to the limit if the cluster has more tasks than that. The page then gets no tasks. */
   TasksOver?: number;
   Checks: { Name: string; Level: Level; Summary: string; Problems: number }[];
-  /** The worst ones only. `Checks` counts all. */
+  /** Only the worst problems. `Checks` counts all problems. */
   Problems: Problem[];
 }
 

@@ -47,7 +47,7 @@ export const Section = ({ title, children }: { title: ComponentChildren } & Chil
 
 type TabsProps = { base: string[]; current: string; views: Record<string, ComponentChildren> };
 
-/** Links to the views below the address `base`, and the current one of them. A terminal lives on behind the others. */
+/** Tabs for the views below the address `base`. A terminal stays open while it is hidden. */
 export function Tabs({ base, current, views }: TabsProps) {
   const hasTerminal = useRef(false);
   hasTerminal.current ||= current === "terminal";
@@ -91,7 +91,7 @@ export const Empty = ({ command, children }: { command?: string } & Children) =>
   </div>
 );
 
-/** Takes the place of tasks in a cluster with too many. */
+/** Shown instead of tasks if the cluster has too many tasks to list. */
 export const TooManyTasks = ({ command }: { command: string }) => (
   <Empty command={command}>
     The page shows no single tasks in a cluster with more than {cluster.status.TasksOver}. Use the command line.

@@ -27,7 +27,7 @@ export function cellsOf(rings: number): Point[] {
   return cells.sort((a, b) => Math.hypot(a.x, a.y * 1.2) - Math.hypot(b.x, b.y * 1.2));
 }
 
-/** Gives each task a cell's index. If there are too many, those that don't run come first. */
+/** Gives each task a cell's index. If cells are short, tasks that don't run come first. */
 function seat(tasks: Task[], capacity: number, before?: Map<string, number>): Map<string, number> {
   const shown = [...tasks.filter((task) => !runs(task)), ...tasks.filter(runs)].slice(0, capacity);
   const ids = new Set(shown.sort((a, b) => a.Service.localeCompare(b.Service)).map((task) => task.ID));
@@ -81,7 +81,7 @@ function Cell({ task, at, animated, labelled }: { task: Task; at: Point; animate
   );
 }
 
-/** Says so if the tasks don't all fit. */
+/** Draws tasks as a honeycomb, with a note if they don't all fit. */
 export function Comb({ tasks, rings }: { tasks: Task[]; rings: number }) {
   const cells = useMemo(() => cellsOf(rings), [rings]);
   const seats = useRef<Map<string, number>>();

@@ -1,4 +1,5 @@
-// For what only a node itself knows. The manager forwards the question, and a node that is down holds up no other.
+// Shows data that only each node has. The manager forwards the requests, and a node that is down
+// doesn't delay the other nodes.
 // SPDX-License-Identifier: Apache-2.0
 import type { ComponentType } from "preact";
 import { cluster } from "../api/cluster";

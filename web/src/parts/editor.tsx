@@ -10,7 +10,7 @@ import { Failure } from "./basics";
 
 const FILE_BYTES_MAX = 2 ** 20; // the manager takes no more
 
-/** `file` is the name under which the text was picked, or a usual one. */
+/** An editor's text. `file` is the name of the picked file, or a default name. */
 export type Source = { file: string; text: string };
 
 /** Lines and columns count from 1. Line 0 means that the place is unknown. */
@@ -35,7 +35,7 @@ interface EditorProps {
   onChange(source: Source): void;
 }
 
-/** A fault marks its line, and gets the cursor. */
+/** The editor. If there is a fault, its line is marked and the cursor moves there. */
 export function Editor({ id, label, example, source, fault, onChange }: EditorProps) {
   const area = useRef<HTMLTextAreaElement>(null);
   const gutter = useRef<HTMLPreElement>(null);

@@ -1,4 +1,5 @@
-// The live picture of the cluster: a comb for each node, and one for the tasks that have no node.
+// The live view of the cluster: a honeycomb for each node, and another for the tasks that have no
+// node.
 //
 // All combs have the same size, so that loads compare at a glance. They grow with the busiest node, up to a budget.
 // SPDX-License-Identifier: Apache-2.0

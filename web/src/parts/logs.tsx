@@ -15,7 +15,7 @@ const QUERY = "stdout=1&stderr=1&timestamps=1&details=1";
 const LINES_SHOWN = 500;
 const LINE_LENGTH_MAX = 4000;
 
-/** A message of the daemon has neither time nor task. */
+/** A line of a log. A message of the daemon has neither time nor task. */
 type Line = { time?: string; taskId?: string; text: string; isStderr: boolean };
 
 const parseLines: Parser<Line> = (add, contentType) => {

@@ -16,7 +16,7 @@ const SERVICES_SHOWN = 20;
 
 type Network = { Id: string; Name: string };
 type Use = { kind: string; name: string };
-/** A box of an outer column. `users` are rows of the middle one. */
+/** A box of an outer column. `users` are the rows of the services that use it. */
 type Box = Use & { users: number[] };
 
 function usesOf({ ContainerSpec: container, Networks }: TaskSpec, networks: Network[]): Use[] {

@@ -14,7 +14,7 @@ function addressOf({ Kind, ID = "", Name = "" }: Problem): string {
   ];
 }
 
-/** Nothing if there are none. */
+/** Lists the problems. Renders nothing if there are none. */
 export function Problems({ problems }: { problems: Problem[] }) {
   const [shown, more] = useFirst(problems, PROBLEMS_SHOWN);
   if (shown.length === 0) return null;

@@ -18,7 +18,7 @@ const PHRASES: Record<string, string> = {
   rollback_completed: "was rolled back to",
 };
 
-/** When it was, and the failure that led to it, while the history has that task. */
+/** Shows when a rollback happened, and its cause if the failed task is still listed. */
 function RolledBack({ service: { ID, SpecVersion } }: { service: Service }) {
   const { data, error } = useGet<{ UpdateStatus?: { StartedAt?: string } }>(`/services/${ID}`, {
     version: SpecVersion,
@@ -31,14 +31,14 @@ function RolledBack({ service: { ID, SpecVersion } }: { service: Service }) {
   return <>{sentence(ago(start) + (failed ? `, after ${taskName(failed)} failed: ${failed.Error}` : ""))}</>;
 }
 
-/** Nothing after an update that went well, nor for a job. */
+/** Shows a service's update or rollback. Renders nothing for a job or a finished update. */
 export function Rollout({ service }: { service: Service }) {
   const { State = "", Stage, Message } = service.Update ?? {};
   if (!PHRASES[State] || isJob(service)) return null;
   const tasks = tasksOf(service.ID).filter(isWanted);
   const fresh = tasks.filter((task) => !task.Outdated);
   const running = fresh.filter(runs).length;
-  // The bar says it all.
+  // An ordinary update needs no message beside its progress bar.
   const isPlain = knowsTasks() && isRolling(service) && !Stage;
   const shares = [
     ["ok", running, "new"],

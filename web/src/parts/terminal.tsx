@@ -59,7 +59,7 @@ async function runShell(taskId: string, box: HTMLElement, signal: AbortSignal, r
   if (!signal.aborted) terminal.options.disableStdin = true;
 }
 
-/** Offers those of `tasks` that run. */
+/** A terminal, with a choice among the running tasks. */
 export function Terminal({ tasks }: { tasks: Task[] }) {
   const box = useRef<HTMLDivElement>(null);
   const choice = useRef<HTMLSelectElement>(null);

@@ -100,7 +100,7 @@ function Chart({ kind, times, values }: { kind: typeof CPU | typeof MEMORY; time
   );
 }
 
-/** Summed over the tasks of a service or a node. */
+/** Charts of CPU and memory, summed over the tasks of a service or a node. */
 export function Usage({ of, id }: { of: "service" | "node"; id: string }) {
   return (
     <section>

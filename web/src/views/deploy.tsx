@@ -19,7 +19,7 @@ const BLANK = { input: { file: "compose.yaml", text: "" }, variables: { file: ".
 const drafts = new Map<string, Draft>();
 const keyOf = (stack: string) => JSON.stringify([session.login?.User, stack]);
 
-/** For a logout. */
+/** Forgets the texts that the user has entered. Called at logout. */
 export const forgetDrafts = () => drafts.clear();
 
 async function translate({ name, input, variables, prune }: Draft): Promise<StackRequest> {
@@ -46,7 +46,7 @@ function faultOf(error: string): Fault & { source?: string } {
   return { source, line: Number(line), column: Number(column), message: error.slice(place.length) };
 }
 
-/** At #/deploy, and at #/deploy/NAME for a stack that exists. */
+/** The view at #/deploy, and at #/deploy/NAME for a stack that exists. */
 export function DeployView({ stack }: { stack: string }) {
   const [draft, setDraft] = useState(drafts.get(keyOf(stack)) ?? { ...BLANK, name: stack });
   const [step, setStep] = useState<{ busy?: true; fault?: ReturnType<typeof faultOf>; request?: StackRequest }>({});

@@ -1,4 +1,4 @@
-// Each node's drivers, and why one doesn't serve.
+// The view of each node's drivers, with the reason if a driver isn't serving.
 // SPDX-License-Identifier: Apache-2.0
 import type { Node } from "../api/types";
 import { count, printable } from "../format";
@@ -14,7 +14,7 @@ function state(driver: Driver) {
   return <Badge tone={driver.probe.state === "ready" ? "ok" : "warning"} text={driver.probe.state.replace("_", " ")} />;
 }
 
-/** As `skep plugin ls` shows them. */
+/** A node's drivers, as `skep plugin ls` shows them. */
 export const NodeDrivers = ({ node }: { node: Node }) => (
   <Loaded answer={useNodeGet<{ plugins: Driver[]; lb: { used: string | null } }>(node, "/skep/v1/plugins")}>
     {({ plugins, lb }) => (
@@ -47,7 +47,7 @@ export const NodeDrivers = ({ node }: { node: Node }) => (
   </Loaded>
 );
 
-/** At #/drivers. */
+/** The view at #/drivers. */
 export const Drivers = () => (
   <>
     <Heading title="Drivers" about="They run each node's containers, networks and volumes." />

@@ -98,7 +98,7 @@ function entriesOf(events: Event[]) {
 
 const parseEvents: Parser<Event> = (add) => lineReader((line) => add(JSON.parse(line)));
 
-/** At #/events. */
+/** The view at #/events. */
 export function Events() {
   const { field, matches } = useSearch("Search events");
   return (

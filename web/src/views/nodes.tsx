@@ -23,7 +23,7 @@ const NodeActions = ({ node }: { node: Node }) => (
   <Actions actions={nodeActions(node)} name={nodeName(node.ID)} path={`/nodes/${node.ID}`} role="admin" />
 );
 
-/** At #/nodes. */
+/** The view at #/nodes. */
 export function Nodes() {
   const { field, matches } = useSearch("Search nodes");
   return (
@@ -78,7 +78,7 @@ const Settings = ({ node }: { node: Node }) => (
   </Loaded>
 );
 
-/** At #/nodes/ID/TAB. A name works too. */
+/** The view at #/nodes/ID/TAB. A name works too. */
 export function NodeView({ id, tab }: { id: string; tab: string }) {
   const node = cluster.nodes.get(id) ?? [...cluster.nodes.values()].find(({ Name }) => Name === id);
   if (!node) return <Missing what={`node ${id}`} />;

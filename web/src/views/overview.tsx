@@ -8,7 +8,7 @@ import { Problems } from "../parts/problems";
 import { Rollouts } from "../parts/rollout";
 import { ServiceTable } from "./services";
 
-/** Of the whole cluster, also those that the manager doesn't list. */
+/** The number of the cluster's problems, including those that the manager doesn't list. */
 export const problemCount = () => cluster.status.Checks.reduce((sum, check) => sum + check.Problems, 0);
 
 function verdict(): string {
@@ -18,7 +18,7 @@ function verdict(): string {
   return problems === 1 ? "One thing needs attention." : `${problems} things need attention.`;
 }
 
-/** At #/. */
+/** The view at #/. */
 export function Overview() {
   const services = [...cluster.services.values()];
   const running = services.reduce((sum, service) => sum + service.Running, 0);

@@ -7,7 +7,7 @@ import { ago, naturally, printable } from "../format";
 import { Empty, Heading, labelLines, Loaded } from "../parts/basics";
 import { Table } from "../parts/lists";
 
-/** At #/secrets. */
+/** The view at #/secrets. */
 export const Secrets = () => (
   <>
     <Heading title="Secrets" about="Names only. A value goes to the tasks that use it, and never to this page." />

@@ -18,7 +18,7 @@ import { Terminal } from "../parts/terminal";
 import { Usage } from "../parts/usage";
 import { templateFacts } from "./task";
 
-/** Those with a problem come first. */
+/** A table of services. Services with a problem come first. */
 export function ServiceTable({ services, step }: { services: Service[]; step?: number }) {
   if (cluster.services.size === 0) {
     return (
@@ -48,7 +48,7 @@ export function ServiceTable({ services, step }: { services: Service[]; step?: n
   );
 }
 
-/** At #/services. */
+/** The view at #/services. */
 export function Services() {
   const { field, matches } = useSearch("Search services");
   return (
@@ -92,7 +92,7 @@ function whyNoTask(service: Service): string {
   return isJob(service) ? "The job isn't running. Restart runs it again." : "No task runs at the moment.";
 }
 
-/** At #/services/NAME/TAB. */
+/** The view at #/services/NAME/TAB. */
 export function ServiceView({ name, tab }: { name: string; tab: string }) {
   const service = cluster.services.get(name) ?? [...cluster.services.values()].find(({ Name }) => Name === name);
   if (!service) return <Missing what={`service ${name}`} />;

@@ -33,7 +33,7 @@ const DeployButton = ({ stack = "" }) => (
   </button>
 );
 
-/** At #/stacks. */
+/** The view at #/stacks. */
 export function Stacks() {
   const names = new Set([...cluster.services.values()].flatMap((service) => service.Stack || []));
   return (
@@ -74,7 +74,7 @@ const rollback = (name: string, to: string): StackRequest => ({
   command: shell("skep", "stack", "rollback", "--detach", "--to", to, name),
 });
 
-/** The newest revision has a button too: it undoes what was changed by hand since. */
+/** A stack's revisions. A rollback to the newest revision undoes changes made by hand. */
 function History({ name, version }: { name: string; version: string }) {
   const [request, setRequest] = useState<StackRequest>();
   function closed(done: boolean) {
@@ -116,7 +116,7 @@ function History({ name, version }: { name: string; version: string }) {
   );
 }
 
-/** At #/stacks/NAME. */
+/** The view at #/stacks/NAME. */
 export function StackView({ name }: { name: string }) {
   const services = servicesOf(name);
   const version = services.map((service) => service.ID + service.SpecVersion).join();

@@ -43,7 +43,7 @@ const Summary = ({ task }: { task: Task }) => (
   </>
 );
 
-/** At #/tasks/ID/TAB. */
+/** The view at #/tasks/ID/TAB. */
 export function TaskView({ id, tab }: { id: string; tab: string }) {
   if (!knowsTasks()) return <TooManyTasks command={shell("skep", "service", "logs", "--", id)} />;
   const task = cluster.tasks.get(id);

@@ -25,7 +25,7 @@ const COLUMNS = {
   Created: (volume: Volume) => ago(volume.CreatedAt),
 };
 
-/** With the running containers that use them. */
+/** A node's volumes, with the running containers that use them. */
 export function NodeVolumes({ node }: { node: Node }) {
   const containers = useNodeGet<Container[]>(node, "/containers/json");
   function users(volume: Volume) {
@@ -79,7 +79,7 @@ function ClusterVolumes({ volumes }: { volumes: Volume[] }) {
   );
 }
 
-/** At #/volumes. */
+/** The view at #/volumes. */
 export const Volumes = () => (
   <>
     <Heading title="Volumes" about="A cluster volume follows its task. A local one stays on its node." />
