@@ -98,7 +98,7 @@ Status add_defaults(Node& service, const Scope& scope) {
   }
   for (Node& secret : service.member("secrets").children)
     secret.fill("target", "/run/secrets/" + secret["source"].text);
-  std::erase_if(service.children, [](const Node& member) { return !member; });
+  std::erase_if(service.children, [](const Node& field) { return !field; });
   return {};
 }
 

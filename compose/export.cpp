@@ -111,10 +111,10 @@ class Exporter {
         entry["source"] = define("volumes", entry["source"], volume);
       out["volumes"] += entry;
     }
-    for (const auto& [section, noun] : kFileSections) {
-      for (const Json& reference : value_at(container, std::string("/") + noun + "s")) {
+    for (const auto& [section, object_type] : kFileSections) {
+      for (const Json& reference : value_at(container, std::string("/") + object_type + "s")) {
         Json& entry = out[section].emplace_back();
-        entry["source"] = define_file(section, reference.at(noun + std::string("Name")));
+        entry["source"] = define_file(section, reference.at(object_type + std::string("Name")));
         read_fields(kReferenceFields, reference, entry);
       }
     }
@@ -186,15 +186,15 @@ class Exporter {
       if (labels.value(label.key(), Json()) == label.value()) labels.erase(label.key());
     }
     Json& deploy = out["deploy"];
-    for (const auto& [word, member] : kModes) {
-      if (spec.at("Mode").contains(member)) deploy["mode"] = word;
+    for (const auto& [word, field] : kModes) {
+      if (spec.at("Mode").contains(field)) deploy["mode"] = word;
     }
     constexpr Field kRest[] = {{"replicas", "/Mode/Replicated/Replicas"},
                                {"replicas", "/Mode/ReplicatedJob/TotalCompletions"},
                                {"endpoint_mode", "/EndpointSpec/Mode"}};
     read_fields(kRest, spec, deploy);
-    for (const auto& [key, member] : kUpdateKeys) {
-      if (spec.contains(member)) read_fields(kUpdateFields, spec[member], deploy[key]);
+    for (const auto& [key, field] : kUpdateKeys) {
+      if (spec.contains(field)) read_fields(kUpdateFields, spec[field], deploy[key]);
     }
     deploy["labels"] = labels;
     drop_own_labels(deploy);

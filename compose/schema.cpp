@@ -111,9 +111,9 @@ constexpr std::pair<std::string_view, std::string_view> kTypes[] = {
 const Variables* members_of(std::string_view type) {
   static const auto kMembers = [] {
     std::map<std::string_view, Variables> all;
-    for (const auto& [name, members] : kTypes) {
-      for (const std::string& member : split(members, ' ')) {
-        const std::vector<std::string> parts = split(member + ":text", ':');
+    for (const auto& [name, fields] : kTypes) {
+      for (const std::string& field : split(fields, ' ')) {
+        const std::vector<std::string> parts = split(field + ":text", ':');
         all[name][parts[0]] = parts[1];
       }
     }
@@ -209,10 +209,10 @@ Status decode_map(Node& node, std::string_view type, const Scope& scope) {
   }
   if (node.kind != Node::Kind::map)
     return expected(node, may_be_list ? "a map or a list" : "a map");
-  for (Node& member : node.children) {
+  for (Node& field : node.children) {
     // Names are bounded, because later passes copy a name for each of its uses.
-    if (member.key.size() > kValueBytesMax) return member.at.refuse("this name is too long");
-    SKEP_TRY(decode(member, type, scope));
+    if (field.key.size() > kValueBytesMax) return field.at.refuse("this name is too long");
+    SKEP_TRY(decode(field, type, scope));
   }
   return {};
 }
@@ -233,24 +233,24 @@ Status decode(Node& node, std::string_view type, const Scope& scope) {
     SKEP_TRY(scope.budget.spend_on_copy(node.at, node));
     return decode_list(node, "long", scope);
   }
-  const Variables* members = members_of(type);
-  if (!members) return decode_scalar(node, type, scope);
+  const Variables* fields = members_of(type);
+  if (!fields) return decode_scalar(node, type, scope);
   if (node.kind != Node::Kind::map) return expected(node, "a map");
-  std::erase_if(node.children, [&](const Node& member) {
-    return (member.key.starts_with("x-") || member.key.starts_with('#')) &&
-           !members->contains(member.key);
+  std::erase_if(node.children, [&](const Node& field) {
+    return (field.key.starts_with("x-") || field.key.starts_with('#')) &&
+           !fields->contains(field.key);
   });
-  for (Node& member : node.children) {
-    const auto known = members->find(member.key);
-    if (known == members->end()) {
-      const bool is_service = type == "project" && (member["image"] || member["build"]);
-      return member.at.refuse("unknown key " + member.key +
-                              (is_service ? "; a service belongs under `services:`"
-                                          : suggestion(member.key, keys_of(type))));
+  for (Node& field : node.children) {
+    const auto known = fields->find(field.key);
+    if (known == fields->end()) {
+      const bool is_service = type == "project" && (field["image"] || field["build"]);
+      return field.at.refuse("unknown key " + field.key +
+                             (is_service ? "; a service belongs under `services:`"
+                                         : suggestion(field.key, keys_of(type))));
     }
-    const bool is_bind_source = member.key == "source" && node["type"].text == "bind";
-    if (is_bind_source && member.text.empty()) return expected(member, "a path");
-    SKEP_TRY(decode(member, is_bind_source ? "path" : known->second, scope));
+    const bool is_bind_source = field.key == "source" && node["type"].text == "bind";
+    if (is_bind_source && field.text.empty()) return expected(field, "a path");
+    SKEP_TRY(decode(field, is_bind_source ? "path" : known->second, scope));
   }
   return {};
 }

@@ -54,11 +54,11 @@ void set_data(Json& file, const std::string& data) {
   if (data.empty()) file["Templating"]["Name"] = "golang";
 }
 
-// Gives the service a config or a secret at `target`. `noun` is "Config" or "Secret".
-Json& add_reference(ServiceDraft& service, const std::string& noun, const std::string& name,
+// Gives the service a config or a secret at `target`. `object_type` is "Config" or "Secret".
+Json& add_reference(ServiceDraft& service, const std::string& object_type, const std::string& name,
                     const std::string& target) {
-  Json& reference = service.container[noun + "s"].emplace_back();
-  reference[noun + "Name"] = name;
+  Json& reference = service.container[object_type + "s"].emplace_back();
+  reference[object_type + "Name"] = name;
   reference["File"] = Json::parse(R"({"UID":"0","GID":"0","Mode":292})");
   reference["File"]["Name"] = target;
   return reference;
@@ -168,15 +168,16 @@ class RelativeBind {
     const bool is_secret = is_private || in_private_folder_ || extension_of(path) == ".env" ||
                            path.find("/.env.") != path.npos ||
                            data->find("PRIVATE KEY-----") != data->npos;
-    const std::string noun = is_secret ? "Secret" : "Config", name = name_for_path(stack_, path);
+    const std::string object_type = is_secret ? "Secret" : "Config",
+                      name = name_for_path(stack_, path);
     if (stack_.sent_paths.insert(path).second) {
-      Json& file = stack_.deploy[noun + "s"].emplace_back();
+      Json& file = stack_.deploy[object_type + "s"].emplace_back();
       file["Name"] = name;
       set_data(file, *data);
     }
     // A world-readable file gets a fixed owner and mode. Otherwise a deploy from another checkout,
     // with another owner or umask, would replace the tasks.
-    Json& file = add_reference(service_, noun, name, target)["File"];
+    Json& file = add_reference(service_, object_type, name, target)["File"];
     file["Mode"] = is_private ? entry.mode & 0555 : (entry.mode & 0100) != 0 ? 0555 : 0444;
     file["UID"] = std::to_string(is_private ? entry.uid : 0);
     file["GID"] = std::to_string(is_private ? entry.gid : 0);
@@ -324,10 +325,10 @@ Status translate_mounts(ServiceDraft& service) {
       node["shm_size"] && std::none_of(mounts.begin(), mounts.end(), is_shm))
     add_mount(service, "tmpfs", "/dev/shm")["TmpfsOptions"]["SizeBytes"] =
         *node.take("shm_size").amount;
-  for (const auto& [section, noun] : kFileSections) {
+  for (const auto& [section, object_type] : kFileSections) {
     for (const Node& use : node[section]) {
       const Node& file = *service.stack.project.tree[section].find(use.take("source").text);
-      Json& reference = add_reference(service, noun, file.take("name").text, file.key);
+      Json& reference = add_reference(service, object_type, file.take("name").text, file.key);
       write_fields(kReferenceFields, use, reference);
       // Docker's client sends a secret's default target as the bare name.
       if (reference.contains("SecretName") && use["target"].text == "/run/secrets/" + file.key)
@@ -338,7 +339,7 @@ Status translate_mounts(ServiceDraft& service) {
 }
 
 Status translate_files(Translator& stack) {
-  for (const auto& [section, noun] : kFileSections) {
+  for (const auto& [section, object_type] : kFileSections) {
     for (const Node& file : stack.project.tree[section]) {
       const bool is_mounted = file["name"].taken;  // else only a build uses it
       file.take("name");
@@ -346,7 +347,7 @@ Status translate_files(Translator& stack) {
       const Result<std::string> data = data_of(stack, file);
       if (!data) return file.at.refuse(data.error().message);
       SKEP_TRY(stack.budget.spend(file.at, 1, data->size()));
-      Json& json = stack.deploy[noun + std::string("s")].emplace_back();
+      Json& json = stack.deploy[object_type + std::string("s")].emplace_back();
       write_fields(kFileFields, file, json);
       set_data(json, *data);
     }

@@ -153,13 +153,13 @@ Status translate_mode(ServiceDraft& service) {
   Json numbers = Json::object();
   if (mode.starts_with("replicated") && deploy["replicas"])
     numbers[mode == "replicated" ? "Replicas" : "MaxConcurrent"] = *deploy.take("replicas").amount;
-  for (const auto& [word, member] : kModes) {
-    if (mode == word) service.spec["Mode"][member] = numbers;
+  for (const auto& [word, field] : kModes) {
+    if (mode == word) service.spec["Mode"][field] = numbers;
   }
-  for (const auto& [key, member] : kUpdateKeys) {
+  for (const auto& [key, field] : kUpdateKeys) {
     if (!deploy[key] || mode.ends_with("-job")) continue;
-    service.spec[member]["Parallelism"] = 1;
-    write_fields(kUpdateFields, deploy[key], service.spec[member]);
+    service.spec[field]["Parallelism"] = 1;
+    write_fields(kUpdateFields, deploy[key], service.spec[field]);
   }
   return {};
 }
@@ -301,9 +301,9 @@ Result<Translation> translate(const Project& project, const Disk& disk) {
     deploy["Keep"] += stack.fitted(stack.scoped(name));
     stack.notes["not deployed without --profile"].insert(name);
   }
-  for (const std::string noun : {"network", "volume", "config", "secret"}) {
-    for (const Node& object : project.tree[noun + "s"])
-      note_leftovers(stack, noun + " " + object.key, object, "");
+  for (const std::string object_type : {"network", "volume", "config", "secret"}) {
+    for (const Node& object : project.tree[object_type + "s"])
+      note_leftovers(stack, object_type + " " + object.key, object, "");
   }
   std::set<std::string> lines;
   for (const auto& [text, subjects] : stack.notes)

@@ -30,8 +30,8 @@ Status resolve_merge_key(Node& map) {
   if (merged.kind != Node::Kind::list) merged.children = {merged};
   for (Node& source : merged.children) {
     if (source.kind != Node::Kind::map) return merged.at.refuse("<< takes a map or a list of maps");
-    for (Node& member : source.children) {
-      if (!map.find(member.key)) map.children.push_back(std::move(member));
+    for (Node& field : source.children) {
+      if (!map.find(field.key)) map.children.push_back(std::move(field));
     }
     if (map.children.size() > kChildrenMax) return merged.at.refuse("this map has too many keys");
   }

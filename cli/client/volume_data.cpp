@@ -112,13 +112,14 @@ Result<VolumeSite> search_nodes(const VolumeSite& own, const Json& nodes,
 // Looks only on the nodes where the managers have recorded the volume. Other nodes may have older
 // data under the same name, so only the user may choose such a node.
 Result<VolumeSite> search_homes(const VolumeSite& own,
-                                const std::map<std::string, std::string>& homes,
+                                const std::map<std::string, std::string>& volume_nodes,
                                 const std::string& advice) {
   std::string where;
-  for (const auto& [node, hostname] : homes) model::append_item(where, ", ", hostname);
-  if (homes.size() == 1) {
-    Result<VolumeSite> site =
-        homes.contains(own.node) ? own : volume_on(own.daemon, homes.begin()->first, own.name);
+  for (const auto& [node, hostname] : volume_nodes) model::append_item(where, ", ", hostname);
+  if (volume_nodes.size() == 1) {
+    Result<VolumeSite> site = volume_nodes.contains(own.node)
+                                  ? own
+                                  : volume_on(own.daemon, volume_nodes.begin()->first, own.name);
     // The recorded node's copy is still marked as spare if a move was interrupted after its commit.
     if (site && site->kind == VolumeSite::Kind::spare) site->kind = VolumeSite::Kind::local;
     if (site) return site;
@@ -154,18 +155,19 @@ Result<VolumeSite> find_volume(const Daemon& daemon, const std::optional<std::st
   SKEP_TRY_ASSIGN(const VolumeSite own, examined(here));
   if (own.kind == VolumeSite::Kind::cluster) {
     if (!node) return own;
-    SKEP_TRY_ASSIGN(const VolumeSite namesake, volume_on(daemon, *node, name));
-    if (namesake.kind == VolumeSite::Kind::local) return namesake;
+    SKEP_TRY_ASSIGN(const VolumeSite same_name, volume_on(daemon, *node, name));
+    if (same_name.kind == VolumeSite::Kind::local) return same_name;
     return fail(ErrorKind::invalid, name + " is a cluster volume: leave out --node");
   }
   if (node == own.hostname) return own;  // this works even if the cluster has no leader
   if (node) return volume_on(daemon, *node, name);
   if (!is_manager) return own;
-  SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes?volume=" + url_escape(name)));
+  SKEP_TRY_ASSIGN(const Json volume_nodes,
+                  daemon.get("/skep/v1/volume-homes?volume=" + url_escape(name)));
   std::map<std::string, std::string> used, former;  // host names by node
-  for (const Json& home : homes)
-    (text_at(home, "/User").empty() ? former : used)[text_at(home, "/Node")] =
-        text_at(home, "/Hostname");
+  for (const Json& record : volume_nodes)
+    (text_at(record, "/User").empty() ? former : used)[text_at(record, "/Node")] =
+        text_at(record, "/Hostname");
   if (!used.empty()) return search_homes(own, used, advice);
   if (std::cmp_greater(integer_at(info, "/Swarm/Nodes"), model::kNodesAskedMax))
     return fail(ErrorKind::too_large,
@@ -212,10 +214,10 @@ Result<std::string> VolumeHold::wait() const {
   std::string shown;
   for (const model::WallTime since = now(); now() - since < kHoldWaitMax;
        std::this_thread::sleep_for(kHoldPoll)) {
-    SKEP_TRY_ASSIGN(const Json hold, manager_.get(kHoldsPath + ("/" + id_)));
-    const std::string obstacle = model::printable(text_at(hold, "/Obstacle"));
-    if (obstacle.empty()) return text_at(hold, "/Node");
-    if (std::exchange(shown, obstacle) != obstacle) std::fprintf(stderr, "%s\n", shown.c_str());
+    SKEP_TRY_ASSIGN(const Json lease, manager_.get(kHoldsPath + ("/" + id_)));
+    const std::string reason = model::printable(text_at(lease, "/Obstacle"));
+    if (reason.empty()) return text_at(lease, "/Node");
+    if (std::exchange(shown, reason) != reason) std::fprintf(stderr, "%s\n", shown.c_str());
   }
   return fail(ErrorKind::deadline, "gave up after 15 minutes: " + shown);
 }

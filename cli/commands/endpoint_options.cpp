@@ -139,8 +139,8 @@ Result<std::vector<Json>> parse_published_ports(const std::string& text) {
 Status edit_ports(const ListChange& change, Json& spec) {
   if (change.empty()) return {};
   std::set<std::string> removed;
-  for (const std::string& word : change.remove) {
-    SKEP_TRY_ASSIGN(const std::vector<Json> ports, parse_published_ports(word));
+  for (const std::string& argument : change.remove) {
+    SKEP_TRY_ASSIGN(const std::vector<Json> ports, parse_published_ports(argument));
     for (const Json& port : ports) removed.insert(port_target(port));
   }
   // This doesn't use change_list(), which is quadratic: a range may have thousands of ports.
@@ -151,8 +151,8 @@ Status edit_ports(const ListChange& change, Json& spec) {
     present.emplace(integer_at(port, "/PublishedPort"), port_target(port));
     result.push_back(port);
   }
-  for (const std::string& word : change.add) {
-    SKEP_TRY_ASSIGN(const std::vector<Json> ports, parse_published_ports(word));
+  for (const std::string& argument : change.add) {
+    SKEP_TRY_ASSIGN(const std::vector<Json> ports, parse_published_ports(argument));
     for (const Json& port : ports) {
       const bool is_new =
           present.emplace(integer_at(port, "/PublishedPort"), port_target(port)).second;
@@ -214,8 +214,8 @@ Status edit_networks(const ListChange& change, const NetworkIdOf& id_of, Json& s
     attached.erase(removed.back());
   }
   std::vector<Json> added;
-  for (const std::string& word : change.add) {
-    SKEP_TRY_ASSIGN(Json network, parse_network_attachment(word));
+  for (const std::string& argument : change.add) {
+    SKEP_TRY_ASSIGN(Json network, parse_network_attachment(argument));
     const std::string name = target(network);
     SKEP_TRY_ASSIGN(network["Target"], id_of(name));
     if (!attached.insert(target(network)).second) {

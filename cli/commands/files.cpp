@@ -49,9 +49,9 @@ void add_file_create(const Command& group, const model::FileKind& kind, const Da
   command.list("-l,--label", options.labels, "list", "Labels", check_label);
   command.text("--template-driver", options.templating, "string", "Template driver (\"golang\")");
   if (kind.confidential) command.unbuilt("-d,--driver", "string", "secret drivers");
-  command.run([&](const Words& words) -> Result<int> {
-    SKEP_TRY_ASSIGN(const std::string data, read_file_data(kind, words[1]));
-    Json spec = {{"Name", words[0]}, {"Data", model::to_base64(data)}};
+  command.run([&](const Words& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string data, read_file_data(kind, arguments[1]));
+    Json spec = {{"Name", arguments[0]}, {"Data", model::to_base64(data)}};
     add_pairs(spec["Labels"], options.labels);
     if (options.templating) spec["Templating"]["Name"] = *options.templating;
     SKEP_TRY_ASSIGN(const Json made, daemon.post(files_path(kind) + "/create", spec));

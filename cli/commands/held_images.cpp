@@ -85,12 +85,12 @@ void add_image_push(const Command& group, const Daemon& daemon) {
   command.text("--from", options.from, "string",
                "A Docker socket, or 'manager' for the manager's own image (default: "
                "/var/run/docker.sock if it exists, else manager)");
-  command.run([&](const Words& words) -> Result<int> {
+  command.run([&](const Words& arguments) -> Result<int> {
     if (options.input && options.from) {
       return fail(ErrorKind::invalid, "--input and --from exclude each other");
     }
-    SKEP_TRY(model::parse_image_reference(words[0]));
-    const std::string name = model::familiar_image_name(model::full_image_name(words[0]));
+    SKEP_TRY(model::parse_image_reference(arguments[0]));
+    const std::string name = model::familiar_image_name(model::full_image_name(arguments[0]));
     SKEP_TRY_ASSIGN(const Json pushed, push_to_managers(daemon, options, name));
     std::printf("%s@%s\n", text_at(pushed, "/Name").c_str(), text_at(pushed, "/Digest").c_str());
     return 0;

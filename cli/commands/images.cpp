@@ -41,15 +41,15 @@ struct ImageListOptions : LsOptions {
   bool cluster = false;
 };
 
-Result<int> list(const ImageListOptions& options, const Words& words, const Daemon& daemon) {
+Result<int> list(const ImageListOptions& options, const Words& arguments, const Daemon& daemon) {
   if (options.cluster) {
-    if (words.empty() && options.filters.empty()) {
+    if (arguments.empty() && options.filters.empty()) {
       return list_held_images(options.listing, options.no_trunc, daemon);
     }
     return fail(ErrorKind::invalid, "--cluster takes no name and no filter");
   }
   Words wanted = options.filters;
-  if (!words.empty()) wanted.push_back("reference=" + words[0]);
+  if (!arguments.empty()) wanted.push_back("reference=" + arguments[0]);
   SKEP_TRY_ASSIGN(const std::string filters, filters_value(wanted));
   SKEP_TRY_ASSIGN(const Json images, daemon.get(std::string("/images/json?all=") +
                                                 (options.all ? "1" : "0") + "&filters=" + filters));
@@ -192,8 +192,8 @@ void add_list(const Command& parent, std::string_view name, const Daemon& daemon
   command.flag("-a,--all", options.all, "Show all images (default hides intermediate images)");
   options.declare(command, "Only show image IDs");
   command.flag("--no-trunc", options.no_trunc, "Don't truncate output");
-  command.flag("--cluster", options.cluster, "List the images that the managers hold");
-  command.run([&](const Words& words) { return list(options, words, daemon); });
+  command.flag("--cluster", options.cluster, "List the images that the managers store");
+  command.run([&](const Words& arguments) { return list(options, arguments, daemon); });
 }
 
 void add_pull(const Command& parent, const Daemon& daemon) {
@@ -205,7 +205,7 @@ void add_pull(const Command& parent, const Daemon& daemon) {
   command.text("--platform", options.platform, "string",
                "Set platform if server is multi-platform capable");
   command.hide_options({"--all-tags", "--platform"});
-  command.run([&](const Words& words) { return pull(options, words[0], daemon); });
+  command.run([&](const Words& arguments) { return pull(options, arguments[0], daemon); });
 }
 
 void add_remove(const Command& parent, std::string_view name, const Daemon& daemon) {
@@ -218,7 +218,7 @@ void add_remove(const Command& parent, std::string_view name, const Daemon& daem
   Options& options = command.own<Options>();
   command.flag("-f,--force", options.force, "Force removal of the image");
   command.flag("--no-prune", options.no_prune, "Do not delete untagged parents");
-  command.flag("--cluster", options.cluster, "Remove images that the managers hold");
+  command.flag("--cluster", options.cluster, "Remove images that the managers store");
   command.run([&](const Words& names) -> Result<int> {
     if (!options.cluster) return remove(options.force, options.no_prune, names, daemon);
     return remove_each(daemon, kHeldImagesPath, names, options.force ? "?force=1" : "");

@@ -170,7 +170,8 @@ void add_log_command(Command parent, const Daemon& daemon) {
   options.declare(command);
   command.text("--until", options.until, "string",
                "Show logs before a timestamp or relative (e.g. \"42m\" for 42 minutes)");
-  command.run([&](const Words& words) { return container_logs(options, words[0], daemon); });
+  command.run(
+      [&](const Words& arguments) { return container_logs(options, arguments[0], daemon); });
 }
 
 void add_service_logs(const Command& group, const Daemon& daemon) {

@@ -52,14 +52,14 @@ Json& entry_with(Json& config, const std::string& text) {
   return config[0];
 }
 
-Status add_to_subnets(Json& config, const char* member, const Words& values) {
+Status add_to_subnets(Json& config, const char* field, const Words& values) {
   for (const std::string& value : values) {
     Json& entry = entry_with(config, value);
-    if (entry.contains(member)) {
+    if (entry.contains(field)) {
       return fail(ErrorKind::invalid, "no --subnet is left for " + value +
                                           "; each takes one --ip-range and one --gateway");
     }
-    entry[member] = value;
+    entry[field] = value;
   }
   return {};
 }

@@ -49,11 +49,11 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
   SKEP_TRY_ASSIGN(const Json info, daemon.get("/info"));
   const std::string self = text_at(info, "/Swarm/NodeID");
   std::vector<Json> rows;
-  bool any_trouble = false;
+  bool any_error = false;
   for (const Json& node : nodes) {
-    const std::string trouble =
+    const std::string error =
         text_at(node, "/Status/State") == "ready" ? text_at(node, "/Status/Message") : "";
-    any_trouble = any_trouble || !trouble.empty();
+    any_error = any_error || !error.empty();
     const std::string id = text_at(node, "/ID");
     const bool is_self = id == self;
     const bool marks = !options.listing.quiet && !options.listing.format;
@@ -65,7 +65,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                     {"EngineVersion", text_at(node, "/Description/Engine/EngineVersion")},
                     {"Self", is_self},
                     {"TLSStatus", tls_status(node, info)}});
-    if (!trouble.empty()) rows.back()["Trouble"] = trouble;
+    if (!error.empty()) rows.back()["Trouble"] = error;
   }
   sort_rows(rows, "/Hostname");
   std::vector<Column> columns = {{"ID", "ID"},
@@ -74,7 +74,7 @@ Result<int> list_nodes(const LsOptions& options, const Daemon& daemon) {
                                  {"AVAILABILITY", "Availability"},
                                  {"MANAGER STATUS", "ManagerStatus"},
                                  {"ENGINE VERSION", "EngineVersion"}};
-  if (any_trouble) columns.push_back({"TROUBLE", "Trouble"});
+  if (any_error) columns.push_back({"TROUBLE", "Trouble"});
   SKEP_TRY(print_listing(columns, rows, options.listing));
   return 0;
 }
@@ -240,7 +240,7 @@ void add_update(const Command& group, const Daemon& daemon) {
   command.list("--label-add", options.labels_added, "list",
                "Add or update a node label (\"key=value\")");
   command.list("--label-rm", options.labels_removed, "list", "Remove a node label if exists");
-  command.run([&](const Words& words) { return update(options, words[0], daemon); });
+  command.run([&](const Words& arguments) { return update(options, arguments[0], daemon); });
 }
 
 void add_node_remove(const Command& group, const Daemon& daemon) {

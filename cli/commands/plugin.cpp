@@ -42,8 +42,8 @@ struct PluginInspectOptions {
   bool json = false;
 };
 
-bool names_a_file(const std::string& word) {
-  return word.find('/') != std::string::npos || word.ends_with(".so");
+bool names_a_file(const std::string& argument) {
+  return argument.find('/') != std::string::npos || argument.ends_with(".so");
 }
 
 // Prints the human-readable `text`, or `document` in the requested format.
@@ -74,12 +74,12 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
   PluginInspectOptions& options = command.own<PluginInspectOptions>();
   command.text("-f,--format", options.format, "string", "Format output: 'json' or a Go template");
   command.flag("--json", options.json, "Print a JSON document");
-  command.run([&](const Words& words) -> Result<int> {
+  command.run([&](const Words& arguments) -> Result<int> {
     if (options.json && options.format) {
       return fail(ErrorKind::invalid, "--json and --format exclude each other");
     }
-    return names_a_file(words[0]) ? inspect_file(options, words[0])
-                                  : inspect_running(options, words[0], daemon);
+    return names_a_file(arguments[0]) ? inspect_file(options, arguments[0])
+                                      : inspect_running(options, arguments[0], daemon);
   });
 }
 
@@ -87,8 +87,9 @@ void add_plugin_inspect(const Command& group, const Daemon& daemon) {
 //
 // `skep plugin new`: creates a project that builds and passes the tests, and prints the next steps.
 
-Result<int> make(const std::optional<std::string>& language, const Words& words) {
-  const NewPlugin wanted{.kind = words[0], .language = language.value_or("cpp"), .name = words[1]};
+Result<int> make(const std::optional<std::string>& language, const Words& arguments) {
+  const NewPlugin wanted{
+      .kind = arguments[0], .language = language.value_or("cpp"), .name = arguments[1]};
   SKEP_TRY(make_plugin_project(wanted, ".", plugin_template_files()));
   const char* const name = wanted.name.c_str();
   std::printf(
@@ -105,7 +106,7 @@ void add_plugin_new(const Command& group) {
       "new", "Create a project for a new plugin, in a folder named after it", "KIND NAME");
   auto& language = command.own<std::optional<std::string>>();
   command.text("--lang", language, "string", "Language: 'c' or 'cpp' (default \"cpp\")");
-  command.run([&](const Words& words) { return make(language, words); });
+  command.run([&](const Words& arguments) { return make(language, arguments); });
 }
 
 // --- run
@@ -130,8 +131,8 @@ Result<std::string> config_text(const std::string& given) {
   return or_error(ErrorKind::invalid, os::read_file(given));
 }
 
-Result<int> run(const PluginRunOptions& given, const Words& words) {
-  ConsoleOptions options{.file = words[0],
+Result<int> run(const PluginRunOptions& given, const Words& arguments) {
+  ConsoleOptions options{.file = arguments[0],
                          .keep = given.keep.value_or(""),
                          .host_program = given.host_program.value_or(""),
                          .in_process = given.in_process,
@@ -174,7 +175,7 @@ void add_plugin_run(const Command& group) {
                    "How long a script listens to a stream (default 1s)");
   command.text("--host", options.host_program, "string",
                "The skep-plugin-host to use (default: the one beside skep, or in PATH)");
-  command.run([&](const Words& words) { return run(options, words); });
+  command.run([&](const Words& arguments) { return run(options, arguments); });
 }
 
 // --- test
@@ -194,14 +195,14 @@ struct PluginTestOptions {
 };
 
 // Returns only if the kit can't be started.
-int start_kit(const PluginTestOptions& given, Words words) {
-  words.insert(words.begin(), kKitProgram);
+int start_kit(const PluginTestOptions& given, Words arguments) {
+  arguments.insert(arguments.begin(), kKitProgram);
   for (const auto& [name, value] : given.texts) {
-    if (value) words.push_back(name + "=" + *value);
+    if (value) arguments.push_back(name + "=" + *value);
   }
-  if (given.in_process) words.emplace_back("--in-process");
-  if (given.list) words.emplace_back("--list");
-  const std::vector<char*> pointers = os::pointers_to(words);
+  if (given.in_process) arguments.emplace_back("--in-process");
+  if (given.list) arguments.emplace_back("--list");
+  const std::vector<char*> pointers = os::pointers_to(arguments);
 
   std::error_code error;
   const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe", error);
@@ -294,15 +295,15 @@ Result<int> reload_balancers(const Daemon& daemon) {
   return 0;
 }
 
-Result<int> set_log_level(const Words& words, const Daemon& daemon) {
+Result<int> set_log_level(const Words& arguments, const Daemon& daemon) {
   constexpr std::array<std::string_view, 4> kLevels = {"debug", "info", "warning", "error"};
-  if (std::find(kLevels.begin(), kLevels.end(), words[1]) == kLevels.end()) {
+  if (std::find(kLevels.begin(), kLevels.end(), arguments[1]) == kLevels.end()) {
     return fail(ErrorKind::invalid,
-                "a log level is debug, info, warning or error, not '" + words[1] + "'");
+                "a log level is debug, info, warning or error, not '" + arguments[1] + "'");
   }
   SKEP_TRY_ASSIGN(const Json plugin,
-                  daemon.post(path_of(words[0], "log-level"), {{"level", words[1]}}));
-  std::printf("%s: %s\n", words[0].c_str(), text_at(plugin, "/log_level").c_str());
+                  daemon.post(path_of(arguments[0], "log-level"), {{"level", arguments[1]}}));
+  std::printf("%s: %s\n", arguments[0].c_str(), text_at(plugin, "/log_level").c_str());
   return 0;
 }
 
@@ -316,12 +317,12 @@ void add_plugin_commands(Command root, const Daemon& daemon) {
       .command("reload",
                "Reload a plugin's file and configuration, or without NAME the list of balancers",
                "[NAME]")
-      .run([&](const Words& words) {
-        return words.empty() ? reload_balancers(daemon) : reload(words[0], daemon);
+      .run([&](const Words& arguments) {
+        return arguments.empty() ? reload_balancers(daemon) : reload(arguments[0], daemon);
       });
   group
       .command("log-level", "Set a plugin's log level: debug, info, warning or error", "NAME LEVEL")
-      .run([&](const Words& words) { return set_log_level(words, daemon); });
+      .run([&](const Words& arguments) { return set_log_level(arguments, daemon); });
   add_plugin_new(group);
   add_plugin_run(group);
   add_plugin_test(group);

@@ -209,10 +209,10 @@ constexpr OptionRow kRunOptions[] = {
      "mount", &parse_mount},
 };
 
-Result<Json> run_body(const RunOptions& options, const Words& words) {
+Result<Json> run_body(const RunOptions& options, const Words& arguments) {
   const ProcessOptions& process = options.process;
-  SKEP_TRY_ASSIGN(Json body, process.body(words));
-  body["Image"] = words[0];
+  SKEP_TRY_ASSIGN(Json body, process.body(arguments));
+  body["Image"] = arguments[0];
   body["OpenStdin"] = process.interactive;
   body["StdinOnce"] = flag_at(body, "/AttachStdin");
   Json host = {{"AutoRemove", options.remove},
@@ -240,13 +240,13 @@ Result<Json> run_body(const RunOptions& options, const Words& words) {
 
 // Returns the container's id. A volume may take long to fill, so there is no timeout.
 Result<std::string> create_to_run(const Daemon& daemon, const RunOptions& options,
-                                  const Words& words) {
-  SKEP_TRY_ASSIGN(const Json body, run_body(options, words));
+                                  const Words& arguments) {
+  SKEP_TRY_ASSIGN(const Json body, run_body(options, arguments));
   const std::string path = "/containers/create?name=" + url_escape(options.name.value_or(""));
   Result<Json> created = daemon.post_without_timeout(path, compact(body));
   // A missing network is a 404 too. Docker's API tells the two apart only by its fixed message.
   if (!created && created.error().message.find("No such image") != std::string::npos) {
-    SKEP_TRY(pull_missing_image(daemon, words[0]));
+    SKEP_TRY(pull_missing_image(daemon, arguments[0]));
     created = daemon.post_without_timeout(path, compact(body));
   }
   SKEP_TRY_ASSIGN(const Json made, std::move(created));
@@ -268,16 +268,16 @@ Result<int> awaited_exit(HijackedConnection& wait) {
   SKEP_TRY(wait.run(pump));
   text.erase(0, text.find('{'));
   const Json end = parse_json<Json>(text.substr(0, text.rfind('}') + 1));
-  const std::string trouble = text_at(end, "/Error/Message");
-  if (!trouble.empty()) return fail(ErrorKind::unavailable, trouble);
+  const std::string error = text_at(end, "/Error/Message");
+  if (!error.empty()) return fail(ErrorKind::unavailable, error);
   if (end.contains("StatusCode")) return static_cast<int>(integer_at(end, "/StatusCode"));
   return fail(ErrorKind::unavailable, "the connection ended before the container did");
 }
 
-Result<int> run_container(const RunOptions& options, const Words& words, const Daemon& daemon) {
+Result<int> run_container(const RunOptions& options, const Words& arguments, const Daemon& daemon) {
   const ProcessOptions& process = options.process;
   SKEP_TRY(process.check_terminal());
-  SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, words));
+  SKEP_TRY_ASSIGN(const std::string id, create_to_run(daemon, options, arguments));
   const std::string object = "/containers/" + url_escape(id);
   if (process.detach) {
     std::printf("%s\n", id.c_str());
@@ -310,8 +310,8 @@ void add_run_command(Command parent, const Daemon& daemon) {
   command.list("-v,--volume", options.volumes, "list", "Mount a volume or a path of the node");
   command.list("-p,--publish", options.ports, "list",
                "Publish a port of the container on the node");
-  command.run([&](const Words& words) -> Result<int> {
-    const Result<int> code = run_container(options, words, daemon);
+  command.run([&](const Words& arguments) -> Result<int> {
+    const Result<int> code = run_container(options, arguments, daemon);
     if (code) return code;
     std::fprintf(stderr, "%s\n", code.error().message.c_str());
     // The docker client chooses the exit code 127 by the same fixed message, which is runc's.
@@ -328,8 +328,8 @@ void add_run_command(Command parent, const Daemon& daemon) {
 
 namespace {
 
-Result<Json> request_body(const ProcessOptions& options, const Words& words) {
-  SKEP_TRY_ASSIGN(Json body, options.body(words));
+Result<Json> request_body(const ProcessOptions& options, const Words& arguments) {
+  SKEP_TRY_ASSIGN(Json body, options.body(arguments));
   body["Detach"] = options.detach;
   body["Privileged"] = options.privileged;
   const auto size = options.tty ? terminal_size(STDOUT_FILENO) : std::nullopt;
@@ -337,11 +337,11 @@ Result<Json> request_body(const ProcessOptions& options, const Words& words) {
   return body;
 }
 
-Result<int> exec(const ProcessOptions& options, const Words& words, const Daemon& daemon) {
+Result<int> exec(const ProcessOptions& options, const Words& arguments, const Daemon& daemon) {
   SKEP_TRY(options.check_terminal());
-  SKEP_TRY_ASSIGN(const Json body, request_body(options, words));
+  SKEP_TRY_ASSIGN(const Json body, request_body(options, arguments));
   SKEP_TRY_ASSIGN(const Json made,
-                  daemon.post("/containers/" + url_escape(words[0]) + "/exec", body));
+                  daemon.post("/containers/" + url_escape(arguments[0]) + "/exec", body));
   const std::string exec_path = "/exec/" + url_escape(text_at(made, "/Id"));
   if (options.detach) {
     SKEP_TRY(daemon.post(exec_path + "/start", Json{{"Detach", true}, {"Tty", options.tty}}));
@@ -366,7 +366,7 @@ void add_exec_command(Command parent, const Daemon& daemon) {
                                          "CONTAINER COMMAND [ARG...]");
   ProcessOptions& options = command.own<ProcessOptions>();
   options.declare(command);
-  command.run([&](const Words& words) { return exec(options, words, daemon); });
+  command.run([&](const Words& arguments) { return exec(options, arguments, daemon); });
 }
 
 }  // namespace skep::cli

@@ -82,8 +82,8 @@ Result<int> report_service(const Daemon& daemon, const std::string& service, boo
   return 0;
 }
 
-Result<int> create(const ServiceOptions& options, const Words& words, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(Json spec, options.make_spec(words));
+Result<int> create(const ServiceOptions& options, const Words& arguments, const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(Json spec, options.make_spec(arguments));
   SKEP_TRY(edit_files(options.files, daemon, spec));
   SKEP_TRY_ASSIGN(const std::vector<Header> headers, login_headers(options, spec));
   const Status pinned = options.no_resolve_image ? Status() : pin_image(daemon, headers, spec);
@@ -116,7 +116,7 @@ std::string replica_counts(const Json& service) {
 
 Result<int> list_tasks(const TaskListOptions& options, const Words& names, const Daemon& daemon) {
   Words ids;
-  std::string on_hold;  // notes on blocked updates, which no task's row would show
+  std::string blocked;  // notes on blocked updates, which no task's row would show
   std::string missing;
   for (const std::string& name : names) {
     const Result<Json> service = daemon.get(service_path(name));
@@ -125,7 +125,7 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
       const std::string update = text_at(*service, "/UpdateStatus/Message");
       const std::string stage = text_at(*service, "/UpdateStatus/Stage");
       if (stage == model::kAwaitsService || stage == model::kAwaitsPromotion)
-        on_hold += "\nThe update of " + name + " is " + update + ".\n";
+        blocked += "\nThe update of " + name + " is " + update + ".\n";
       continue;
     }
     if (service.error().kind != ErrorKind::not_found) return fail(service.error());
@@ -137,7 +137,7 @@ Result<int> list_tasks(const TaskListOptions& options, const Words& names, const
     SKEP_TRY(print_tasks(daemon, tasks, options));
     if (!options.quiet && !options.format) {
       print_last_failures(daemon, tasks, options);
-      std::fputs(on_hold.c_str(), stderr);
+      std::fputs(blocked.c_str(), stderr);
     }
   }
   if (!missing.empty()) return fail(ErrorKind::not_found, missing);
@@ -208,14 +208,14 @@ struct Scale {
   uint64_t replicas = 0;
 };
 
-Result<Scale> parse_scale(const std::string& word) {
-  const size_t equals = word.find('=');
+Result<Scale> parse_scale(const std::string& argument) {
+  const size_t equals = argument.find('=');
   if (equals == std::string::npos || equals == 0) {
     return fail(ErrorKind::invalid,
-                "invalid scale specifier '" + word + "'.\nSee 'skep service scale --help'.");
+                "invalid scale specifier '" + argument + "'.\nSee 'skep service scale --help'.");
   }
-  const std::string service = word.substr(0, equals);
-  const std::string count = word.substr(equals + 1);
+  const std::string service = argument.substr(0, equals);
+  const std::string count = argument.substr(equals + 1);
   if (const auto replicas = model::parse_number<uint64_t>(count))
     return Scale{.service = service, .replicas = *replicas};
   return fail(ErrorKind::invalid, service + ": invalid replicas value " + count);
@@ -234,10 +234,10 @@ Status scale_one(const Daemon& daemon, const Scale& scale) {
   return {};
 }
 
-Result<int> scale(bool detach, const Words& words, const Daemon& daemon) {
+Result<int> scale(bool detach, const Words& arguments, const Daemon& daemon) {
   std::vector<Scale> wanted;
-  for (const std::string& word : words) {
-    SKEP_TRY_ASSIGN(wanted.emplace_back(), parse_scale(word));
+  for (const std::string& argument : arguments) {
+    SKEP_TRY_ASSIGN(wanted.emplace_back(), parse_scale(argument));
   }
   Words scaled;
   std::string failures;
@@ -352,8 +352,8 @@ void add_changing(const Command& group, const Daemon& daemon) {
   const Command change = group.command("update", "Update a service", "SERVICE");
   ServiceOptions& edit = change.own<ServiceOptions>();
   edit.declare(change, ServiceOptions::For::update);
-  change.run([&, change](const Words& words) {
-    return update(edit, change.options_given(), words[0], daemon);
+  change.run([&, change](const Words& arguments) {
+    return update(edit, change.options_given(), arguments[0], daemon);
   });
 
   const Command sizing = group.command("scale", "Scale one or multiple replicated services",
@@ -361,7 +361,7 @@ void add_changing(const Command& group, const Daemon& daemon) {
   bool& detach = sizing.own<bool>();
   sizing.flag("-d,--detach", detach,
               "Exit immediately instead of waiting for the service to converge");
-  sizing.run([&](const Words& words) { return scale(detach, words, daemon); });
+  sizing.run([&](const Words& arguments) { return scale(detach, arguments, daemon); });
 
   const auto add_steering = [&](std::string_view name, std::string_view about, Steering request) {
     const Command command = group.command(name, about, "SERVICE");
@@ -369,8 +369,8 @@ void add_changing(const Command& group, const Daemon& daemon) {
     command.flag("-d,--detach", options.detach,
                  "Exit immediately instead of waiting for the service to converge");
     command.flag("-q,--quiet", options.quiet, "Suppress progress output");
-    command.run([&daemon, &options, request](const Words& words) -> Result<int> {
-      return steer(daemon, request, words[0], options);
+    command.run([&daemon, &options, request](const Words& arguments) -> Result<int> {
+      return steer(daemon, request, arguments[0], options);
     });
   };
   add_steering("rollback", "Revert changes to a service's configuration", &roll_back);
@@ -412,7 +412,7 @@ void add_service_commands(Command root, const Daemon& daemon) {
   const Command make = group.command("create", "Create a new service", "IMAGE [COMMAND] [ARG...]");
   ServiceOptions& options = make.own<ServiceOptions>();
   options.declare(make, ServiceOptions::For::create);
-  make.run([&](const Words& words) { return create(options, words, daemon); });
+  make.run([&](const Words& arguments) { return create(options, arguments, daemon); });
   add_looking(group, daemon);
   add_changing(group, daemon);
   add_service_logs(group, daemon);

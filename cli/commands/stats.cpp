@@ -90,7 +90,7 @@ void add_stats_command(Command root, const Daemon& daemon) {
   StatsOptions& options = command.own<StatsOptions>();
   command.flag("--no-stream", options.no_stream, "Print one result and exit");
   command.text("--format", options.format, "string", "Pretty-print services using a Go template");
-  command.run([&](const Words& words) { return show_stats(options, words, daemon); });
+  command.run([&](const Words& arguments) { return show_stats(options, arguments, daemon); });
 }
 
 }  // namespace skep::cli

@@ -370,7 +370,7 @@ void add_join(const Command& group, const Daemon& daemon) {
   OptionTable& options = command.own<OptionTable>();
   options.declare(command, kJoinOptions);
   options.declare(command, kAddressOptions);
-  command.run([&](const Words& words) { return join(options, words[0], daemon); });
+  command.run([&](const Words& arguments) { return join(options, arguments[0], daemon); });
 }
 
 }  // namespace
@@ -384,7 +384,8 @@ void add_swarm_commands(Command root, const Daemon& daemon) {
   TokenOptions& token_options = token.own<TokenOptions>();
   token.flag("--rotate", token_options.rotate, "Rotate join token");
   token.flag("-q,--quiet", token_options.quiet, "Only display token");
-  token.run([&](const Words& words) { return join_token(token_options, words[0], daemon); });
+  token.run(
+      [&](const Words& arguments) { return join_token(token_options, arguments[0], daemon); });
 
   add_swarm_ca(group, daemon);
   add_swarm_lock(group, daemon);

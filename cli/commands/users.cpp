@@ -67,8 +67,8 @@ void add_user_add(const Command& group, const Daemon& daemon) {
   command.text("--role", options.role, "string", "read, deploy or admin (required)");
   command.text("-o,--output", options.output, "string",
                "The file to create (default NAME.dockercontext)");
-  command.run([&](const Words& words) -> Result<int> {
-    const std::string& name = words[0];
+  command.run([&](const Words& arguments) -> Result<int> {
+    const std::string& name = arguments[0];
     SKEP_TRY(model::validate_user_name(name));
     if (!model::parse_role(options.role.value_or(""))) {
       return fail(ErrorKind::invalid, "--role must be read, deploy or admin");

@@ -75,13 +75,13 @@ Result<std::optional<VolumeHold>> hold_for_copy(const Daemon& daemon, VolumeHold
   if (!of_cluster && (!wish.stops_users || site.node.empty())) return std::nullopt;
   wish.volumes = {site.name};
   if (!of_cluster) wish.node = site.node;
-  SKEP_TRY_ASSIGN(VolumeHold hold, VolumeHold::take(daemon, wish));
-  SKEP_TRY_ASSIGN(const std::string node, hold.wait());
+  SKEP_TRY_ASSIGN(VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY_ASSIGN(const std::string node, lease.wait());
   if (of_cluster) {
     SKEP_TRY_ASSIGN(site, volume_on(daemon, node, site.name));
-    query += "&hold=" + hold.id();
+    query += "&hold=" + lease.id();
   }
-  return std::optional(std::move(hold));
+  return std::optional(std::move(lease));
 }
 
 void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
@@ -90,8 +90,9 @@ void warn_of_other_nodes(const VolumeSite& site, const CopyOptions& options) {
                site.name.c_str());
 }
 
-Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
-  const std::string& path = words[1];
+Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options,
+                           const Words& arguments) {
+  const std::string& path = arguments[1];
   if (options.stop && options.pause)
     return fail(ErrorKind::invalid, "--stop and --pause exclude each other");
   if (path == "-" && is_terminal(STDOUT_FILENO))
@@ -104,20 +105,20 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, con
   const auto write = [&](std::string_view bytes) {
     return file ? file->write(bytes) : write_fully(STDOUT_FILENO, bytes, "standard output");
   };
-  SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, words[0]));
+  SKEP_TRY_ASSIGN(VolumeSite site, find_volume(daemon, options.node, arguments[0]));
   SKEP_TRY(site.exists());
   if (site.kind == VolumeSite::Kind::spare)
     std::fputs("WARNING: this is a spare copy that a move has left behind\n", stderr);
   warn_of_other_nodes(site, options);
   std::string query = options.stop ? "users=stop" : options.pause ? "users=pause" : "users=warn";
   const VolumeHold::Wish wish{.purpose = "a backup", .stops_users = options.stop};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease, hold_for_copy(daemon, wish, site, query));
   const auto write_held = [&](std::string_view bytes) {
-    return hold ? hold->during([&] { return write(bytes); }) : write(bytes);
+    return lease ? lease->during([&] { return write(bytes); }) : write(bytes);
   };
   SKEP_TRY_ASSIGN(const VolumeRead read,
                   read_volume(site, "backup?" + query, write_held, CopyBar(site.name, 0)));
-  if (hold) SKEP_TRY(hold->end());
+  if (lease) SKEP_TRY(lease->end());
   SKEP_TRY(write(read.tail));
   if (!file) return 0;
   SKEP_TRY(file->keep());
@@ -128,32 +129,33 @@ Result<int> back_up_volume(const Daemon& daemon, const CopyOptions& options, con
 
 // Checks that the restore would be accepted, before any container that uses the volume is stopped.
 Status check_restore(const Daemon& daemon, VolumeSite site, std::string query) {
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold,
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease,
                   hold_for_copy(daemon, {.purpose = "a restore"}, site, query));
   SKEP_TRY(site.daemon.post(site.path("check?" + query)));
-  return hold ? hold->end() : Status();
+  return lease ? lease->end() : Status();
 }
 
-Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
-  const std::string& path = words[1];
+Result<int> restore_volume(const Daemon& daemon, const CopyOptions& options,
+                           const Words& arguments) {
+  const std::string& path = arguments[1];
   const Descriptor file(path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY));
   if (!file || ::read(file.get(), nullptr, 0) != 0)  // the empty read fails for a folder
     return fail(ErrorKind::invalid, path + ": " + std::strerror(errno));
   if (is_terminal(file.get()))
     return fail(ErrorKind::invalid, "standard input is a terminal: name a file, or redirect it");
   SKEP_TRY_ASSIGN(VolumeSite site,
-                  find_volume(daemon, options.node, words[0], VolumeAccess::write));
+                  find_volume(daemon, options.node, arguments[0], VolumeAccess::write));
   std::string query = options.stop ? "users=stop" : "users=refuse";
   const bool is_new = !site.exists();
   if (options.replace) query += "&replace=1";
   if (site.kind != VolumeSite::Kind::cluster) warn_of_other_nodes(site, options);
   if (options.stop) SKEP_TRY(check_restore(daemon, site, query));
   const VolumeHold::Wish wish{.purpose = "a restore", .stops_users = options.stop, .writes = true};
-  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> hold, hold_for_copy(daemon, wish, site, query));
+  SKEP_TRY_ASSIGN(const std::optional<VolumeHold> lease, hold_for_copy(daemon, wish, site, query));
   SKEP_TRY(site.daemon.upload_file(site.path("restore?" + query), file.get()));
   std::printf("Restored volume %s on %s%s.\n", site.name.c_str(), site.hostname.c_str(),
               is_new ? ", as a new volume" : "");
-  if (hold) SKEP_TRY(hold->end());
+  if (lease) SKEP_TRY(lease->end());
   return 0;
 }
 
@@ -264,16 +266,16 @@ Result<int> move_without_copy(const Daemon& daemon, const std::string& lost, con
       std::fprintf(stderr, "WARNING: %s is a spare copy there, as old as its last move\n",
                    name.c_str());
   }
-  SKEP_TRY_ASSIGN(const VolumeHold hold, VolumeHold::take(daemon, wish));
-  SKEP_TRY(hold.end(to.node));
+  SKEP_TRY_ASSIGN(const VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY(lease.end(to.node));
   for (const std::string& name : wish.volumes)
     std::printf("The tasks of volume %s now use the one on %s.\n", name.c_str(),
                 to.hostname.c_str());
   return 0;
 }
 
-Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Words& words) {
-  SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, words[1], words[0]));
+Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const Words& arguments) {
+  SKEP_TRY_ASSIGN(const VolumeSite to, volume_on(daemon, arguments[1], arguments[0]));
   if (options.no_copy) return move_without_copy(daemon, options.node.value_or(""), to);
   SKEP_TRY_ASSIGN(const VolumeSite from, find_volume(daemon, options.node, to.name));
   SKEP_TRY(check_movable(from));
@@ -286,11 +288,11 @@ Result<int> move_volume(const Daemon& daemon, const CopyOptions& options, const 
   }
   SKEP_TRY_ASSIGN(const VolumeHold::Wish wish, wish_to_move(daemon, "from=" + from.node, to));
   SKEP_TRY_ASSIGN(const std::vector<MovingVolume> volumes, check_move(daemon, wish, to));
-  SKEP_TRY_ASSIGN(const VolumeHold hold, VolumeHold::take(daemon, wish));
-  SKEP_TRY(hold.wait());
+  SKEP_TRY_ASSIGN(const VolumeHold lease, VolumeHold::take(daemon, wish));
+  SKEP_TRY(lease.wait());
   if (const Status copied = copy_all(daemon, volumes); !copied)
     return fail(copied.error().kind, copied.error().message + "; it stays on " + from.hostname);
-  if (const Status moved = hold.end(to.node); !moved)
+  if (const Status moved = lease.end(to.node); !moved)
     return fail(
         moved.error().within("both nodes have the data, and `service ps` shows which is used"));
   for (const MovingVolume& volume : volumes) {
@@ -315,9 +317,9 @@ void add_volume_copy_commands(const Command& group, const Daemon& daemon) {
     const Command command = group.command(name, about, usage);
     command.text("--node", options.node, "string",
                  "The volume's node (default: the one that has it)");
-    command.run([&options, &daemon, action](const Words& words) -> Result<int> {
+    command.run([&options, &daemon, action](const Words& arguments) -> Result<int> {
       if (!options.node) options.node = daemon.node;
-      return action(Daemon{.host = daemon.host}, options, words);
+      return action(Daemon{.host = daemon.host}, options, arguments);
     });
     return command;
   };

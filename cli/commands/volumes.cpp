@@ -241,16 +241,16 @@ Result<std::map<std::string, std::set<std::string>>> volume_users(const Daemon& 
 
 // One node's rows, with sizes and users. A size that can't be measured stays "N/A". Any thread.
 Result<std::vector<Json>> node_volume_rows(const Daemon& manager, const Json& node,
-                                           const Json& homes, const std::string& filters) {
+                                           const Json& volume_nodes, const std::string& filters) {
   const Daemon daemon = manager.on_node(text_at(node, "/ID"));
   SKEP_TRY_ASSIGN(std::vector<Json> rows, volume_rows(daemon, filters));
   std::erase_if(rows, &is_cluster_row);
   if (rows.empty()) return rows;
   SKEP_TRY_ASSIGN(auto users, volume_users(daemon));
-  for (const Json& home : homes) {
-    const std::string user = text_at(home, "/User");
-    if (user.empty() || text_at(home, "/Node") != text_at(node, "/ID")) continue;
-    std::set<std::string>& known = users[text_at(home, "/Volume")];
+  for (const Json& record : volume_nodes) {
+    const std::string user = text_at(record, "/User");
+    if (user.empty() || text_at(record, "/Node") != text_at(node, "/ID")) continue;
+    std::set<std::string>& known = users[text_at(record, "/Volume")];
     if (!known.contains(user)) known.insert(user + " (not running)");
   }
   const Result<Json> measured = daemon.get("/system/df?type=volume");
@@ -294,12 +294,12 @@ Result<std::vector<Json>> all_volume_rows(const Daemon& daemon, const std::strin
     return text_at(node, "/Status/Message") == "node left the cluster";
   });
   SKEP_TRY_ASSIGN(std::vector<Json> rows, cluster_volume_rows(daemon, filters));
-  SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
+  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
   for (size_t next = 0; next < nodes.size();) {
     std::vector<std::future<Result<std::vector<Json>>>> batch;
     while (batch.size() < kNodesListedAtOnce && next < nodes.size())
       batch.push_back(std::async(std::launch::async, &node_volume_rows, daemon, nodes[next++],
-                                 std::cref(homes), filters));
+                                 std::cref(volume_nodes), filters));
     for (auto& answer : batch) {
       const Result<std::vector<Json>> more = answer.get();
       if (more) rows.insert(rows.end(), more->begin(), more->end());

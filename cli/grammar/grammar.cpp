@@ -110,9 +110,9 @@ int report(const CommandRecord& command, const std::string& sentence, int exit_c
   return exit_code;
 }
 
-int report_unknown_option(const CommandRecord& command, const std::string& word) {
-  const bool is_long = word.starts_with("--");
-  const std::string name = word.substr(0, word.find('='));
+int report_unknown_option(const CommandRecord& command, const std::string& argument) {
+  const bool is_long = argument.starts_with("--");
+  const std::string name = argument.substr(0, argument.find('='));
   std::string sentence = is_long ? "unknown flag: " + name
                                  : std::string("unknown shorthand flag: '") +
                                        (name.size() > 1 ? name[1] : '-') + "' in " + name;
@@ -126,15 +126,16 @@ int report_unknown_option(const CommandRecord& command, const std::string& word)
   return report(command, sentence, kExitUsage);
 }
 
-int report_unknown_command(const CommandRecord& group, const std::string& word) {
-  if (std::ranges::count(group.left_to_docker, word) != 0) {
+int report_unknown_command(const CommandRecord& group, const std::string& argument) {
+  if (std::ranges::count(group.left_to_docker, argument) != 0) {
     std::fprintf(
         stderr,
         "skep has no such command: use `docker%s %s`, with DOCKER_HOST set to skepd's socket\n",
-        group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(), word.c_str());
+        group.path.substr(std::min(group.path.find(' '), group.path.size())).c_str(),
+        argument.c_str());
     return kExitFailure;
   }
-  std::string sentence = "skep: unknown command: " + group.path + " " + word;
+  std::string sentence = "skep: unknown command: " + group.path + " " + argument;
   Words known;
   for (const auto& child : group.children) {
     if (child->hidden) continue;
@@ -142,7 +143,7 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
     known.insert(known.end(), child->aliases.begin(), child->aliases.end());
   }
   for (const auto& [name, about] : group.library_groups) known.push_back(name);
-  if (const auto near = nearest_word(word, known)) {
+  if (const auto near = nearest_word(argument, known)) {
     sentence += "\nDid you mean '" + group.path + " " + *near + "'?";
   }
   return report(group, sentence, kExitFailure);
@@ -150,27 +151,29 @@ int report_unknown_command(const CommandRecord& group, const std::string& word) 
 
 // Reports an unknown argument in the place of a command. Otherwise CLI11 would go on to the
 // arguments after it, and take `stack ps` for `ps`, or the -v of `run -v` for --version.
-std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& words) {
+std::optional<int> refuse_unknown_command(const CommandRecord& root, const Words& arguments) {
   const CommandRecord* group = &root;
-  for (size_t i = 0; i < words.size() && group->is_group; ++i) {
-    const std::string& word = words[i];
-    if (word.starts_with('-')) {
+  for (size_t i = 0; i < arguments.size() && group->is_group; ++i) {
+    const std::string& argument = arguments[i];
+    if (argument.starts_with('-')) {
       const auto option = std::ranges::find_if(group->options, [&](const OptionRecord& known) {
-        return word == known.short_name || word.substr(0, word.find('=')) == known.long_name;
+        return argument == known.short_name ||
+               argument.substr(0, argument.find('=')) == known.long_name;
       });
       if (option == group->options.end()) break;
-      if (!option->kind.empty() && word.find('=') == std::string::npos) ++i;
+      if (!option->kind.empty() && argument.find('=') == std::string::npos) ++i;
       continue;
     }
     const auto child = std::ranges::find_if(
-        group->children, [&](const auto& known) { return known->app->check_name(word); });
+        group->children, [&](const auto& known) { return known->app->check_name(argument); });
     if (child != group->children.end()) {
       group = child->get();
       continue;
     }
-    if (!group->app->get_subcommands([&](CLI::App* app) { return app->check_name(word); }).empty())
+    if (!group->app->get_subcommands([&](CLI::App* app) { return app->check_name(argument); })
+             .empty())
       break;
-    return report_unknown_command(*group, word);
+    return report_unknown_command(*group, argument);
   }
   return std::nullopt;
 }

@@ -266,12 +266,12 @@ class Import {
     std::string login;
     if (kind == "service") {
       Json& container = spec["TaskTemplate"]["ContainerSpec"];
-      for (const std::string noun : {"Config", "Secret"}) {
-        for (Json& reference : container[noun + "s"]) {
-          const std::string name = url_escape(text_at(reference, "/" + noun + "Name"));
+      for (const std::string object_type : {"Config", "Secret"}) {
+        for (Json& reference : container[object_type + "s"]) {
+          const std::string name = url_escape(text_at(reference, "/" + object_type + "Name"));
           SKEP_TRY_ASSIGN(const Json file,
-                          skep_.get((noun == "Config" ? "/configs/" : "/secrets/") + name));
-          reference[noun + "ID"] = file["ID"];
+                          skep_.get((object_type == "Config" ? "/configs/" : "/secrets/") + name));
+          reference[object_type + "ID"] = file["ID"];
         }
       }
       SKEP_TRY_ASSIGN(login, login_for(text_at(container, "/Image")));

@@ -34,11 +34,11 @@ Status copy_folder(const std::string& from, const std::string& to) {
   const std::string partial = to + ".import";
   std::fflush(stdout);
   // The rename fails unless `to` is empty.
-  for (const Words& words : {Words{"rm", "-rf", "--", partial},
-                             Words{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
-                             Words{"sync", "-f", partial}, Words{"mv", "-T", "--", partial, to},
-                             Words{"sync", "-f", to}}) {
-    const os::Command command{.arguments = words, .output = STDERR_FILENO};
+  for (const Words& arguments : {Words{"rm", "-rf", "--", partial},
+                                 Words{"cp", "-a", "--reflink=auto", "--", from + "/.", partial},
+                                 Words{"sync", "-f", partial}, Words{"mv", "-T", "--", partial, to},
+                                 Words{"sync", "-f", to}}) {
+    const os::Command command{.arguments = arguments, .output = STDERR_FILENO};
     SKEP_TRY_ASSIGN(const os::Exit exit, or_error(ErrorKind::precondition, os::run(command)));
     if (exit.status == 0) continue;
     SKEP_TRY(os::run({.arguments = {"rm", "-rf", "--", partial}}));

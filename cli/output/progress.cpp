@@ -95,7 +95,7 @@ ProgressStep job_step(const ProgressView& view) {
   step.lines.push_back(
       {.name = "job progress", .text = fmt::format("{} out of {} complete", done, total)});
   step.lines.push_back({.name = "active tasks", .text = std::to_string(active)});
-  const auto troubled = std::ranges::find_if(view.tasks, [&](const ProgressTask& task) {
+  const auto with_error = std::ranges::find_if(view.tasks, [&](const ProgressTask& task) {
     return !task.error.empty() && !completed.contains(task_key(view, task));
   });
   if (view.update_state == "paused") {
@@ -103,8 +103,8 @@ ProgressStep job_step(const ProgressView& view) {
     step.failure = view.update_message;
   } else if (done >= total) {
     step.end = ProgressEnd::succeeded;
-  } else if (troubled != view.tasks.end()) {
-    step.lines.push_back({.name = "task error", .text = one_line(troubled->error)});
+  } else if (with_error != view.tasks.end()) {
+    step.lines.push_back({.name = "task error", .text = one_line(with_error->error)});
   }
   return step;
 }
@@ -175,9 +175,9 @@ void Progress::draw_tasks(const ProgressView& view, std::vector<ProgressLine>& l
     }
   }
   const auto has_error = [](const auto& entry) { return !entry.second->error.empty(); };
-  const auto troubled = std::ranges::find_if(chosen, has_error);
-  if (wanted > kTaskLinesMax && troubled != chosen.end())
-    lines.push_back({.name = "task error", .text = one_line(troubled->second->error)});
+  const auto with_error = std::ranges::find_if(chosen, has_error);
+  if (wanted > kTaskLinesMax && with_error != chosen.end())
+    lines.push_back({.name = "task error", .text = one_line(with_error->second->error)});
   if (!complete_) {
     lines.push_back(overall(running, wanted, rolling_back_));
     complete_ = running == wanted;

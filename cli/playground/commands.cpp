@@ -176,10 +176,10 @@ void add_forward(CLI::App& family, const Shared& options) {
 }
 
 // Runs `skep ui` for the node, relays the port of its link, and prints the link with the relay's port.
-Status print_page_link(const Layout& layout, const Node& node, std::vector<std::string> words) {
+Status print_page_link(const Layout& layout, const Node& node, std::vector<std::string> arguments) {
   constexpr std::string_view kBeforePort = "http://127.0.0.1:";
-  words.insert(words.begin(), {layout.bin_dir() / "skep", "-H", node.api_socket(), "ui"});
-  SKEP_TRY_ASSIGN(const std::string said, playground::run(words, std::chrono::seconds(60)));
+  arguments.insert(arguments.begin(), {layout.bin_dir() / "skep", "-H", node.api_socket(), "ui"});
+  SKEP_TRY_ASSIGN(const std::string said, playground::run(arguments, std::chrono::seconds(60)));
   const size_t link = said.find(kBeforePort);
   if (link == std::string::npos) {
     return fail(ErrorKind::precondition, node.name + " doesn't serve plain HTTP on 127.0.0.1");

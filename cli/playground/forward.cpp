@@ -74,11 +74,11 @@ sockaddr_in tcp_address(const std::string& host, uint16_t port) {
 }
 
 std::vector<std::string> relay_arguments(const Layout& layout, Forward forward) {
-  std::vector<std::string> words = {kRelayCommand, "--dir", layout.settings.dir.string(),
-                                    std::to_string(forward.port),
-                                    std::to_string(forward.local_port)};
-  if (!forward.node.empty()) words.push_back(forward.node);
-  return words;
+  std::vector<std::string> arguments = {kRelayCommand, "--dir", layout.settings.dir.string(),
+                                        std::to_string(forward.port),
+                                        std::to_string(forward.local_port)};
+  if (!forward.node.empty()) arguments.push_back(forward.node);
+  return arguments;
 }
 
 // Returns the port that the socket is bound to.

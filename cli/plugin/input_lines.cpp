@@ -45,11 +45,11 @@ bool InputLines::interrupted() {
   return ::read(signals_.get(), &told, sizeof told) == sizeof told;
 }
 
-Result<Heard> InputLines::next(int patience_ms) {
+Result<Heard> InputLines::next(int timeout_ms) {
   if (take_line()) return Heard::line;
   std::array<pollfd, 2> files = {pollfd{signals_.get(), POLLIN, 0}, pollfd{descriptor_, POLLIN, 0}};
   // A pipe stays readable after EOF, so wait only for signals then.
-  if (::poll(files.data(), ended_ ? 1 : 2, patience_ms) <= 0) {
+  if (::poll(files.data(), ended_ ? 1 : 2, timeout_ms) <= 0) {
     return ended_ ? Heard::end : Heard::nothing;
   }
   if (files[0].revents != 0 && interrupted()) return Heard::interrupt;

@@ -21,9 +21,9 @@ class InputLines {
   // The caller keeps ownership of `descriptor`. Requires: no other thread is running yet.
   static Result<InputLines> on(int descriptor);
 
-  // Waits for up to `patience_ms`. After `line`, `text()` is the line without its terminator. An
+  // Waits for up to `timeout_ms`. After `line`, `text()` is the line without its terminator. An
   // unterminated last line counts; every later call returns `end`. Errors: a line over 2 MiB.
-  Result<Heard> next(int patience_ms);
+  Result<Heard> next(int timeout_ms);
   const std::string& text() const { return text_; }
   // Whether Ctrl-C was pressed. Doesn't consume any lines.
   bool interrupted();

@@ -28,13 +28,16 @@ struct FoundStack {
 // file in the working directory does.
 void run_on_stack(const Command& command, const Daemon& daemon,
                   std::function<Result<int>(const FoundStack&)> action) {
-  command.run([&daemon, action](const Words& words) -> Result<int> {
-    SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
+  command.run([&daemon, action](const Words& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     SKEP_TRY_ASSIGN(const Json services, stack_objects(daemon, name, "services"));
     if (services.empty())
       return fail(ErrorKind::not_found, "nothing found in stack: " + name +
                                             "; the first argument is a stack of `skep stack ls`");
-    return action({daemon, name, services, {words.begin() + (words.empty() ? 0 : 1), words.end()}});
+    return action({daemon,
+                   name,
+                   services,
+                   {arguments.begin() + (arguments.empty() ? 0 : 1), arguments.end()}});
   });
 }
 
@@ -58,10 +61,10 @@ void add_config(const Command& group) {
   auto& format = command.own<std::optional<std::string>>();
   options.declare(command);
   command.text("--format", format, "string", "yaml (default) or json");
-  command.run([&](const Words& words) -> Result<int> {
+  command.run([&](const Words& arguments) -> Result<int> {
     if (format && format != "yaml" && format != "json")
       return fail(ErrorKind::invalid, "--format is yaml or json");
-    SKEP_TRY_ASSIGN(const compose::Project project, options.load(words));
+    SKEP_TRY_ASSIGN(const compose::Project project, options.load(arguments));
     for (const std::string& warning : project.warnings)
       std::fprintf(stderr, "note: %s\n", warning.c_str());
     const Json json =

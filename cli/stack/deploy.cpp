@@ -242,12 +242,13 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
   if (options.wait.dry_run) return {};
   // DOCKER_HOST isn't used: it may point at skepd, which can't build images.
   const std::string builder = options.builder.value_or(std::string("unix://") + kLocalDockerSocket);
-  Words words = {"docker", "--host", builder, "build"};
-  words.insert(words.end(), build.arguments.begin(), build.arguments.end());
+  Words arguments = {"docker", "--host", builder, "build"};
+  arguments.insert(arguments.end(), build.arguments.begin(), build.arguments.end());
   std::fflush(stdout);
   // There is no deadline: Ctrl-C ends both programs.
-  const auto exit = os::run({.arguments = words, .output = STDERR_FILENO, .inherits_files = true},
-                            {.input = build.input});
+  const auto exit =
+      os::run({.arguments = arguments, .output = STDERR_FILENO, .inherits_files = true},
+              {.input = build.input});
   if (exit && exit->status == 0) return push_image(daemon, builder, build.image);
   return fail(ErrorKind::precondition,
               "can't build " + build.image + " with the Docker at " + builder +
@@ -260,9 +261,10 @@ Status build_image(const Daemon& daemon, const DeployOptions& options,
 // miss a volume that was restored or filled beforehand. They also miss the volume of a renamed
 // service until the old service is removed.
 Status find_filled_volumes(const Daemon& daemon, const Json& services) {
-  SKEP_TRY_ASSIGN(const Json homes, daemon.get("/skep/v1/volume-homes"));
+  SKEP_TRY_ASSIGN(const Json volume_nodes, daemon.get("/skep/v1/volume-homes"));
   std::map<std::string, std::set<std::string>> users;  // the services that have had each volume
-  for (const Json& home : homes) users[text_at(home, "/Volume")].insert(text_at(home, "/Service"));
+  for (const Json& record : volume_nodes)
+    users[text_at(record, "/Volume")].insert(text_at(record, "/Service"));
   for (const Json& spec : services) {
     const std::string policy = text_at(spec, "/Labels/skep.volumes");
     const bool is_single = !(value_at(spec, "/Mode/Replicated/Replicas") > 1);
@@ -293,8 +295,9 @@ Status find_filled_volumes(const Daemon& daemon, const Json& services) {
   return {};
 }
 
-Result<int> deploy_project(const DeployOptions& options, const Words& words, const Daemon& daemon) {
-  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(words));
+Result<int> deploy_project(const DeployOptions& options, const Words& arguments,
+                           const Daemon& daemon) {
+  SKEP_TRY_ASSIGN(const compose::Project project, options.project.load(arguments));
   SKEP_TRY_ASSIGN(const compose::Translation translation, compose::translate(project, LocalDisk()));
   for (const std::string& note : translation.notes) say("note: " + note, stderr);
   Json body = parse_json<Json>(translation.deploy), logins;
@@ -340,7 +343,7 @@ void add_deploy(const Command& group, const Daemon& daemon) {
   command.flag("--build", options.build, "Build images even if they exist");
   command.text("--builder", options.builder, "string",
                "The Docker that builds (default unix:///var/run/docker.sock)");
-  command.run([&](const Words& words) { return deploy_project(options, words, daemon); });
+  command.run([&](const Words& arguments) { return deploy_project(options, arguments, daemon); });
 }
 
 }  // namespace
@@ -354,8 +357,8 @@ void add_stack_changes(const Command& group, const Daemon& daemon) {
   options.declare(rollback);
   rollback.flag("--dry-run", options.dry_run, "Only show what would change");
   rollback.number("--to", to, "A revision of `stack history` (default: the state before this one)");
-  rollback.run([&](const Words& words) -> Result<int> {
-    SKEP_TRY_ASSIGN(const std::string name, named_stack(words));
+  rollback.run([&](const Words& arguments) -> Result<int> {
+    SKEP_TRY_ASSIGN(const std::string name, named_stack(arguments));
     StackClient stack(daemon, name, options);
     SKEP_TRY(stack.send("rollback?" + (to ? "to=" + std::to_string(*to) : ""), Json::object()));
     return stack.watch(Rollout::Kind::rollback);

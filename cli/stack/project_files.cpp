@@ -79,8 +79,8 @@ Result<compose::Project> ProjectOptions::load(const Words& name) const {
   return compose::load(options, LocalDisk());
 }
 
-Result<std::string> named_stack(const Words& words) {
-  if (!words.empty()) return words[0];
+Result<std::string> named_stack(const Words& arguments) {
+  if (!arguments.empty()) return arguments[0];
   const Result<compose::Project> project = ProjectOptions().load({});
   if (project) return project->name;
   if (project.error().kind != ErrorKind::not_found)

@@ -22,6 +22,6 @@ struct ProjectOptions {
 };
 
 // The stack's name: the first argument, or else the name of the project in the working directory.
-Result<std::string> named_stack(const Words& words);
+Result<std::string> named_stack(const Words& arguments);
 
 }  // namespace skep::cli

@@ -94,9 +94,10 @@ void FakeDaemon::answer_one(int connection) {
   }
 }
 
-std::string run_skep(const FakeDaemon& daemon, const std::string& words, const std::string& input) {
+std::string run_skep(const FakeDaemon& daemon, const std::string& arguments,
+                     const std::string& input) {
   const std::string command = "printf '" + input + "' | '" SKEP_TEST_PROGRAM "' -H " +
-                              daemon.host() + " " + words + " 2>&1";
+                              daemon.host() + " " + arguments + " 2>&1";
   const os::Exit ended =
       os::must(os::run({.arguments = {"sh", "-c", command}, .output = os::kCaptured}));
   return ended.output + (ended.status == 0 ? "" : "exit " + std::to_string(ended.status) + "\n");

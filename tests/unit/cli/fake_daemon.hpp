@@ -46,9 +46,9 @@ class FakeDaemon {
   std::thread thread_;
 };
 
-// Returns stdout and stderr, followed by "exit N" if N isn't 0. `input` is stdin. `words` are
+// Returns stdout and stderr, followed by "exit N" if N isn't 0. `input` is stdin. `arguments` are
 // quoted as for a shell.
-std::string run_skep(const FakeDaemon& daemon, const std::string& words,
+std::string run_skep(const FakeDaemon& daemon, const std::string& arguments,
                      const std::string& input = "");
 
 }  // namespace skep::cli::test

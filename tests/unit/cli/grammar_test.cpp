@@ -97,27 +97,27 @@ TEST_CASE("a command knows which options were given, whatever their values") {
 }
 
 TEST_CASE("an unimplemented option is recognised, and nothing runs") {
-  for (const Words& words :
+  for (const Words& arguments :
        {Words{"service", "ls", "--tree"}, Words{"service", "ls", "--leaf", "a"},
         Words{"service", "ls", "--leaf=a", "--leaf", "b", "x"}}) {
-    const Seen seen = parse(words);
+    const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 1);
     CHECK_FALSE(seen.ran);
   }
 }
 
 TEST_CASE("wrong options exit with 125, wrong arguments with 1, and nothing runs") {
-  for (const Words& words : {Words{"run", "--bogus", "i"}, Words{"run", "--replicas", "x", "i"},
-                             Words{"run", "--replicas", "-1", "i"}, Words{"service", "ls", "-Z"},
-                             Words{"service", "ls", "--format"},
-                             Words{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
-    const Seen seen = parse(words);
+  for (const Words& arguments : {Words{"run", "--bogus", "i"}, Words{"run", "--replicas", "x", "i"},
+                                 Words{"run", "--replicas", "-1", "i"},
+                                 Words{"service", "ls", "-Z"}, Words{"service", "ls", "--format"},
+                                 Words{"service", "ls", "--colour", "red", "--colour", "blue"}}) {
+    const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 125);
     CHECK_FALSE(seen.ran);
   }
-  for (const Words& words : {Words{"run"}, Words{"service", "ls", "a", "b", "c"}, Words{"rnu"},
-                             Words{"service", "lss"}}) {
-    const Seen seen = parse(words);
+  for (const Words& arguments : {Words{"run"}, Words{"service", "ls", "a", "b", "c"}, Words{"rnu"},
+                                 Words{"service", "lss"}}) {
+    const Seen seen = parse(arguments);
     CHECK(seen.exit_code == 1);
     CHECK_FALSE(seen.ran);
   }

@@ -30,8 +30,8 @@ TEST_CASE("a program that writes a lot before reading does not deadlock") {
   size_t heard = 0;
   std::thread daemon([&] {
     const int client = accept(listener, nullptr, nullptr);
-    const timeval patience{5, 0};
-    setsockopt(client, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+    const timeval timeout{5, 0};
+    setsockopt(client, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     std::string bytes(64 << 10, '\0');
     recv(client, bytes.data(), bytes.size(), 0);  // the request: its head and body come at once
     const std::string answer = "HTTP/1.1 101 UPGRADED\r\n\r\n" + std::string(kMuch, 'o');

@@ -186,10 +186,10 @@ TEST_CASE("a call is cancelled at its deadline, and abandoned if it ignores that
   const Ran heard = runtime("! events\n", {.deadline_ms = 50});
   CHECK(code(heard) == 0);
   CHECK_THAT(heard.output, Contains("error CANCELLED: "));
-  const Ran deaf = runtime("signal {\"id\": \"a\"}\nlist\n", {.deadline_ms = 50});
-  CHECK(code(deaf) == 1);
-  CHECK_THAT(deaf.output, Contains("error: no answer, not even to the cancel"));
-  CHECK_THAT(deaf.output, Contains("\"containers\": []"));
+  const Ran ignored = runtime("signal {\"id\": \"a\"}\nlist\n", {.deadline_ms = 50});
+  CHECK(code(ignored) == 1);
+  CHECK_THAT(ignored.output, Contains("error: no answer, not even to the cancel"));
+  CHECK_THAT(ignored.output, Contains("\"containers\": []"));
 }
 
 TEST_CASE("driver logs at or above the requested level are shown with the reply") {
